@@ -127,9 +127,10 @@ class Assembly:
             self.dispatcher,
             self.write_queue,
         ]
-        """In the order in which their hooks are called. `neighbours` maintains `core.connected`,
-        so it precedes the components that send frames. `write_queue` is last, so that its tick
-        stores what the others have queued in theirs."""
+        """The components, in the order in which their hooks are called. `neighbours` maintains
+        `core.connected`, so it precedes the components that send frames. `write_queue` is last, so
+        that it stores in the same tick what the others have queued.
+        """
 
     def _make_core(
         self,

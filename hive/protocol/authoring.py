@@ -2,9 +2,10 @@
 
 Each log has one batch in progress, so a sequence number is used once. Writes that queue meanwhile
 share a signature, up to 64 deltas. `Stored` releases the reply and `StoreFailed` turns it into a
-refusal. Under a policy, a log without a lease is parked until the renewal succeeds or fails, and
-the lease is checked again before the reply (see `write_gate`). A write also waits while its log is
-being fetched or repaired after a revert (see `recovery`); only re-issued deltas pass then.
+refusal. Under a policy, writes wait (are *parked*) while this node has no lease, until its renewal
+succeeds or fails, and the lease is checked again before the reply (see `write_gate`). A write also
+waits while its log is being fetched or repaired after a revert (see `recovery`); only the repair's
+own writes (`reissue`) go ahead.
 """
 
 from __future__ import annotations
@@ -100,7 +101,7 @@ class Authoring(Component):
     """Writes for this node's agents.
 
     `dispatch` turns ingress outputs into effects. `must_wait` says whether a log is being fetched
-    or repaired; `resume_delayed` asks it again.
+    or repaired; `resume_delayed` calls it again for the waiting logs.
     """
 
     version = ANY_VERSION
@@ -145,13 +146,15 @@ class Authoring(Component):
         return bool(self._delayed)
 
     def resume_delayed(self, now: Now) -> Effects:
-        """Retries the delayed logs."""
+        """Retries the writes that wait for their log to be fetched or repaired."""
         delayed, self._delayed = self._delayed, {}
         return [effect for job in delayed.values() for effect in self._start_batch(job, now)]
 
     def reissue(self, command: Author, now: Now) -> Effects:
-        """Writes copies of cut-off deltas ahead of the log's other writes. Nobody is answered:
-        the caller finds the outcome in the store once `is_reissuing` is false."""
+        """Writes copies of cut-off deltas, ahead of the log's queued writes.
+
+        The caller gets no reply. It reads the outcome from the store once `is_reissuing` is false.
+        """
         key = (command.agent, command.namespace)
         job = self._jobs.get(key) or _Job(*key)
         if job.unsigned is not None or job.is_in_ingress or self._command_refusal(command, now):
@@ -178,7 +181,7 @@ class Authoring(Component):
         return bool(job and job.requests) or (author, namespace) in storing
 
     def resume(self, now: Now) -> Effects:
-        """Retries the parked logs."""
+        """Retries the writes that wait for a lease."""
         parked, self._parked = self._parked, {}
         return [effect for job in parked.values() for effect in self._start_batch(job, now)]
 
@@ -209,9 +212,9 @@ class Authoring(Component):
         return self._ingress.dry_run(sign_off(unsigned, bytes(64))[0], now)
 
     def prepare(self, command: Author, head: Head | None, now: Now) -> list[Unsigned] | Refusal:
-        """Composes batches for an agent that signs for itself, after `head` or the log's own.
+        """Composes the batches that a client will sign, following `head` or else the stored head.
 
-        A signed position can never be used again, so this first tries what ingress would refuse.
+        Signing a log position twice is a fork, so refusals are checked before the client signs.
         """
         if refusal := self._command_refusal(command, now):
             return refusal
@@ -253,7 +256,7 @@ class Authoring(Component):
         return Refusal(refusals.LOG_HANDED_OVER) if self._is_handed_over(job, head) else None
 
     def _policy_refusal(self, command: Author, leaf: Chain, now: Now) -> Refusal | None:
-        """Ingress decides this again, but its refusal would fail other requests in the batch."""
+        """Checks the policy per request, because a refusal in ingress fails the whole batch."""
         core, name, at_ms = self.core, command.namespace, now.wall_us // MILLISECOND_US
         refusal = None
         if not core.policies.of(name):
@@ -290,7 +293,7 @@ class Authoring(Component):
         return int.from_bytes(erased or b"") > (head.sequence if head else 0)
 
     def _leaf(self, agent: Inception, now: Now) -> Chain | None:
-        """The chain of the agent's session if it has a valid one, else of its own record."""
+        """The trust chain of the agent's session if that is valid, else of the agent's record."""
         for leaves in self._leaves:
             record = leaves.get(agent)
             chain = self.core.live_chain(record, now) if record else None
@@ -340,8 +343,7 @@ class Authoring(Component):
         return [SignAs(outer, leaf.key.digest, job.unsigned.label, job.unsigned.subject, provided)]
 
     def citing(self, draft: Draft, namespace: str) -> Draft:
-        """The draft as it is signed: a parent is blinded if some holder of `namespace` may not
-        hold it (P7, P15)."""
+        """Blinds the id of each parent that a holder of `namespace` may not hold (P7, P15)."""
         if not draft.parents:
             return draft
         return replace(draft, parents=tuple(self._cited(id, namespace) for id in draft.parents))
@@ -370,10 +372,10 @@ class Authoring(Component):
         return self.core.pending.head(chain)
 
     def _time(self, now: Now, drafts: list[Draft]) -> tuple[Hlc, int]:
-        """The stamp that new deltas must exceed, and the wall clock.
+        """The timestamp that new deltas must exceed, and the wall clock time.
 
-        That is the newest stamp of the store and of the parents. The store's is ignored if it lies
-        in the future, so that a fast clock blocks only the log that it stamped.
+        The first is the newest timestamp in the store or of a parent. The store's is ignored if it
+        is in the future, so that a fast clock blocks only the logs that were written with it.
         """
         held_until = self.core.reader.newest_hlc()
         newest = 0 if _is_ahead(held_until, now) else int(held_until)
@@ -398,10 +400,10 @@ class Authoring(Component):
         return self._dispatch(outputs, now)
 
     def concluded(self, outcome: OwnConcluded, now: Now) -> Effects:
-        """Takes ingress's verdict on a batch, and starts the next one.
+        """Handles ingress's verdict on a batch, and starts the next one.
 
-        A batch is composed and signed again if it followed one that the disk refused, which leaves
-        a gap, or if its epoch or lease has ended.
+        A batch is composed and signed again if the batch before it could not be stored, which
+        leaves a gap, or if its epoch or lease has ended.
         """
         job = self._in_ingress.pop(outcome.token, None)
         if job is None:
@@ -415,7 +417,10 @@ class Authoring(Component):
         return [*effects, *self._start_batch(job, now)]
 
     def _refused(self, job: _Job, refusal: Refusal, now: Now) -> Effects:
-        """A refused re-issue fails alone. Writes that a fork overtook wait for its repair."""
+        """Declines the log's queued writes, unless a fork caused the refusal and is being repaired.
+
+        If the batch was a re-issue, only that request is declined.
+        """
         if job.requests and job.requests[0].is_reissue:
             return self._decline(job.requests.popleft(), refusal)
         if refusal.reason in _OVERTAKEN and self._must_wait(job.author, job.namespace, now):
@@ -423,7 +428,7 @@ class Authoring(Component):
         return self._fail(job, refusal)
 
     def _assign_ids(self, job: _Job, admitted: tuple[Run, ...], store: Token) -> Effects:
-        """Gives each request its delta ids. The replies to complete ones follow the store."""
+        """Gives each request its delta ids, and returns the replies to send after the store."""
         replies: Effects = []
         touched: dict[RequestId, tuple[_Request, int]] = {}
         for id in (id for run in admitted for id in run.ids):
@@ -460,7 +465,7 @@ class Authoring(Component):
         return [Reply(request.id, Declined(refusal, already))]
 
     def stored(self, token: Token, now: Now) -> Effects:
-        """Replies to the writes that needed a lease. The others' replies followed the store."""
+        """Replies to the writes that needed a lease. `_assign_ids` has replied to the others."""
         effects: Effects = []
         gate = self.core.access.gate
         for request, count, ticket in self._storing.pop(token, ()):
@@ -490,7 +495,7 @@ class Authoring(Component):
 
 
 def log_ahead(head: Head) -> Refusal:
-    """The refusal of a log that ends in the future."""
+    """The refusal for a write to a log whose last delta is dated in the future."""
     return Refusal(
         refusals.LOG_AHEAD, f"{head.namespace} is blocked until {iso_time(head.hlc >> 16)}"
     )
@@ -503,7 +508,7 @@ def _no_lease(namespace: str) -> Refusal:
 
 
 def _is_ahead(stamp: int, now: Now) -> bool:
-    """Whether a stamp is further in the future than clock skew allows."""
+    """Whether a timestamp is further in the future than clock skew allows."""
     return hlc_wall_us(Hlc(stamp)) - now.wall_us > HLC_AHEAD_MS_MAX * MILLISECOND_US
 
 

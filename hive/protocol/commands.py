@@ -72,14 +72,14 @@ class Subscribe(Command):
 
 @dataclass(frozen=True, slots=True)
 class AdmitRecords(Command):
-    """Trust records from this node's custody or operator; answered by `RecordsTaken`."""
+    """Admits trust records that were signed or supplied locally; answered by `RecordsTaken`."""
 
     envelopes: tuple[bytes, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Join(Command):
-    """Greets bootstrap addresses `(host, udp port)`; answered at once by `Done`."""
+    """Starts handshakes with bootstrap addresses `(host, udp port)`; answered at once by `Done`."""
 
     addresses: tuple[tuple[str, int], ...]
 
@@ -127,7 +127,7 @@ class Hit:
     score: int
     is_strong: bool = False
     copies: tuple[Held, ...] = ()
-    """Other memories that state the same, up to `COPY_COUNT_MAX`."""
+    """Other memories that state the same fact, up to `COPY_COUNT_MAX`."""
     copy_count: int = 0
 
 

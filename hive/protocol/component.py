@@ -24,19 +24,20 @@ Cost: TypeAlias = tuple[int, int]
 """The signature checks and the requests that a message costs its sender, beside its bytes."""
 REQUEST_DATAGRAM: Final[Cost] = (0, 1)
 ANY_VERSION: Final = 0
-"""The `version` of a component whose frames every node knows."""
+"""The `version` of a component whose frames every supported release understands."""
 
 
 class Component:
     """Base class of the parts of a peer. `Assembly` builds and lists them."""
 
     version: ClassVar[int]
-    """The wire protocol that introduced `frames`. An older node treats an unknown frame as its
-    sender's fault, so `send` and `connected` leave such nodes out."""
+    """The wire protocol that introduced `frames`. An older node penalises the sender of an unknown
+    frame, so `send` and `connected` skip such nodes.
+    """
     frames: ClassVar[tuple[type[Record], ...]] = ()
-    """Passed to `received`."""
+    """The frame types that are passed to `received`."""
     unbilled_frames: ClassVar[tuple[type[Record], ...]] = ()
-    """Those of `frames` whose sender is not charged for the bytes that are sent back to it."""
+    """The frame types for which the sender is not charged the bytes of the replies."""
     linkless_frames: ClassVar[tuple[type[Record], ...]] = ()
     """Those of `frames` that a contact without a link may send in a `DISSEMINATION` datagram."""
     takes_other_frames: ClassVar[bool] = False
@@ -44,7 +45,7 @@ class Component:
     datagrams: ClassVar[tuple[int, ...]] = ()
     """The kinds of sealed datagrams that are passed to `datagram`."""
     commands: ClassVar[tuple[type[Command], ...]] = ()
-    """Passed to `asked`."""
+    """The command types that are passed to `asked`."""
     events: ClassVar[tuple[type[Event], ...]] = ()
     """The transport's events about contacts that are passed to `notified`."""
 
@@ -68,13 +69,13 @@ class Component:
         raise NotImplementedError(message.LABEL)
 
     def received_by_datagram(self, message: Record, sender: PeerId, now: Now) -> Effects:
-        """The same in a `SMALL_TALK` datagram. A reply by datagram leaves an idle link closed."""
+        """Like `received`, for a frame in a datagram. Reply by datagram to keep the link idle."""
         return self.received(message, sender, now)
 
     def received_raw(
         self, untrusted: bytes, sender: PeerId, now: Now, *, by_datagram: bool
     ) -> Effects:
-        """A frame that no component declares. It was charged as one check and one request."""
+        """Handles a frame that no component declares. Its sender has already been charged."""
         raise NotImplementedError
 
     def datagram_cost(self, event: DatagramOpened) -> Cost | None:
@@ -96,11 +97,11 @@ class Component:
     # Results: called on the component that was passed to `core.sign` or `core.verify`.
 
     def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
-        """The signature is empty if the key refused."""
+        """Handles the result of `core.sign`. The signature is empty if signing failed."""
         return []
 
     def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
-        """One verdict for each check; none if the sender of a datagram could not pay for them."""
+        """Handles one verdict per check, or none if a datagram's sender was over its rate limit."""
         return []
 
     # Called on every component, in the order of `Assembly.components`.
@@ -109,7 +110,7 @@ class Component:
         """The first phase of a start: loads what other components need for `recover`."""
 
     def recover(self, now: Now) -> None:
-        """The second phase: the trust records, withdrawals and quotas are loaded by now."""
+        """The second phase of a start. Trust records, withdrawals and quotas are loaded by now."""
 
     @property
     def deadline(self) -> MonotonicUs | None:
@@ -121,7 +122,10 @@ class Component:
         return []
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
-        """`send` now reaches the peer. Repeated after each handshake, except for `ANY_VERSION`."""
+        """A link to the peer is open, and the peer speaks `version`.
+
+        It is called again after each later handshake, unless `version` is `ANY_VERSION`.
+        """
         return []
 
     def disconnected(self, peer: PeerId, now: Now) -> Effects:
@@ -129,7 +133,7 @@ class Component:
         return []
 
     def changed(self, namespace: str, stamp: Hlc | None, now: Now) -> Effects:
-        """A durable write has changed a namespace near this time; None means at any time."""
+        """A stored write changed a namespace at timestamp `stamp`, or anywhere if it is None."""
         return []
 
     def stored(self, token: Token, now: Now) -> Effects:

@@ -51,8 +51,9 @@ class PeerConfig:
     reconciliation: ReconciliationConfig = field(default_factory=ReconciliationConfig.for_lan)
     governance: GovernanceConfig = field(default_factory=GovernanceConfig)
     interest: tuple[str, ...] = ("",)
-    """Namespace prefixes that this node keeps, beside what its agents write to; "" is everything
-    it may hold. A super-peer in a ring also keeps what its cell wants."""
+    """Namespace prefixes that this node keeps, beside what its agents write to; "" is everything it
+    may hold. A super-peer that links its cell to others also keeps what the cell's members want.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,6 +72,6 @@ class PeerPorts:
     trust: TrustState | None = None
     members: View | None = None
     is_copy: bool = False
-    """Whether the store was restored or copied, so that this node may have voted from another."""
+    """Whether the store was restored or copied: another copy may have voted as this node."""
     erasure_progress: Callable[[Held], Progress] = lambda held: Progress.PENDING
     """How far a forgotten body is erased from the node's files."""

@@ -57,10 +57,10 @@ class TokenOwner(Protocol):
     """Receives the results of the `Verify` and `SignAs` effects that it asked for."""
 
     def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
-        """One verdict for each check."""
+        """Handles the result of `Verify`: one verdict for each check."""
 
     def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
-        """The signature is empty if the key refused."""
+        """Handles the result of `SignAs`. The signature is empty if signing failed."""
 
 
 @dataclass(slots=True)
@@ -79,13 +79,13 @@ class Tokens:
         return Token(self._next)
 
     def route(self, owner: TokenOwner, inner: Token) -> Token:
-        """A token for an effect. Beyond `ROUTE_COUNT_MAX` open routes the oldest is lost."""
+        """A new token whose result goes to `owner`. A full table evicts its oldest route."""
         outer = self.fresh()
         self._routes.put(outer, (owner, inner))
         return outer
 
     def route_delta(self, owner: TokenOwner, inner: Token) -> Token:
-        """A route that a flood cannot evict. Ingress and authoring bound their own work."""
+        """Like `route`, but never evicted. For ingress and authoring, which limit themselves."""
         outer = self.fresh()
         self._of_deltas[outer] = (owner, inner)
         return outer
@@ -123,7 +123,7 @@ class Core:
     """Whether the store came from a backup."""
 
     def update_region(self, node: Inception, org: Inception) -> None:
-        """Takes a contact's region from its newest record, even if it showed an older one last."""
+        """Sets a contact's region from its newest record, even if it presented an older one."""
         peer, newest = peer_id(node, org), self.trust.node_chain(node)
         if newest is not None and peer in self.contacts.regions:
             self.contacts.regions.put(peer, newest.region)
@@ -142,7 +142,7 @@ class Core:
         return SendFrame(peer, WantRevocations(self.trust.revocation_root()).to_body())
 
     def live_chain(self, record: RecordId, now: Now) -> Chain | None:
-        """The chain of a record that is valid now and not revoked."""
+        """The record's trust chain, or None unless it is valid now and not revoked."""
         chain = self.trust.chain_of(record)
         if chain is None or not chain.is_valid_at(now.wall_us // MILLISECOND_US):
             return None

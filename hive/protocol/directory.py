@@ -53,7 +53,7 @@ from hive.wire.ids import Inception, PeerId
 from hive.wire.randomness import Stream
 
 LOCATING_DIALS_MAX: Final = 4
-"""Addresses greeted at once for one located peer. Each greeting is 1,200 B."""
+"""Addresses dialled at once for a peer found in the DHT. Each attempt sends 1,200 B."""
 
 
 class Directories(Component):
@@ -116,9 +116,10 @@ class Directories(Component):
         return effects
 
     def seek(self, peer: PeerId, told_by: PeerId, now: Now) -> Effects:
-        """Looks up an unknown peer that gossip has named.
+        """Looks up the address of an unknown peer that `told_by` mentioned in gossip.
 
-        Gossip repeats names, so failed lookups back off, and each organisation has a rate limit.
+        Gossip mentions a peer many times, so failed lookups back off. The lookups that each
+        organisation causes are also rate limited.
         """
         searches = self._handshakes.searches
         is_allowed = searches.is_over(peer, now.monotonic_us)
@@ -132,7 +133,7 @@ class Directories(Component):
         return self.in_each(lambda each: each.tell(event, now))
 
     def in_each(self, step: Callable[[Directory], Effects]) -> Effects:
-        """The effects of a step in every DHT."""
+        """Calls `step` on every DHT, and returns all the effects."""
         return [effect for each in self.by_tag.values() for effect in step(each)]
 
 
@@ -215,7 +216,7 @@ class Directory:
         return self._tell_all(self.providers.signed(token, signature), now)
 
     def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
-        """Returns to discovery the verdicts that it asked for."""
+        """Passes the results of its signature checks to discovery."""
         return self.tell(Verified(token, verdicts), now)
 
     def locate(self, peer: PeerId, now: Now) -> Effects:
@@ -268,9 +269,9 @@ class Directory:
 
 
 def _dials(found: RecordFound) -> Effects:
-    """Greets several addresses, because a record may be forged or an address unreachable.
+    """Dials several addresses, because a record may be forged or an address unreachable.
 
-    The handshake proves who answers. Likelier records and earlier addresses come first.
+    The handshake authenticates the peer. Earlier records and earlier addresses come first.
     """
     listed = [
         each.record.addresses for each in found.records if isinstance(each.record, PeerRecord)

@@ -82,7 +82,7 @@ class Dispatcher(Component):
         return self.submit([Arrival(each, self.core.own.peer) for each in command.envelopes], now)
 
     def after_event(self, now: Now) -> Effects:
-        """Answers finished imports after an empty store, which waits for their earlier stores."""
+        """Replies to finished imports, after an empty `Store` that waits for their writes."""
         if not self._imports or self.ingress.is_judging(self.core.own.peer):
             return []
         effects: Effects = []

@@ -45,7 +45,7 @@ class Endpoint:
 
 @dataclass(frozen=True, slots=True)
 class DatagramOpened:
-    """A sealed datagram from an authenticated peer was decrypted."""
+    """An encrypted (*sealed*) datagram from an authenticated peer was decrypted."""
 
     sender: PeerId
     kind: int
@@ -54,18 +54,21 @@ class DatagramOpened:
 
 @dataclass(frozen=True, slots=True)
 class Greeted:
-    """A caller with a validated address presents a node record, perhaps with its chain."""
+    """A peer began a handshake (a *greeting*) with its node record and perhaps its trust chain.
+
+    The transport has validated its address, but not the records.
+    """
 
     conversation: bytes
     endpoint: Endpoint
     untrusted_records: tuple[bytes, ...]
     is_called: bool = False
-    """Whether this node dialled. Strangers can cause only a few such calls at a time."""
+    """Whether this node started the handshake. Unknown peers can trigger only a few at a time."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reached:
-    """Sealed datagrams flow to and from this peer, in the newest version that both speak."""
+    """The handshake with a peer succeeded. `version` is the newest protocol that both speak."""
 
     peer: PeerId
     endpoint: Endpoint
@@ -96,7 +99,7 @@ class StreamClosed:
 
 @dataclass(frozen=True, slots=True)
 class StreamMissed:
-    """An idle link has frames to send. `is_ours` says that this node opened its last stream."""
+    """An idle link needs a stream to send frames. `is_ours`: this node opened the previous one."""
 
     peer: PeerId
     is_ours: bool
@@ -211,7 +214,7 @@ class WantChain:
 
 @dataclass(frozen=True, slots=True)
 class CloseStream:
-    """Closes the link to a shunned peer or a former neighbour. It remains a contact."""
+    """Closes the link to a banned peer or a former neighbour. The peer remains a contact."""
 
     peer: PeerId
 
@@ -225,7 +228,7 @@ class RetireContact:
 
 @dataclass(frozen=True, slots=True)
 class OpenStream:
-    """Opens a stream to a peer, expecting this node there."""
+    """Opens a TLS stream to a peer, which must authenticate as `node`."""
 
     peer: PeerId
     node: Inception
@@ -247,14 +250,14 @@ class IssuersChanged:
 
 @dataclass(frozen=True, slots=True)
 class SignAs:
-    """Asks for a signature by the key of this digest, held in this node's custody."""
+    """Asks for a signature by the locally held key whose digest is `key`."""
 
     token: Token
     key: Digest
     label: str
     digest: Digest
     provided: bytes = b""
-    """The signature, if the key is a client's and has already signed. Ingress verifies it."""
+    """The signature, if a client holds the key and has already signed. Ingress verifies it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -366,7 +369,7 @@ Effect: TypeAlias = (
 
 
 SMALL_TALK_BYTES_MAX: Final = 1_088
-"""Largest payload of a sealed datagram that fits every path."""
+"""The largest payload of a sealed datagram that fits the MTU of every network path."""
 
 
 def small_talk(receiver: PeerId, payload: bytes) -> SendDatagram | SendFrame:

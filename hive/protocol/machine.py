@@ -50,7 +50,7 @@ class Verified:
 
 @dataclass(frozen=True, slots=True)
 class SignatureMade:
-    """The answer to `Sign`; the signature is empty if the key refused."""
+    """The answer to `Sign`; the signature is empty if signing failed."""
 
     token: Token
     signature: bytes

@@ -1,4 +1,4 @@
-"""Runs SWIM in this node's cell and rings, and tells handshakes and discovery what it finds."""
+"""Runs SWIM in this node's cell and rings, and reports member changes to other components."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ class MembershipService(Component):
         return [*self.tell(swim.LeaveRequested(), now), Reply(request, Done())]
 
     def datagram_cost(self, event: DatagramOpened) -> Cost | None:
-        """Free: a peer whose probes were dropped would declare this node dead."""
+        """Not rate limited: a peer whose probes were dropped would declare this node dead."""
         return None
 
     def datagram(self, event: DatagramOpened, now: Now) -> Effects:

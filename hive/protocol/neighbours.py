@@ -1,8 +1,9 @@
 """The life cycle of a contact: greeting, peer record, link and retirement.
 
-A contact joins membership once datagrams reach it, and enters discovery once its peer record is
-verified. It leaves both when its node record expires or is revoked. `Handshakes` keeps the state of
-each contact; this component passes the transport's events to it and tells the other components.
+A contact is an authenticated peer. It joins membership once its handshake (the *greeting*)
+succeeds, and enters discovery once its peer record is verified. It leaves both when its node record
+expires or is revoked. `Handshakes` keeps the state of each contact; this component passes the
+transport's events to it and tells the other components.
 """
 
 from __future__ import annotations
@@ -75,7 +76,7 @@ class Neighbours(Component):
         return effects
 
     def _bootstrap(self, now: Now) -> Effects:
-        """Greets lost addresses, looks up a contact whose record is overdue, and rejoins DHTs."""
+        """Dials unreached seeds, looks up a contact whose peer record is late, and rejoins DHTs."""
         effects = [*self.bootstrap.next(now)]
         if silent := self.handshakes.overdue_contact(now):
             effects += self._directories.main.locate(silent, now)
@@ -158,7 +159,10 @@ class Neighbours(Component):
         return []
 
     def disconnected(self, peer: PeerId, now: Now) -> Effects:
-        """For a contact outside the cell and rings, a broken link is the only sign of a restart."""
+        """Repeats the handshake with a wanted contact that SWIM does not monitor.
+
+        The broken link is the only sign that such a contact may have restarted.
+        """
         if peer not in self.core.connected:
             return []
         del self.core.connected[peer]
@@ -169,7 +173,7 @@ class Neighbours(Component):
         return []
 
     def _stream_missed(self, missed: ev.StreamMissed, now: Now) -> Effects:
-        """The side that opened a link's last stream opens the next: it may be behind a NAT."""
+        """The side that opened the previous stream opens the next, because it may be behind NAT."""
         known = self.handshakes.known.get(missed.peer)
         if known is None or known.record is None:
             return [ev.CloseStream(missed.peer)]

@@ -47,7 +47,7 @@ Value = TypeVar("Value")
 
 
 class Peer(Assembly):
-    """One participant, without I/O: the node drives it, and so does the simulator."""
+    """A node's protocol state machine, without I/O. Both the node and the simulator drive it."""
 
     def __init__(
         self,

@@ -42,8 +42,9 @@ class Summary:
 class Forget:
     """One target of a forget delta, kept for ever because the target may arrive later.
 
-    It reaches its author's own deltas in `namespace` and, if `is_any`, all of `org`'s there.
-    `org` is empty if the forget was applied under protocol 4, where `is_any` reached everybody.
+    It applies to its author's own deltas in `namespace` and, if `is_any`, to all of `org`'s there.
+    `org` is empty if the forget was applied under protocol 4, where `is_any` covered every
+    organisation.
     """
 
     target: DeltaId
@@ -55,13 +56,13 @@ class Forget:
 
     @property
     def reach(self) -> tuple[bool, bool]:
-        """Orders the versions of one forget; a store keeps the greatest."""
+        """A sort key for how much the forget covers. Of two copies, a store keeps the wider one."""
         return self.is_any, self.is_any and not self.org
 
     def binds(self, header: Header, org_of: OrgOf = lambda leaf: None) -> bool:
         """Whether it erases the target with this header. A forget cannot be forgotten.
 
-        Without `org_of`, the deltas of the author's colleagues are not recognised.
+        Without `org_of`, deltas by other agents of the author's organisation are not matched.
         """
         if self.namespace != header.namespace or header.kind == Kind.FORGET:
             return False
@@ -76,7 +77,7 @@ class Forget:
 class CutOff:
     """A delta that was cut off its log. It is in no digest, answer or export, but is kept (P17).
 
-    If the body was erased after the cut, `row` is the erased row that tracks its bytes; else 0.
+    If the body was erased after the cut, `row` is its entry in `erased_rows`; otherwise it is 0.
     """
 
     row: Row
@@ -85,7 +86,7 @@ class CutOff:
 
     @property
     def position(self) -> Position:
-        """Its place in `StoreReader.cut_offs`."""
+        """Its sort key in `StoreReader.cut_offs`."""
         return self.delta.header.hlc, self.delta.id
 
 
@@ -112,12 +113,13 @@ class Usage:
 
 @dataclass(frozen=True, slots=True)
 class PutDelta:
-    """Appends a delta to its chain as the new head; indexes it by id, position, time, author.
+    """Appends a delta to its log as the new head, and indexes it by id, position, time, author.
 
-    The body may be empty (missing, forgotten or void). A live delta that a stored forget binds is
+    The body may be empty (missing, forgotten or void). A live delta that a stored forget covers is
     stored as forgotten. A delta that is already stored is unchanged, with two exceptions: a void
-    one becomes live with this body and receipt, and a forget takes this receipt. A delta that does
-    not continue its log is a bug: the store raises `StateError` and applies none of the batch.
+    one becomes live with this body and receipt, and a stored forget's receipt is replaced by this
+    one. A delta that does not continue its log is a bug: the store raises `StateError` and applies
+    none of the batch.
 
     With `is_repair` it replaces a damaged entry under a new row, and is ignored if the log no
     longer contains the delta. A body that was erased stays erased.
@@ -152,7 +154,7 @@ class PutBody:
 
 @dataclass(frozen=True, slots=True)
 class PutForget:
-    """Stores a forget for ever, and erases the body of its target if it binds that."""
+    """Stores a forget for ever, and erases its target's body if `Forget.binds` allows it."""
 
     forget: Forget
 
@@ -182,7 +184,7 @@ class Truncate:
 
 @dataclass(frozen=True, slots=True)
 class PutCutOff:
-    """Keeps a cut-off delta of another store, unless it is in a log here. Forgets apply."""
+    """Stores a cut-off delta from elsewhere, unless it is in a log here. Stored forgets apply."""
 
     delta: Delta
     cut_at_ms: int
@@ -278,19 +280,19 @@ class StoreReader(IndexedRecords, Protocol):
         """The last delta of a log."""
 
     def at(self, chain: Digest, sequence: int) -> DeltaId | None:
-        """The id held at a position."""
+        """The id of the delta at a position of a log."""
 
     def chain_slice(self, chain: Digest, first: int, count_max: int) -> tuple[Held, ...]:
-        """Deltas of a chain from a sequence on, in order."""
+        """A log's deltas from sequence number `first` on, in order."""
 
     def chain_rows(self, chain: Digest, first: int) -> list[Row]:
-        """The rows of all deltas of a chain from a sequence on; reads none of them."""
+        """The row numbers of a log's deltas from `first` on. The deltas themselves are not read."""
 
     def heads(self, namespace: str, count_max: int | None = None) -> tuple[Head, ...]:
-        """The heads of all chains of one namespace, at most `count_max`, by chain digest."""
+        """The heads of all logs of one namespace, at most `count_max`, by chain digest."""
 
     def heads_of(self, author: Inception) -> tuple[Head, ...]:
-        """The heads of all chains of one author, by chain digest."""
+        """The heads of all logs of one author, by chain digest."""
 
     def namespaces(
         self, prefix: str = "", after: str = "", count_max: int | None = None
@@ -303,25 +305,25 @@ class StoreReader(IndexedRecords, Protocol):
     def summaries(
         self, namespace: str, first: Hlc, last: Hlc, count_max: int, behind: bytes = b""
     ) -> tuple[Summary, ...]:
-        """The time index of a namespace from one stamp to another inclusive, by (hlc, id).
+        """A namespace's time index from timestamp `first` to `last` inclusive, by (hlc, id).
 
-        With an id, the entries of the first stamp up to that id are left out.
+        `behind` is a paging cursor: entries at `first` with an id up to it are left out.
         """
 
     def lines(self, namespace: str, first: Hlc, last: Hlc, count_max: int) -> bytes:
-        """The same, packed into `LINE_BYTES` per entry. Digests hash these bytes directly."""
+        """Like `summaries`, packed into `LINE_BYTES` per entry. Replica digests hash this."""
 
     def missing_bodies(self, count_max: int, behind: DeltaId | None = None) -> tuple[DeltaId, ...]:
         """Live deltas whose body is missing, in order of arrival, optionally after a given one."""
 
     def newest_hlc(self) -> Hlc:
-        """The highest stamp held, truncated deltas excepted; 0 in an empty store."""
+        """The highest timestamp stored, not counting truncated deltas; 0 in an empty store."""
 
     def forgets_of(self, target: DeltaId) -> tuple[Forget, ...]:
-        """Every forget that names this id, by forgetting id, whether or not the id is held."""
+        """Every forget that targets this id, stored or not, sorted by the forget's own id."""
 
     def named_by_forgets(self, ids: Sequence[DeltaId]) -> tuple[DeltaId, ...]:
-        """Those of these ids that some forget names, in their order; about 1 µs each."""
+        """The given ids that some forget targets, in the same order; about 1 µs each."""
 
     def cut_off(self, id: DeltaId) -> CutOff | None:
         """The cut-off delta of this id; its body is empty if it was erased since."""
@@ -400,8 +402,11 @@ def all_cut_offs(reader: StoreReader, after: Position | None = None) -> Iterator
 
 
 def standing_for(reader: StoreReader, id: DeltaId, naming: Header) -> DeltaId:
-    """The delta that an update or an invalidation means by `id`: if that was cut off, its copy in
-    the same namespace and by the same organisation."""
+    """Resolves the target `id` of the update or invalidation whose header is `naming`.
+
+    If the target was cut off and restored, returns the copy that the same organisation wrote in the
+    same namespace.
+    """
     copies = () if reader.has(id) else reader.copies_of(id)
     org = org_in(reader.record, naming.leaf) if copies else None
     for copy in (held.delta for held in map(reader.delta, copies) if held):
@@ -411,7 +416,7 @@ def standing_for(reader: StoreReader, id: DeltaId, naming: Header) -> DeltaId:
 
 
 def replaced_by(reader: StoreReader, copy: Header) -> tuple[DeltaId, ...]:
-    """The cut-off deltas that a copy stands for; none for an ordinary delta."""
+    """The cut-off deltas that a restored copy replaces; empty for an ordinary delta."""
     return tuple([each.id for each in origins_of(copy) if not reader.has(each.id)])
 
 
@@ -455,7 +460,7 @@ class LawPort(Protocol):
         """The regions whose nodes may hold the namespace or learn its name, sorted; empty: all."""
 
     def admissible_sets(self, prefix: str) -> tuple[tuple[str, ...], ...]:
-        """Every answer of `regions` for the prefix or anything below it, once, sorted."""
+        """The distinct results of `regions` for the prefix and everything below it, sorted."""
 
     def extra_holders(self, namespace: str) -> tuple[Inception, ...]:
         """The organisations that may hold the namespace beside its owners (P15).
@@ -479,7 +484,7 @@ class DurabilityPort(Protocol):
     name: str
 
     def classes(self) -> tuple[str, ...]:
-        """The durability classes on offer."""
+        """The durability classes that this node supports."""
 
     def is_met(self, namespace: str, receipts: int) -> bool:
         """Whether this many durable copies satisfy the namespace's class."""

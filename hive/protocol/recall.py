@@ -1,4 +1,4 @@
-"""The rules of a local recall: what an agent may read (P12), and which candidates are returned.
+"""The rules of a local recall: what an agent may read, and which candidates are returned.
 
 Reads do not pass through `Peer.handle`. The node (`hive.node.recall`) and the simulator call these
 functions around their own search index. The only command that a recall causes is `Subscribe`.
@@ -89,7 +89,7 @@ def is_recallable(core: Core, expiry: Expiry, held: Held, namespaces: Container[
 def select_hits(
     candidates: Iterable[Candidate], memories: Mapping[bytes, Held], count: int
 ) -> tuple[Hit, ...]:
-    """The first `count` candidates that are in `memories`. A copy replaces a missing one."""
+    """The first `count` candidates that are in `memories`. A missing one's duplicate is used."""
     hits: list[Hit] = []
     for each in candidates:
         if len(hits) < count and (live := [memories[id] for id in each.ids if id in memories]):
@@ -99,10 +99,10 @@ def select_hits(
 
 
 def reading_chain(core: Core, agent: RecordId, now: Now) -> Chain | None:
-    """A local agent's chain for reads, extended by the grace if only its renewal is overdue.
+    """A local agent's trust chain for reads, valid for `READ_GRACE_MS` past a missed renewal.
 
-    Other expiries are decisions and get no grace: an agent record issued with a short lifetime,
-    a capability's own end, and the issuer, organisation and root records.
+    Deliberate expiries get no grace period: an agent record issued with a short lifetime, a
+    capability's own end, and the issuer, organisation and root records.
     """
     if live := core.live_chain(agent, now):
         return live

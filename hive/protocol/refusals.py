@@ -1,8 +1,8 @@
 """Every way ingress can refuse: step, fault, cause and remedy.
 
-The table is the one source for refusal reasons, metrics, `hive doctor` and the tests: a reason
-that is not here does not exist. Only the fault `SENDER` costs a peer budget, so honest relayers
-of duplicates, gaps or somebody's fork are never punished.
+The table is the one source for refusal reasons, metrics, `hive doctor` and the tests: a reason that
+is not here does not exist. Only `Fault.SENDER` penalises the sending peer, so honest peers can
+safely relay duplicates, deltas out of order or an author's fork.
 """
 
 from __future__ import annotations

@@ -68,11 +68,13 @@ from hive.wire.version import EXTENSIONS
 LOOK_US = SECOND_US
 """The least time between two updates of the candidate neighbours."""
 REVIEW_US = 5 * SECOND_US
-"""The least time between two reviews of holder links. It sets no timer: membership ticks often."""
+"""The least time between two reviews of holder links. It needs no timer, because membership causes
+frequent ticks.
+"""
 FORGOTTEN_COUNT_MAX = 4_096
 """Forgets that are remembered because they may not be durable yet."""
 _SMALL_TALK = (Probe.LABEL, Same.LABEL)
-"""The check that two replicas still agree. It fits a datagram, and is repeated if it is lost."""
+"""The messages that check whether two replicas agree. They fit a datagram, and may be lost."""
 
 
 class Replication(Component):
@@ -204,9 +206,10 @@ class Replication(Component):
         return effects
 
     def _publish_interest(self) -> None:
-        """Tells super-peers the hashed first segments of the wanted prefixes.
+        """Sends super-peers a hash of the first segment of each prefix that this node wants.
 
-        If one is restricted to regions it says "everything" instead, which reveals no name (P7).
+        If one of them is restricted to regions, it asks for everything instead, to hide the name
+        (P7).
         """
         interest = self.disseminator.interest
         tops, unrestricted = (
@@ -221,8 +224,11 @@ class Replication(Component):
         self._hierarchy.wants(is_open, tuple(tokens))
 
     def _may_gossip(self, peer: PeerId, namespace: str, residency: tuple[str, ...]) -> bool:
-        """The trees ask about this node only to blame whoever named the namespace. Only the region
-        counts for that, because honest nodes of protocol 4 know nothing of holders."""
+        """Whether the broadcast trees may send a namespace to a peer.
+
+        They pass this node's own id to decide whether to penalise a sender. Only the region counts
+        then, because honest nodes of protocol 4 do not filter by organisation.
+        """
         if peer == self.core.own.peer:
             is_governed = bool(
                 self.core.policies.of(namespace)
@@ -231,7 +237,11 @@ class Replication(Component):
         return self.core.access.may_hold(peer, namespace, residency)
 
     def _announced(self, peer: PeerId, wanted: tuple[str, ...]) -> tuple[str, ...]:
-        """A node of protocol 4 sends whatever is asked for, so it is asked for no foreign data."""
+        """The wanted prefixes that a peer may be told.
+
+        A node of protocol 4 sends whatever is asked for, so it is asked only for what this
+        organisation may hold.
+        """
         core, contact = self.core, self.core.contacts.get(peer)
         if contact is not None and 0 < contact.version < EXTENSIONS:
             wanted = summed(within(wanted, core.access.holders.prefixes(core.own.org)))
@@ -254,7 +264,7 @@ class Replication(Component):
     # Candidate neighbours.
 
     def _update_members(self, now: Now) -> Effects:
-        """Tells dissemination who came and went. A peer that changed layer goes and comes back."""
+        """Reports new and lost members to dissemination. A change of layer is reported as both."""
         inputs = self._inputs
         if now.monotonic_us < self._update_at or self._seen_inputs == inputs:
             return []
@@ -313,7 +323,7 @@ class Replication(Component):
         return self._is_one_cell and self._may_mesh_with(known.peer) and self._fits_mesh()
 
     def _may_mesh_with(self, peer: PeerId) -> bool:
-        """To a joining node every federation looks small, so other cells wait for the join."""
+        """While joining, a node cannot tell the federation's size, so it links only to its cell."""
         if peer in self._members or peer in self.core.connected or not self._is_joining():
             return True
         return self._hierarchy.place_of(peer) == self._hierarchy.place
@@ -365,7 +375,7 @@ class Replication(Component):
         return 1, 1
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
-        """A super-peer passes a new interest on, and the sender pays for those frames too."""
+        """Records a peer's interest. If this node forwards it, the sender pays for that too."""
         assert isinstance(message, Interest)
         effects = self._tell(gossip.InterestHeard(sender, message.prefixes), now)
         return self._metering.charge_replies(sender, effects, now, is_forwarded=True)
@@ -373,7 +383,7 @@ class Replication(Component):
     def received_raw(
         self, untrusted: bytes, sender: PeerId, now: Now, *, by_datagram: bool
     ) -> Effects:
-        """The reconciler gets whatever is not a tree's message, and rejects unknown labels."""
+        """Passes tree messages to dissemination, and all other frames to the reconciler."""
         received = Received(sender, untrusted)
         if label_of_untrusted(untrusted) in TREE_LABELS:
             return self._tell(received, now)
@@ -430,7 +440,7 @@ class Replication(Component):
         return True
 
     def forgotten(self, forgets: Sequence[Forget]) -> None:
-        """Stops forwarding forgotten bodies, whether cached for grafts or yet to arrive (P11)."""
+        """Stops forwarding forgotten bodies, both cached ones and those yet to arrive (P11)."""
         payloads = self.disseminator.tree.payloads
         for forget in forgets:
             held = self.core.pending.delta(forget.target)
@@ -459,7 +469,7 @@ class Replication(Component):
         return any(forget.binds(header, self.core.trust.org_of) for forget in forgets)
 
     def not_taken(self, name: bytes) -> None:
-        """Tells the trees that a pushed delta was not admitted, so that they still miss it."""
+        """Tells the trees that a pushed delta was not admitted, so they accept another copy."""
         self.disseminator.tree.not_taken(name[:ID_BYTES])
 
     def _tell(self, event: gossip.Event, now: Now) -> Effects:

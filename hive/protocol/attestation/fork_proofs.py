@@ -1,10 +1,10 @@
 """Verifies, stores and forwards fork proofs (P5).
 
-A proof with unknown signing records waits for them, because it may be sent only once. A peer's
-proofs displace only its own earlier ones; the longest-silent sender makes room for new senders.
+A proof with unknown signing records waits for them, because it may be sent only once. Waiting
+proofs are bounded per sender, and the earliest sender is evicted when there are too many senders.
 
-A proof is void if a revocation or a withdrawal removes one of its deltas: overwriting what a thief
-signed is not a fork. Both are permanent, so peers agree whichever arrives first.
+A proof is void if a revocation or a withdrawal removes one of its deltas: replacing what a stolen
+key signed is not a fork. Both are permanent, so peers agree whichever arrives first.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ CHECKS_MAX: Final = 1_024
 WAITING_OF_PEER_MAX: Final = 4 * GREETING_MAX
 """Proofs per peer that wait for a signing record. The oldest is dropped first."""
 TELLERS_MAX: Final = 256
-"""Peers with waiting proofs. The least recent sender's are dropped first."""
+"""Peers with waiting proofs. Beyond this, the proofs of the earliest such peer are dropped."""
 
 
 class ForkProofs(Component):
@@ -57,7 +57,7 @@ class ForkProofs(Component):
         return self.core.access.may_hold(peer, header.namespace, header.residency)
 
     def recover(self, now: Now) -> None:
-        """Loads the proofs. A restored store may predate their cuts, so those are repeated."""
+        """Loads the proofs. After a restore from backup, it truncates the forked logs again."""
         for stored in sorted(self.core.reader.forks(), key=lambda fork: -fork.sequence):
             proof = parse_fork_untrusted(stored.proof)
             org = self.core.trust.org_of(RecordId(proof.first.header.leaf)) or b""
@@ -95,7 +95,7 @@ class ForkProofs(Component):
         return [Truncate(proof.chain, first_bad - 1)]
 
     def all_cuts(self) -> list[Write]:
-        """The cuts of all kept proofs, for a store that may predate some of them."""
+        """The truncations that all known proofs require, for a store that may lack some of them."""
         proofs = self.core.quarantine.proofs()
         return [cut for each in proofs for cut in self._cut(each, self._first_bad(each, NOWHERE))]
 
@@ -135,7 +135,7 @@ class ForkProofs(Component):
         return [self.core.verify(self, token, checks)]
 
     def signature_checks(self, proof: ForkProof) -> tuple[Check, ...]:
-        """Both signatures; none unless the leaves are known and one generation of the author's."""
+        """The checks of both signatures; empty unless one known key generation made both."""
         checks, generations = [], []
         for delta in (proof.first, proof.second):
             leaf = self.core.trust.chain_of(RecordId(delta.header.leaf))
@@ -148,7 +148,7 @@ class ForkProofs(Component):
         return tuple(checks) if generations[0] == generations[1] else ()
 
     def is_withdrawn(self, header: Header) -> bool:
-        """Whether the writer node gave this delta up after a fork."""
+        """Whether the writer node withdrew this delta after a fork."""
         withdrawn = self.core.quarantine.withdrawn
         if header.chain not in withdrawn:
             return False
@@ -167,7 +167,7 @@ class ForkProofs(Component):
         return self.is_withdrawn(proof.first.header) or self.is_withdrawn(proof.second.header)
 
     def lift_void(self) -> None:
-        """Ends the quarantines whose proofs have become void. Deltas in ingress are judged anew."""
+        """Ends the quarantines whose proofs have become void. Deltas in ingress are rechecked."""
         self.core.quarantine.lift(self.is_void)
         self.core.quarantine.version += 1
 
@@ -192,7 +192,7 @@ class ForkProofs(Component):
         return [SendFrame(sender, WantRecords((leaf,)).to_body())]
 
     def records_admitted(self, records: Sequence[RecordId]) -> Effects:
-        """Rechecks the proofs that waited for these records, and lifts those that became void."""
+        """Rechecks the proofs that waited for these records, and drops those a revocation voids."""
         found = map(self.core.trust.signed, records)
         if any(signed and isinstance(signed.record, RevocationRecord) for signed in found):
             self.core.quarantine.lift(self.is_void)

@@ -43,7 +43,10 @@ class _Batched:
 
 
 class FreshnessGossip(Component):
-    """`admit` passes an own statement to `RecordSync`, which returns it to `heard`."""
+    """Spreads freshness statements.
+
+    `admit` passes a statement that was signed here to `RecordSync`, which then calls `heard`.
+    """
 
     version = ANY_VERSION
     frames = (StatementsWanted,)
@@ -70,7 +73,7 @@ class FreshnessGossip(Component):
 
     @property
     def _signs_at(self) -> MonotonicUs | None:
-        """When to sign next. Immediately if the trust state changed while this node had no duty."""
+        """When to sign next. At once if the trust state changed while this node was no issuer."""
         if self._idle_at_version in (None, self.core.trust.version):
             return self._due_at
         return MonotonicUs(0)
@@ -263,7 +266,7 @@ class FreshnessGossip(Component):
         return self.wanted(sender, bool(message.is_wanted), small_talk)
 
     def wanted(self, peer: PeerId, is_wanted: bool, say: Say = SendFrame) -> Effects:
-        """Handles a neighbour's subscription change. `say` replies by the channel that it used."""
+        """Handles a neighbour's subscription change. `say` builds the reply's effect."""
         if is_wanted:
             self._non_subscribers.pop(peer, None)
             return self.greet(peer, say)

@@ -12,8 +12,9 @@ from hive.wire.clock import Now
 def may_write_stale(core: Core, namespace: str, now: Now) -> bool:
     """Whether a local write needs no freshness statements: an exception to P4.
 
-    An organisation without a freshness issuer cannot keep itself fresh. Its issuer node is where
-    its revocations are made, so that node may write what no other organisation holds or reads.
+    An organisation without a freshness issuer depends on others for statements. But its own
+    revocations are made on its issuer node, so that node cannot miss one. It may therefore write to
+    namespaces that no other organisation holds or reads.
     """
     own = core.live_chain(core.own.record, now)
     root = core.trust.root

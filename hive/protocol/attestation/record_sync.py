@@ -63,9 +63,7 @@ from hive.wire.ids import Digest, Inception, PeerId, RecordId, digest, peer_id
 from hive.wire.schema import Record
 
 STATEMENTS_KEPT: Final = 16
-"""Recently admitted freshness statements, cached by envelope digest because they arrive
-repeatedly.
-"""
+"""Freshness statements cached by envelope digest, because several neighbours forward each."""
 SENT_COUNT_MAX: Final = 4_096
 _FORWARDED = (RootRecord, OrgRecord, IssuerRecord, RevocationRecord)
 _UNSTORABLE = (Reason.FULL, Reason.QUOTA_EXCEEDED, Reason.NOT_YET_VALID)
@@ -105,11 +103,9 @@ class Taken:
     writes: list[Write] = field(default_factory=list)
     effects: Effects = field(default_factory=list)
     absent: dict[RecordId, None] = field(default_factory=dict)
-    """Records refused for lack of room or as not yet valid, and node records with
-    unknown signers.
-    """
+    """Records refused for lack of room or as not yet valid, and node records of unknown signers."""
     is_faulty: bool = False
-    """Whether a record was one that no honest peer would send."""
+    """Whether any record was so invalid that an honest peer would not have sent it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,7 +150,7 @@ class RecordSync(Component):
         )
         self._statements: BoundedMap[Digest, Signed[FreshnessRecord]] = BoundedMap(STATEMENTS_KEPT)
         self._sent: BoundedMap[tuple[PeerId, RecordId], None] = BoundedMap(SENT_COUNT_MAX)
-        """The parents of agent records that each peer was sent, with their chains."""
+        """(Peer, record) pairs: the peer was sent this signer of agent records, with its chain."""
         self.agents: dict[Inception, RecordId] = {}
         self.sessions: dict[Inception, RecordId] = {}
 
@@ -164,9 +160,10 @@ class RecordSync(Component):
         return len(self._orphans)
 
     def load(self, now: Now) -> None:
-        """Verifies the stored authorities, and the current records of nodes and of own keys.
+        """Loads and verifies the stored authorities, and current records of nodes and local keys.
 
-        Other records stay on disk until something cites them.
+        Authorities are roots, organisations, issuers and revocations. Other records stay on disk
+        until something cites them.
         """
         core, now_ms = self.core, now.wall_us // MILLISECOND_US
         stored = RecordArchive(core.reader)
@@ -183,7 +180,7 @@ class RecordSync(Component):
         self.leaves.recover(stored)
 
     def recover(self, now: Now) -> None:
-        """A restored store may predate the cuts of known revocations, so they are repeated."""
+        """After a restore from backup, truncates again the logs that known revocations cut."""
         if self.core.is_restored:
             self._write_queue.retry_later(self.truncation.all_cuts())
 
@@ -225,7 +222,7 @@ class RecordSync(Component):
         return self.store(taken) + self._pass_on(taken, sender, now)
 
     def store(self, taken: Taken, request: RequestId | None = None) -> Effects:
-        """The effects of `take`, after the store of its writes. A failure declines `request`."""
+        """A `Store` of `taken.writes`, then `taken.effects`. A failed store declines `request`."""
         if not taken.writes:
             return taken.effects
         store = self._write_queue.store(self.core.tokens.fresh(), tuple(taken.writes))
@@ -249,7 +246,7 @@ class RecordSync(Component):
         *,
         is_shown: bool = False,
     ) -> Taken:
-        """Admits records from a peer, from custody or from an operator.
+        """Admits records from a peer or, if `sender` is None, from a local source.
 
         For records in an unauthenticated greeting (`is_shown`), stops at the first faulty one.
         """
@@ -301,7 +298,7 @@ class RecordSync(Component):
                     return
                 if not is_known:
                     fresh.append(kept)
-                if not is_known or sender is None:  # a local repeat may take effect only now
+                if not is_known or sender is None:  # its private key may be new here
                     self._note(kept, now)
             case Unknown(missing):
                 taken.outcomes.append("waiting")
@@ -330,9 +327,7 @@ class RecordSync(Component):
         self._orphans.put(org, (record, orphan.sender), orphan, len(orphan.envelope))
 
     def _adopt(self) -> list[tuple[bytes, PeerId | None]]:
-        """Removes and returns the orphans for which a missing record arrived, with
-        their senders.
-        """
+        """Removes and returns the orphans whose missing record arrived, with their senders."""
         adopted = [
             key
             for key, orphan in self._orphans.items()
@@ -342,7 +337,7 @@ class RecordSync(Component):
         return [(orphan.envelope, orphan.sender) for orphan in found if orphan is not None]
 
     def _mark_unstorable(self, absent: dict[RecordId, None]) -> None:
-        """Tells `Freshness` which revocations cannot be stored, for lack of room or of a signer."""
+        """Tells `Freshness` which revocations cannot be stored: no room, or an unknown signer."""
         for record in absent:
             self.core.freshness.mark_unstorable(record, record)
         for (record, _), orphan in self._orphans.items():
@@ -395,7 +390,8 @@ class RecordSync(Component):
     def _revoked_peers(self) -> list[PeerId]:
         """The nodes with no unrevoked record left: expelled, and not merely rotated.
 
-        A node has a record for every half day, so the search skips a node once one is valid.
+        A node gets a new record twice a day, so its remaining records are skipped once one is
+        valid.
         """
         revoked: dict[bytes, PeerId] = {}
         standing: dict[bytes, None] = {}
@@ -412,7 +408,7 @@ class RecordSync(Component):
         return list(revoked.values())
 
     def copies_to_revoke(self) -> list[tuple[NodeRecord, RevocationRecord]]:
-        """Other nodes of this organisation that are copies of a revoked one, with the cause."""
+        """This organisation's other nodes cloned from a revoked node, with that revocation."""
         trust, own = self.core.trust, self.core.own
         copies = (each for each in copies_in(trust, own.org) if each.inception != own.inception)
         return [(each, cause) for each in copies if (cause := source_revocation(trust, each))]
@@ -435,8 +431,7 @@ class RecordSync(Component):
     def greet(self, peer: PeerId, shown: Chain, now: Now) -> Effects:
         """Sends a newly connected peer the renewals of the records in its own chain.
 
-        It may have been offline when they were issued, and it would not fetch them for another
-        chain.
+        The peer may have been offline when they were issued, and nothing else makes it fetch them.
         """
         newest = self.core.trust.newest_above(shown, now.wall_us // MILLISECOND_US)
         fresh = tuple(each.to_bytes() for each in newest if each.id not in shown.record_ids)
@@ -465,7 +460,10 @@ class RecordSync(Component):
         ]
 
     def _path(self, record: RecordId, peer: PeerId) -> tuple[RecordId, ...]:
-        """Many agents share one chain, so it is sent once. A peer that lost it asks for it."""
+        """The records to send for `record`: its whole trust chain, unless the peer has the rest.
+
+        Many agents share one issuer, whose chain is sent only once. A peer that lost it asks again.
+        """
         chain = self.core.trust.chain_of(record)
         if chain is not None and chain.kind == AgentRecord.LABEL:
             if (peer, chain.record_ids[-2]) in self._sent:

@@ -1,8 +1,8 @@
-"""Chooses the bootstrap addresses and former contacts to greet.
+"""Chooses the bootstrap addresses (seeds) and former contacts to *greet* with a handshake.
 
-A peer without contacts greets every address. Others occasionally greet an unreached one, which
-joins two sides that restarted during a partition. The last addresses of expired contacts are kept
-in case the seeds are gone.
+A node without contacts greets every seed. Other nodes occasionally greet an unreached one, which
+reconnects two groups of nodes that restarted during a partition. The last addresses of expired
+contacts are kept in case the seeds are gone.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ FORMER_TURN: Final = 16
 """One greeting in this many goes to a former contact (about 5 B/s), since most never return."""
 
 ALONE_WAIT_DIVISOR: Final = 4
-"""A node without contacts waits for the time it has been alone divided by this, up to
-`bootstrap_interval_us`.
+"""A node without contacts retries after 1/4 of the time for which it has had none, and at the
+latest after `bootstrap_interval_us`.
 """
 
 

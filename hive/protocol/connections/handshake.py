@@ -1,8 +1,9 @@
 """Turns an address into an authenticated contact, and a contact into a stream.
 
-A greeting carries a node record, whose chain must be valid and unrevoked. Both sides then exchange
-signed peer records with their addresses, and membership and discovery learn of the contact. The
-smaller peer id dials; the other side dials if that takes too long, as behind NAT.
+The first step, the *greeting*, carries a node record, whose trust chain must be valid and
+unrevoked. Both sides then exchange signed peer records with their addresses, and membership and
+discovery learn of the contact. The smaller peer id dials; the other side dials if that takes too
+long, as behind NAT.
 
 Dead contacts, and unmonitored ones whose stream broke, are greeted again with backoff so that a
 healed partition is noticed. A contact reached at an address that it did not sign is also greeted at
@@ -47,7 +48,7 @@ from hive.wire.interning import interned
 from hive.wire.randomness import Stream
 
 FORGIVEN_MULTIPLE: Final = 4
-"""The wait between greetings at a signed address resets after this many waits without one."""
+"""The backoff for dialling a signed address resets after this multiple of it without a dial."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -194,9 +195,7 @@ class KnownPeer:
 
 SOUGHT_COUNT_MAX: Final = 256
 TRY_WAIT_DIVISOR: Final = 4
-"""The wait between attempts is the time that a stream or record has been missing,
-divided by this.
-"""
+"""The retry delay is the time for which a stream or record has been missing, divided by this."""
 
 
 class Handshakes:
@@ -226,18 +225,14 @@ class Handshakes:
         self.wants_stream = wants_stream
         """Whether to keep a stream to a contact. Replication supplies this."""
         self.sought: BoundedMap[PeerId, None] = BoundedMap(SOUGHT_COUNT_MAX)
-        """Peers that may hold data that this node lacks. Each needs a stream until one
-        has opened.
-        """
+        """Peers that may hold data that this node lacks. Each is dialled until a stream opens."""
         self.searches: Backoff[bytes] = Backoff(
             config.redial_interval_us,
             config.search_interval_max_us,
             config.contact_count_max,
             Stream(core.own.peer, "searches"),
         )
-        """Backoff for DHT searches, keyed by peer id, or by an admissible set's tag for joining its
-        DHT.
-        """
+        """Backoff for DHT searches: by peer id for a lookup, or by a DHT's tag for rejoining it."""
 
     @property
     def deadline(self) -> MonotonicUs:
@@ -318,8 +313,11 @@ class Handshakes:
         self._core.update_region(Inception(chain.identity), chain.org)
 
     def reached(self, peer: PeerId, endpoint: Endpoint, now: Now) -> Effects:
-        """Datagrams flow: send our peer record. The contact does the same, so its record is
-        requested only if it is still missing at the next upkeep."""
+        """Records a successful handshake, and sends this node's peer record.
+
+        The contact does the same, so its record is requested only if the next upkeep pass finds it
+        missing.
+        """
         known = self.known.get(peer)
         if known is None:
             return []
@@ -400,7 +398,7 @@ class Handshakes:
         return self.contact_of(known)
 
     def contact_of(self, known: KnownPeer) -> Contact:
-        """Converts a contact for discovery, with the address that was reached first."""
+        """Converts a contact for discovery. The address where it was reached is listed first."""
         assert known.record is not None
         endpoint, first = known.endpoint, known.record.addresses[0]
         listens = (each for each in known.record.addresses if each.host == endpoint.host)
@@ -464,7 +462,7 @@ class Handshakes:
         return [self.open_stream(known)]
 
     def test_link(self, peer: PeerId) -> Effects:
-        """Wakes an idle link, which does not break by itself when its peer dies or restarts."""
+        """Probes an idle link, which would not otherwise notice that its peer died or restarted."""
         return [TryStream(peer)] if peer in self._core.connected else []
 
     def open_stream(self, known: KnownPeer) -> OpenStream:
@@ -503,7 +501,7 @@ class Handshakes:
             self.change_count += 1
 
     def may_be_gone(self, peer: PeerId, now: Now) -> None:
-        """Marks a contact that left a ring, and perhaps the network, to be greeted after a wait."""
+        """Marks a contact that left a super-peer ring as unreached, and redials it after a wait."""
         known = self.known.get(peer)
         if known is not None:
             known.is_reached, known.dialled_at = False, now.monotonic_us
@@ -599,9 +597,9 @@ class Handshakes:
 
 
 def home_of(contacts: SharedMap[PeerId, KnownPeer], peer: PeerId) -> Home | None:
-    """The organisation and subnet whose budgets a contact shares.
+    """The organisation and subnet whose rate limits a contact shares.
 
-    None until it is reached: anybody can show its record from another subnet.
+    None before a handshake succeeds, because anybody can present its record from another subnet.
     """
     known = contacts.get(peer)
     if known is None or not known.version:

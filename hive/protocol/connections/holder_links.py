@@ -33,7 +33,7 @@ REMEMBERED_COUNT_MAX: Final = 1_024
 UNREACHABLE_US: Final = 30 * SECOND_US
 """How long a peer is skipped after its stream failed to open."""
 INTEREST_LIFE_US: Final = 300 * SECOND_US
-"""How long a peer's last known interest is believed; after that it is asked again."""
+"""How long a peer's last known interest is cached. After that, the peer is asked again."""
 
 
 class _Group(NamedTuple):
@@ -70,7 +70,7 @@ class HolderLinks:
         return tuple(found)
 
     def update(self, now: Now, *, is_mesh: bool) -> None:
-        """Chooses again, from the current contacts, holders and interests."""
+        """Chooses the streams to pin, from the current contacts, holders and interests."""
         groups = [] if is_mesh else self._private_groups()
         if groups != self._groups:
             self._groups = groups
@@ -115,7 +115,7 @@ class HolderLinks:
             self._interests.put(peer, ((), now.monotonic_us + UNREACHABLE_US))
 
     def _is_member(self, peer: PeerId, group: _Group, now: Now) -> bool:
-        """A peer whose interest is unknown counts, so that it is asked."""
+        """Whether the peer may hold and wants the group's prefix. An unknown interest counts."""
         if self._core.contacts.org_of(peer) not in group.orgs:
             return False
         if group.regions and self._core.contacts.regions.get(peer) not in group.regions:

@@ -1,12 +1,13 @@
 """Charges frames, datagrams and replies to the sender's rate limits (ingress step 0).
 
 Deltas are charged one by one in ingress. Everything else is charged here, at the cost that its
-component declares. A shunned peer loses its stream.
+component declares. The stream to a *shunned* (temporarily banned) peer is closed.
 
 Membership datagrams are always read, but each signature in them takes a deposit of
 `forgery_verifications` tokens, all but one refunded if it verifies. Forgeries are thus expensive
 without counting as faults, which matters because an honest relay may know a different key after a
-rotation. A few unpaid batches per peer are still verified, so refutations get through.
+rotation. A few batches per peer are verified even over the limit, so that a suspected member can
+still refute the suspicion.
 """
 
 from __future__ import annotations
@@ -35,15 +36,15 @@ SPARED_BURST: Final = 8
 SPARED_REFILL_US: Final = SECOND_US
 """Time to earn one more such batch."""
 SEEKS_BURST: Final = 512
-"""Burst size for searches for unknown peers that one organisation named. A newcomer learns of a
-full cell at once.
+"""Lookups of unknown peers that one organisation can cause in a burst. It is the size of a full
+cell, because a new node learns of all its members at once.
 """
 SEEKS_REFILL_US: Final = SECOND_US // 16
 """Time to earn one more search."""
 
 
 class Metering:
-    """Applies the budgets to messages. Each component says what its messages cost."""
+    """Applies the rate limits to messages. Each component says what its messages cost."""
 
     def __init__(self, core: Core) -> None:
         self._core = core
@@ -111,11 +112,11 @@ class Metering:
             self._core.budgets.repay(sender, refund)
 
     def may_seek(self, told_by: PeerId, now: Now) -> bool:
-        """Limits the lookups of peers that `told_by` names: inventing a name costs it nothing."""
+        """Rate limits lookups of the peers that `told_by` mentions, since it can invent ids."""
         return self._seeks.take(self._core.budgets.org_of(told_by), now.monotonic_us)
 
     def malformed(self, sender: PeerId, what: str, now: Now) -> Effects:
-        """Blames the sender of a message that does not decode."""
+        """Penalises the sender of a message that does not decode."""
         self._core.budgets.blame(sender, now.monotonic_us)
         return [RefusedNews(Refusal(refusals.MALFORMED, what), sender, b"")]
 

@@ -1,6 +1,6 @@
 """Pinned streams: connections that stay open although the gossip overlay does not need them.
 
-The overlay closes streams to peers that are not its neighbours. A part that needs a particular
+The overlay closes streams to peers that are not its neighbours. A component that needs a particular
 peer pins it. The pin is announced in a datagram, so that the other side accepts the stream (or
 opens it, from behind a NAT), and is repeated on the stream in case the datagram was lost.
 """

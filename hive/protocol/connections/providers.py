@@ -5,15 +5,15 @@ half its lifetime. Beyond `provided_max` names it chooses by rendezvous hash, so
 cover all names.
 
 A name is looked up when an agent asks about an empty prefix, a body stays missing, or few
-neighbours share an interest. Peers that want everything find each other under the empty name.
-Providers are dialled and reconciled with; a false record wastes one stream.
+neighbours share an interest. Peers that want everything find each other under the empty name. This
+node dials the providers and reconciles with them; a false record wastes one stream.
 
-A namespace is published only in the DHT of its admissible set, so restricted names stay out of the
-global DHT (P7).
+A namespace that is restricted to regions is published only in the DHT of those regions, so
+restricted names stay out of the global DHT (P7).
 
-The name of a namespace that some organisation may not hold enters no DHT (P15). Its holders
-publish a record under their organisation's id instead, and read those of the holder organisations
-to meet each other; `holder_links` then chooses among the contacts.
+The name of a private namespace, one that some organisation may not hold, is never published (P15).
+Its holders publish a record under their organisation's id instead, and read those of the holder
+organisations to meet each other; `holder_links` then chooses among the contacts.
 """
 
 from __future__ import annotations
@@ -148,7 +148,7 @@ class Providers:
         """Receives the signatures of provider records, and passes them to `signed`."""
         self._wanted = wanted
         self.orgs_sought = orgs_sought
-        """The organisations whose nodes this node must meet, by the regions of a DHT."""
+        """Returns the organisations whose nodes to look up in the DHT of the given regions."""
         self._org_reads: dict[str, tuple[int, int]] = {}
         """For each organisation, when it is read next and the interval before that read."""
         self._handshakes = handshakes
@@ -240,7 +240,7 @@ class Providers:
         return dict.fromkeys([*org, *everything, *names][: self._config.provided_max])
 
     def _held(self) -> Iterator[str]:
-        """The first namespaces under each prefix that all hold. No other name enters the DHT."""
+        """The stored namespaces of this DHT that every organisation may hold, up to a limit."""
         reader, holders = self._core.reader, self._core.access.holders
         for prefix in filter(holders.is_shared, holders.prefixes(self._core.own.org)):
             yield from filter(self._belongs_here, reader.namespaces(prefix, "", _HELD_COUNT_MAX))
@@ -319,7 +319,7 @@ class Providers:
                 self._read(name, told)
 
     def _seek_orgs(self, told: Told, now: Now) -> None:
-        """Reads with exponential backoff: nodes that start together publish at different times."""
+        """Looks up organisations' nodes, and repeats with backoff to find late publishers."""
         names = [_org_name(org) for org in self.orgs_sought(self._scope.regions)]
         self._org_reads = {name: self._org_reads.get(name, (0, 0)) for name in names}
         for name, (due_at, waited_us) in self._org_reads.items():
@@ -336,7 +336,7 @@ class Providers:
         told.requests.append(RecordRequested(token, provider_key(name_digest(name))))
 
     def _first_delays(self, lacking: dict[str, None]) -> list[tuple[str, int]]:
-        """Pairs each name with its delay in checks: 1 if only bodies are missing, otherwise 0."""
+        """Pairs each name with the checks to skip before its first lookup: 1 if it is held here."""
         names = list(filter(self._may_seek, lacking))[: self._config.sought_max]
         return [(name, int(self._holds(name))) for name in names]
 

@@ -33,9 +33,9 @@ from hive.wire.version import EXTENSIONS
 SPARE_COUNT: Final = 2
 RETRY_US: Final = SECOND_US // 2
 RETRY_US_MAX: Final = 2 * SECOND_US
-"""Slow receipts can double this. A holder keeps a request for longer still (`WATCH_US`)."""
+"""The longest retry interval, doubled if receipts are slow. It must stay below `WATCH_US`."""
 SMOOTHING: Final = 8
-"""Each wait has this inverse weight in the mean wait, as in TCP's round-trip estimate."""
+"""A new sample has weight 1/8 in the moving average of waits, as in TCP's round-trip estimate."""
 WAIT_COUNT_MAX: Final = 4_096
 PIN_COUNT_MAX: Final = 32
 PIN_US: Final = 300 * SECOND_US
@@ -75,7 +75,7 @@ class ReceiptCollector(Component):
         self.placement, self._pins, self._gossip = placement, pins, gossip
         self.signer = ReceiptSigner(core, placement, gossip.wants, self._count)
         self.copied = copied
-        """Told of each receipt that counts."""
+        """Called with each valid receipt from a permitted holder."""
         self._waits: dict[Token, _Wait] = {}
         self._verifying: BoundedMap[Token, SignedReceipt] = BoundedMap(WAIT_COUNT_MAX)
         self._pinned: BoundedMap[PeerId, None] = BoundedMap(PIN_COUNT_MAX)
@@ -131,7 +131,7 @@ class ReceiptCollector(Component):
         return link is not None and link.prefixes is not None and link.wants(namespace)
 
     def classes(self, command: AwaitDurable) -> tuple[str, ...]:
-        """What the write must meet now; a policy can change during the wait."""
+        """The durability classes that the write must meet now. Policies can change mid-wait."""
         return required_classes(self.core, command.namespace, command.requested) or (LOCAL,)
 
     def _attempt(self, wait: _Wait, now: Now) -> Effects:

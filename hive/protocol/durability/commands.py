@@ -11,7 +11,7 @@ from hive.wire.ids import DeltaId
 
 @dataclass(frozen=True, slots=True)
 class CheckWrite(BackgroundCommand):
-    """May a write start? Answered by `Done` or `Declined`."""
+    """Checks that the holders can meet a write's durability. Answered by `Done` or `Declined`."""
 
     namespace: str
     requested: str = ""
@@ -27,7 +27,7 @@ class AwaitDurable(BackgroundCommand):
     requested: str
     timeout_us: int
     is_new: bool = True
-    """Whether the answer acknowledges a new write, and so needs a lease and its epoch (P6)."""
+    """Whether the answer acknowledges a new write, which needs a valid lease and epoch (P6)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +40,7 @@ class Durable(Answer):
 
 @dataclass(frozen=True, slots=True)
 class NotDurable(Answer):
-    """The wait ended first. The deltas stay stored and keep replicating."""
+    """Too few receipts arrived in time. The deltas stay stored and keep replicating."""
 
     reason: str
 
@@ -49,7 +49,7 @@ class NotDurable(Answer):
 class BackendCommitted(BackgroundCommand):
     """A second backend has synced every row of the store up to `row`. Answered by `Done`.
 
-    Row 0 only declares the backend. An empty zone is the node's.
+    Row 0 only announces that the backend exists. An empty `zone` means the node's zone.
     """
 
     backend: str
@@ -62,4 +62,4 @@ class MeasureLag(BackgroundCommand):
     """Asks connected holders how much of this node's logs they have. Answered by `Done`."""
 
     may_connect: bool = False
-    """Whether to open a stream where no connected holder would count."""
+    """Whether to connect to another holder if no connected one can confirm a namespace's writes."""

@@ -2,7 +2,8 @@
 
 A write is at risk until a holder in another region has confirmed it. If all holders share one
 region, any second copy is enough. Logs are hash chains, so one sequence number for each log records
-what is confirmed. Receipts advance it, and so do probes, which are never sent for a single write.
+what is confirmed. Storage receipts advance it. So do periodic probes, which ask holders for their
+log heads.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ class WantLogHeads(Record):
 @record("log-heads", 1, bytes_max=16_384)
 @dataclass(frozen=True, slots=True)
 class LogHeads(Record):
-    """The answer, without the logs that the sender lacks."""
+    """The answer to `WantLogHeads`: the head ids of those logs that the sender has."""
 
     ids: Ids
 
@@ -69,7 +70,7 @@ class Backlog(NamedTuple):
 
 
 class LagMonitor(Component):
-    """Answers `CheckWrite` and `MeasureLag`. It is silent unless one of them is issued."""
+    """Answers `CheckWrite` and `MeasureLag`. It sends probes only after one of these commands."""
 
     version = EXTENSIONS
     frames = (WantLogHeads, LogHeads)
@@ -81,7 +82,7 @@ class LagMonitor(Component):
         self._collector, self._placement = collector, collector.placement
         self._logs = OwnLogs(self.core)
         self._confirmed: BoundedMap[tuple[Digest, bool], int] = BoundedMap(LOG_COUNT_MAX)
-        """By log, and by whether only other regions count."""
+        """The confirmed length, keyed by log and by whether only copies in other regions count."""
         self._waiting: dict[RequestId, tuple[str, int]] = {}
         """The namespace ("" for a measurement) and deadline of each unanswered command."""
         self._unanswered: dict[PeerId, None] = {}
@@ -97,7 +98,7 @@ class LagMonitor(Component):
         return {name: heads for name, heads in found.items() if heads}
 
     def _open_heads(self, namespace: str, now: Now, count_max: int | None = None) -> list[Head]:
-        """The first logs of a namespace that are at risk. Confirmed ones are no longer tracked."""
+        """Up to `count_max` logs of a namespace that are at risk. Stops tracking confirmed ones."""
         heads = filter(None, map(self.core.reader.head, self._logs.take(namespace)))
         at_risk = [head for head, _ in islice(self._unconfirmed(heads, now), count_max)]
         self._logs.put_back(namespace, (head.chain for head in at_risk))
@@ -113,7 +114,7 @@ class LagMonitor(Component):
         return self._open_heads(namespace, now)
 
     def _sampled(self, now: Now) -> dict[str, list[Head]]:
-        """Up to one probe's worth of logs at risk, in turn."""
+        """As many logs at risk as fit into one probe, taken round-robin."""
         self._follow(now)
         self._logs.scan_some()
         found, room = {}, PAGE_COUNT
@@ -124,7 +125,7 @@ class LagMonitor(Component):
         return found
 
     def backlog(self, heads: list[Head], now: Now) -> Backlog:
-        """What is unconfirmed in some logs of one namespace."""
+        """The unconfirmed writes in these logs, which must belong to one namespace."""
         count, oldest_us = 0, now.wall_us
         for head, confirmed in self._unconfirmed(heads, now):
             count += head.sequence - confirmed
@@ -180,7 +181,7 @@ class LagMonitor(Component):
         return self.refusal(command, now) is None
 
     def refusal(self, command: CheckWrite, now: Now) -> Refusal | None:
-        """The answer to `CheckWrite` by the last measurement."""
+        """Why `CheckWrite` would be declined according to the last measurement, or None."""
         return self._unattainable(command, now) or self._excess(command.namespace, now)
 
     def _watch(self, namespace: str, now: Now) -> None:
@@ -243,7 +244,7 @@ class LagMonitor(Component):
         return effects
 
     def _witnesses(self, namespace: str, now: Now, may_connect: bool) -> list[PeerId]:
-        """Some connected holders whose copy would count."""
+        """A few connected holders to probe, in other regions if there are holders there."""
         core, remote = self.core, self._remote_holders(namespace, now)
         ranked = [p for p in self._placement.ranked(namespace, now) if not remote or p in remote]
         live = [peer for peer in ranked if self._placement.is_reachable(peer)]

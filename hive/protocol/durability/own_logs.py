@@ -1,7 +1,8 @@
-"""Tracks which of this node's logs may lack a second copy, at a cost that follows the writes.
+"""Tracks which of this node's logs may lack a second copy, without rescanning the whole store.
 
-New rows of the store add their logs. Logs from before the start are added a page at a time, or all
-at once for a namespace whose lag must be exact. The lag monitor removes what is confirmed.
+A log is added when the store gets a new row of it. Logs from before the process started are added a
+page at a time, or all at once for a namespace whose lag must be exact. The lag monitor removes what
+is confirmed.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ class OwnLogs:
         self._completed: BoundedMap[str, None] = BoundedMap(NAMESPACE_COUNT_MAX)
 
     def follow(self, epoch: object) -> None:
-        """Adds the logs with new rows. A new `epoch` starts the scan again."""
+        """Adds the logs with new rows. If `epoch` has changed, the scan restarts."""
         reader, own = self._core.reader, self._core.own.inception
         last = reader.last_row()
         if epoch != self._epoch or last - self._row > BACKLOG_COUNT_MAX:

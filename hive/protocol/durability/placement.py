@@ -107,7 +107,7 @@ class Placement:
         }
 
     def possible_copies(self, namespace: str, now: Now) -> Iterator[Copy]:
-        """Every copy that could earn a receipt if all nodes were up."""
+        """Every copy that could be confirmed by a receipt if all nodes were up."""
         for peer, copy in self.signers(namespace, now).items():
             yield copy
             for backend, zone in self.backends.get(peer) or ():
@@ -119,9 +119,9 @@ class Placement:
         return peer == self._core.own.peer or bool(known and known.is_reached and not known.is_dead)
 
     def ranked(self, namespace: str, now: Now) -> list[PeerId]:
-        """The other signers: live ones first, spread over regions and zones, then connected ones.
+        """The other signers in order of preference: live, in new zones and regions, connected.
 
-        The nearest useful holder may be in this node's region, which therefore gets its turn too.
+        This node's own region is included in the spread, because the nearest holder may be there.
         """
         core, signers = self._core, self.signers(namespace, now)
         own = signers.pop(core.own.peer, None)

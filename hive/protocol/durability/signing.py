@@ -28,7 +28,7 @@ from hive.wire.version import EXTENSIONS
 BACKEND_COUNT_MAX: Final = 4
 WATCH_COUNT_MAX: Final = 1_024
 WATCH_US: Final = 5 * SECOND_US
-"""How long a request waits for its deltas. A writer that still cares repeats it sooner."""
+"""How long a request waits for its deltas. A writer that is still waiting repeats it sooner."""
 
 _BACKEND: Final = Fields((Text(NAME_BYTES_MAX), Text(NAME_BYTES_MAX)))
 
@@ -66,7 +66,7 @@ class _Watch:
 
 
 class ReceiptSigner(Component):
-    """Answers other nodes, and this node's own collector."""
+    """Signs storage receipts for other nodes and for this node's own `ReceiptCollector`."""
 
     version = EXTENSIONS
     frames = (WantReceipt, NotSubscribed, Backends)

@@ -1,8 +1,8 @@
 """Batches of runs in ingress, and the store writes for the runs that pass.
 
-A batch waits for signature verification between steps 9 and 10. Batch and receipt signatures are
-verified once and cached; single-delta signatures are not cached. A batch of local runs then waits
-for one receipt, which several authors may share.
+A *run* is one or more consecutive deltas of a log. A batch waits for signature verification between
+steps 9 and 10. Batch and receipt signatures are verified once and cached; single-delta signatures
+are not cached. A batch of local runs then waits for one receipt, which several authors may share.
 """
 
 from __future__ import annotations
@@ -160,9 +160,7 @@ class Committer:
     view: View
 
     def admit(self, judgement: Judgement, state: State, run: Run) -> list[Write]:
-        """Adds a run to the overlay, charges its quota if a peer sent it, and returns
-        its writes.
-        """
+        """Adds a run to `PendingStore` and returns its writes. Charges quota for a peer's run."""
         if not judgement.is_own and judgement.leaf is not None:
             self._count(run, state, judgement.leaf.org)
         store = self.view.store
@@ -194,7 +192,7 @@ class Committer:
         return [PutDelta(delta, State.LIVE, is_repair=True), *forgets]
 
     def _count(self, run: Run, state: State, org: Inception) -> None:
-        """Charges a peer's run to the quota. A void that becomes live is charged for its body."""
+        """Charges a peer's run to the quota. A void delta that becomes live pays for its body."""
         store, quotas, id = self.view.store, self.view.quotas, run.ids[0]
         if not store.holds(run):
             quotas.charge(org, run)
@@ -210,7 +208,7 @@ class Committer:
             (quotas.refund if is_back else quotas.charge)(org, judgement.run)
 
     def store(self, token: Token, writes: Sequence[Write], runs: Sequence[Run]) -> list[Output]:
-        """The output that stores a batch's writes. Marks its runs as submitted in the overlay."""
+        """The output that stores a batch's writes. Marks them as submitted in `PendingStore`."""
         if not writes:
             return []
         self.view.store.mark_submitted(token, runs)

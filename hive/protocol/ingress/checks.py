@@ -60,7 +60,7 @@ from hive.wire.ids import RecordId
 
 
 def session_is_live(judgement: Judgement, view: View) -> Verdict | None:
-    """Deferred arrivals pass: their session was live when the bytes arrived."""
+    """The sender is connected. A deferred arrival passes, because it was checked on receipt."""
     arrival = judgement.arrival
     if arrival.sender is None or arrival.was_let_in or view.sessions(arrival.sender):
         return None
@@ -83,7 +83,7 @@ def is_within_budget(judgement: Judgement, view: View) -> Verdict | None:
 
 
 def signatures_are_paid(judgement: Judgement, view: View) -> Verdict | None:
-    """Step 0 charged for one signature before decoding. This charges for a run's others."""
+    """Charges for a run's remaining signatures. Step 0 charged for one before decoding."""
     sender, more = judgement.arrival.sender, judgement.run.signature_count - 1
     if sender is None or judgement.is_charged:
         return None
@@ -96,7 +96,7 @@ def signatures_are_paid(judgement: Judgement, view: View) -> Verdict | None:
 
 
 def log_is_open(judgement: Judgement, view: View) -> Verdict | None:
-    """A log cannot be extended until the last batch of its cut has been submitted."""
+    """A log that is being truncated cannot be extended until the last batch is submitted."""
     run, store = judgement.run, view.store
     if not store.cuts.is_closed(run.chain):
         return None
@@ -112,7 +112,7 @@ def log_is_open(judgement: Judgement, view: View) -> Verdict | None:
 
 
 def is_within_quota(judgement: Judgement, view: View) -> Verdict | None:
-    """The author's organisation has room. A stored delta needs none, unless a void gains a body."""
+    """The author's organisation has quota left. A stored delta is charged only for a new body."""
     leaf, run, store = judgement.leaf, judgement.run, view.store
     if leaf is None:
         return None
@@ -134,7 +134,8 @@ def namespace_is_well_formed(judgement: Judgement, view: View) -> Verdict | None
 def policy_is_known(judgement: Judgement, view: View) -> Verdict | None:
     """A delta with a lease was written under a policy, which may not have arrived here yet.
 
-    Older deltas wait while the log is fetched, or agents could read them before their policy came.
+    All deltas from peers wait while the governance log is being fetched. Otherwise agents could
+    read them before their policy arrives.
     """
     header = judgement.header
     if not judgement.is_own and view.access.policies.is_syncing():
@@ -254,7 +255,10 @@ def leaf_covers(judgement: Judgement, view: View) -> Verdict | None:
 
 
 def organisation_may_hold(judgement: Judgement, view: View) -> Verdict | None:
-    """This organisation may hold it (P15). Not the sender's fault: protocol 4 does not filter."""
+    """This organisation may hold the namespace (P15).
+
+    The sender is not penalised, because nodes of protocol 4 do not filter by organisation.
+    """
     if view.access.is_holder(judgement.header.namespace):
         return None
     return Refusal(refusals.NOT_A_HOLDER)
@@ -494,7 +498,7 @@ def policy_allows(judgement: Judgement, view: View) -> Verdict | None:
 
 
 def durability_is_met(judgement: Judgement, view: View) -> Verdict | None:
-    """A class that this node does not offer refuses the write, rather than promising less."""
+    """Refuses a write whose policy requires a durability class that this node lacks."""
     if judgement.is_own and judgement.header.lease:
         for policy in view.access.policies.of(judgement.header.namespace).in_force:
             for name in policy.durability:
@@ -598,9 +602,7 @@ class Ingress:
         return judgement, verdict
 
     def conclude(self, judgement: Judgement, now: Now) -> Verdict:
-        """Runs steps 10–13, after repeating 5–9 if trust, quarantine or policy
-        changed meanwhile.
-        """
+        """Runs steps 10–13, after repeating 5–9 if trust, quarantine or policy has changed."""
         judgement.now = now
         if judgement.snapshot != self.view.snapshot:
             judgement.void = None

@@ -247,7 +247,7 @@ class LocalBatches:
         return self._ingress.acknowledge(judgement)
 
     def _withdraw(self, judgements: Sequence[Judgement]) -> None:
-        """Removes runs that will not be stored from the overlay, and refunds their quota."""
+        """Removes runs that will not be stored from `PendingStore`, and refunds their quota."""
         self._ingress.view.store.withdraw([judgement.run for judgement in judgements])
         for judgement in judgements:
             self._committer.charge(judgement, is_back=True)

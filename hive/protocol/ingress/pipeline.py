@@ -120,7 +120,7 @@ class IngressPipeline:
         )
 
     def dry_run(self, run: Run, now: Now) -> Refusal | None:
-        """What would refuse a local run once it is signed. This admits nothing."""
+        """Why a local run would be refused once it is signed, or None. Nothing is admitted."""
         judgement, verdict = self._ingress.begin(Arrival(run.envelope, None), now)
         if isinstance(verdict, Passed):
             judgement.is_signed = True
@@ -165,7 +165,7 @@ class IngressPipeline:
         return self._drain(now)
 
     def policy_changed(self, now: Now) -> list[Output]:
-        """Deltas that waited for an epoch or an approval are judged again."""
+        """Rechecks the deltas that waited for a policy epoch or an approval."""
         return self.records_admitted((_POLICY,), now)
 
     def ticked(self, now: Now) -> list[Output]:
@@ -215,7 +215,8 @@ class IngressPipeline:
     def _conclude(self, batch: IngressBatch, now: Now) -> list[Output]:
         """Runs steps 10–13 on a batch from peers.
 
-        A fork splits the batch's write, because later deltas may continue the log from the cut.
+        At a fork, the writes so far are stored separately, because later deltas of the batch may
+        continue the truncated log.
         """
         done: list[Output] = []
         outputs: list[Output] = []
@@ -318,7 +319,7 @@ class IngressPipeline:
         return [RecordsMissing(sender, tuple(wanted))] if wanted else []
 
     def _fork(self, judgement: Judgement, other: DeltaId) -> list[Output]:
-        """Handles a conflict. A fork is cut at once, so that no pending delta builds on it."""
+        """Handles two deltas at one position. A fork truncates the log at once, in memory too."""
         held = self._view.store.delta(other)
         if held is None or judgement.leaf is None:
             return []
@@ -361,9 +362,10 @@ class IngressPipeline:
     def _displace(self, judgement: Judgement) -> list[Output]:
         """Cuts the log so that a later key generation's delta replaces an earlier one's.
 
-        This needs no seal. Otherwise a thief of the old key, or a peer that withholds the seal,
-        could keep replicas different forever. It also means that an agent which continues through a
-        node's new key, after a seal cut its log, has not forked.
+        This does not wait for the old key's revocation and its seal. Otherwise a thief of the old
+        key, or a peer that withholds the revocation, could keep replicas different forever. It also
+        lets an agent continue a sealed log through the node's new key without that counting as a
+        fork.
         """
         chain, last = judgement.run.chain, judgement.run.first.sequence - 1
         self._view.store.truncate(chain, last)
@@ -405,7 +407,7 @@ def _generations(leaf: Chain | None, writer: Chain | None) -> tuple[int, int] | 
 
 
 def _kept(run: Run, verdict: Verdict) -> Run:
-    """The run as it is stored and forwarded: for a void, only the header."""
+    """The run as it is stored and forwarded: for a void delta, only the header."""
     return alone(replace(run.opening, body=b"")) if isinstance(verdict, Voided) else run
 
 

@@ -1,7 +1,7 @@
 """The inputs and verdicts of the ingress checks.
 
 An arrival is a run: one delta, or several of one log that were signed and admitted together. A
-verdict covers the whole run. If its deltas may differ, a check returns `Parted` and each is judged
+verdict covers the whole run. If its deltas may differ, a check returns `Parted` and each is checked
 alone.
 """
 
@@ -53,8 +53,9 @@ class IngressConfig:
 class Arrival:
     """An undecoded run submitted to ingress. `sender` is None for a local write.
 
-    `is_charged` means that the sender already paid, before the arrival was deferred. `was_let_in`
-    means that it is being rechecked, so the sender's stream may have closed since.
+    `is_charged` means that the sender's rate limit was already charged, before the arrival was
+    deferred. `was_let_in` means that it is being rechecked, so the sender's stream may have closed
+    since.
     """
 
     untrusted: bytes
@@ -111,7 +112,7 @@ LACKS: Final = {
     Lack.CROWDED: refusals.CROWDED,
     Lack.SHUNNED: refusals.SHUNNED,
 }
-"""The refusal reason of step 0 for each way in which a payment can fail."""
+"""The refusal reason of step 0 for each way in which `Budgets.pay` can fail."""
 
 
 @dataclass(slots=True)
@@ -152,7 +153,7 @@ class Judgement:
 
     @property
     def is_charged(self) -> bool:
-        """Whether the sender has paid in full, so that a recheck after deferral is free."""
+        """Whether the sender was charged in full, so that a recheck after deferral is free."""
         return self.arrival.is_charged or self.is_paid_in_full or self.run.signature_count == 1
 
     @property

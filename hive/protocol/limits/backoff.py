@@ -15,7 +15,7 @@ from hive.wire.randomness import Stream
 K = TypeVar("K", bound=Hashable)
 
 FORGIVEN_MULTIPLE: Final = 4
-"""The delay resets to the shortest after this many times the last delay without an attempt."""
+"""The delay resets to the shortest if no attempt is made for this multiple of the last delay."""
 _JITTER_DIVISOR: Final = 4
 
 
@@ -26,9 +26,7 @@ class _Pause(NamedTuple):
 
 
 class Backoff(Generic[K]):
-    """A delay per name that doubles from `first_us` to `longest_us`, for up to
-    `names_max` names.
-    """
+    """A delay per name (at most `names_max`) that doubles from `first_us` to `longest_us`."""
 
     def __init__(self, first_us: int, longest_us: int, names_max: int, stream: Stream) -> None:
         self._first_us = first_us

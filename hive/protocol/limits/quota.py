@@ -76,9 +76,7 @@ class QuotaConfig:
 
 @dataclass(slots=True)
 class Count:
-    """An organisation's usage in one namespace or in total. `bytes_count` includes
-    `forget_bytes`.
-    """
+    """An organisation's usage in a namespace or in total. `bytes_count` includes `forget_bytes`."""
 
     bytes_count: int = 0
     forget_bytes: int = 0
@@ -115,7 +113,7 @@ class StorageQuotas:
         self._totals: dict[Inception, Count] = {}
         self._record_bytes: dict[Inception, int] = {}
         self.cut_off_bytes: dict[bytes, int] = {}
-        """What each organisation's cut-off deltas take. Forking must not free its share."""
+        """What each organisation's cut-off deltas take. They still count against its share."""
         self._usage = Usage(0, 1)
         self._org_count = 1
         self._since_usage = 0
@@ -242,7 +240,7 @@ class StorageQuotas:
         self._record_removal(org, delta.header.namespace, row, released)
 
     def move(self, held: Held) -> None:
-        """Removes a delta from the checkpoint because it gets a new row, which a start recounts."""
+        """Removes a delta from the checkpoint, because `recover` will count its new row."""
         org = self._org_of(RecordId(held.delta.header.leaf))
         if org is not None:
             moved = _counted(held.delta, size_of(held.delta), is_whole=True)

@@ -8,7 +8,8 @@ debt must wait.
 Each account has a health score in permille that scales its refill rate and burst. Sender faults
 lower it and time restores it. A fault counts one tenth against the organisation and subnet, whose
 health stays above a quarter so that one bad peer cannot starve the others. A peer below the minimum
-health is shunned: its streams are closed for a while, then it is on probation.
+health is *shunned* (banned): its streams are closed for a while, and it then restarts with low
+health.
 
 Full, healthy accounts are dropped, so idle contacts cost no memory.
 """
@@ -34,7 +35,7 @@ _REFILL_US_MIN: Final = 1_000
 
 
 class Lack(Enum):
-    """Why a payment failed. Each value maps to a refusal reason of step 0."""
+    """Why `Budgets.pay` failed. Each value maps to a refusal reason of step 0."""
 
     OVER_BUDGET = "the peer's own account lacks"
     CROWDED = "the account of its organisation or subnet lacks"
@@ -257,7 +258,8 @@ class Home(NamedTuple):
 class Budgets:
     """The accounts of peers, of their organisations and of their subnets.
 
-    `spared` is this node, which is never penalised: a faulty bundle is not its importer's fault.
+    `spared` is this node's id. It is never penalised, although imported bundles name it as their
+    sender and may be faulty.
     """
 
     def __init__(
@@ -381,7 +383,7 @@ class Budgets:
             account.weaken(share, max(_GROUP_HEALTH_MIN, self._config.health_permille_min))
         if own.health < self._config.shun_below_permille:
             own.shunned_until = now + self._config.shun_us
-            own.health = 2 * self._config.shun_below_permille  # on probation
+            own.health = 2 * self._config.shun_below_permille  # a few more faults ban it again
             self._newly_shunned.append(peer)
 
     def newly_shunned(self) -> list[PeerId]:

@@ -1,9 +1,9 @@
 """Keeps the deltas that a cut removes from a log, until a deliberate erasure destroys them (P17).
 
-Every cut is stamped with its time, so the store keeps the bodies. They are erased when the keep
-period ends, when retention or residency requires it, or when any version or copy of the memory is
-forgotten. A forget of an original also applies to its restored copies, in whatever order they
-arrive.
+A *cut* truncates a log after a fork or a revocation. The store keeps the removed deltas, with the
+time of the cut. Their bodies are erased when the keep period ends, when retention or residency
+requires it, or when any version or copy of the memory is forgotten. A forget of an original also
+applies to its restored copies, in whatever order they arrive.
 
 These erasures are derived from durable state: immediately after the write that causes them, and
 again by a periodic sweep, which covers crashes and failed writes.
@@ -56,8 +56,9 @@ def must_leave(core: Core, namespace: str) -> bool:
 def restored_copies(core: Core, origin: DeltaId, like: Header | None = None) -> list[Held]:
     """The copies of a delta that are in logs, oldest first.
 
-    Anybody can name an origin, so only copies in the namespace and by the organisation of `like`
-    count. It defaults to the original's header; if that is unknown, the caller must check them.
+    Any delta can claim to be a copy, so only copies in the namespace and by the organisation of
+    `like` count. It defaults to the original's header; if that is unknown, the caller must check
+    them.
     """
     if not (ids := core.reader.copies_of(origin)):
         return []
@@ -105,7 +106,7 @@ class CutOffKeeper:
         self._to_check: dict[DeltaId, None] = {}
 
     def keeping(self, writes: tuple[Write, ...]) -> tuple[Write, ...]:
-        """The writes, with the time on every cut but those of a residency handover."""
+        """Sets `keep_at_ms` on each `Truncate`, except in namespaces that this node must erase."""
         return tuple(
             [self._stamped(each) if isinstance(each, Truncate) else each for each in writes]
         )
@@ -126,7 +127,7 @@ class CutOffKeeper:
         return max(kept.cut_at_ms, kept.delta.header.hlc >> 16) + self._config.cut_off_keep_ms
 
     def is_restorable(self, kept: CutOff) -> bool:
-        """Whether it has its body and no erasure of it is due."""
+        """Whether a cut-off delta has its body and is not due to be erased."""
         return bool(kept.delta.body) and self._erasure_of(kept, ()) is None
 
     def _erasure_of(self, kept: CutOff, erased: Container[DeltaId]) -> Write | None:
@@ -139,7 +140,7 @@ class CutOffKeeper:
         return DropBody(kept.delta.id) if is_due else None
 
     def _goes_alone(self, kept: CutOff) -> bool:
-        """Whether it has expired or was dropped. Neither affects its later versions."""
+        """Whether a cut-off delta expired or was dropped by id. Neither erases later versions."""
         header = replace(kept.delta.header, kind=Kind.MEMORY)  # a cut-off forget can be dropped
         is_dropped = self._is_named_by_forget(drop_target(kept.delta.id), header)
         return is_dropped or self._expiry.has_ended(kept.delta.header)
@@ -158,9 +159,10 @@ class CutOffKeeper:
         )
 
     def _reuses_key(self, kept: CutOff, replaced: DeltaId) -> bool:
-        """Whether it is a put that was signed after every forget of the version it replaces.
+        """Whether `kept` is a keyed memory signed after every forget of the version it replaces.
 
-        Had its author known of the forget, the put would have started a new memory under the key.
+        Such a write is kept: had its author seen the forget, it would have begun a new memory under
+        the same key.
         """
         core, signed_ms = self._core, first_signed_ms(kept.delta.header)
         forgets = [header_of(core, each.forgetting) for each in core.reader.forgets_of(replaced)]
@@ -177,7 +179,7 @@ class CutOffKeeper:
         return any(each.binds(header, core.trust.org_of) for each in core.reader.forgets_of(id))
 
     def _is_forgotten_version(self, id: DeltaId, of: Header, erased: Container[DeltaId]) -> bool:
-        """Whether the version before `of` is forgotten. Its author may not have known `of`."""
+        """Whether `id`, the version that `of` replaces, is forgotten, perhaps concurrently."""
         held, kept = self._core.reader.delta(id), self._core.reader.cut_off(id)
         if held is not None and held.state is State.FORGOTTEN:
             return _are_peers(self._core, of, held.delta.header)
@@ -190,7 +192,7 @@ class CutOffKeeper:
         return is_erased and is_peer and not self._goes_alone(kept)
 
     def _inherited_forget(self, copy: DeltaId, header: Header) -> Forget | None:
-        """A forget of an origin, redirected to its copy, if it had authority over the origin."""
+        """The original's forget, retargeted at its restored copy, if it had the authority."""
         org_of = self._core.trust.org_of
         for origin in origins_of(header):
             for forget in self._core.reader.forgets_of(origin.id):
@@ -224,7 +226,7 @@ class CutOffKeeper:
         return tuple(ids)
 
     def stored(self, affected: Sequence[DeltaId]) -> None:
-        """Forgets of these ids, or these copies, are durable."""
+        """Queues the ids from `affected_by` for `consequences`, once their writes are durable."""
         reader = self._core.reader
         if affected and (reader.cut_off_ids(b"", 1) or reader.restored_pairs(1)):
             self._to_check.update(dict.fromkeys(affected))
@@ -266,7 +268,7 @@ class CutOffKeeper:
         return self._is_sweep_requested or bool(self._after or self._after_pair)
 
     def request_sweep(self) -> None:
-        """Begins a pass, after the one that is under way."""
+        """Requests a new pass, which starts when the current one has ended."""
         self._is_sweep_requested = True
 
     def hurry(self) -> None:

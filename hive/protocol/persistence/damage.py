@@ -1,4 +1,4 @@
-"""Finds entries of a store that are damaged or missing, by checking them as ingress once did.
+"""Finds entries of a store that are damaged or missing, by repeating the checks of ingress.
 
 The time index lists every delta, and each delta names the one before it. So a delta that is
 damaged, or gone from all tables, still has a known id and can be asked for. The checks use only the
@@ -29,7 +29,7 @@ from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest, FederationId, RecordId
 from hive.wire.schema import Record
 
 DAMAGE_COUNT_MAX: Final = 65_536
-"""Of each kind in one scan. The next scan finds the rest."""
+"""The most findings of each kind in one scan. The next scan finds the rest."""
 PAGE: Final = 64
 _CACHE_COUNT: Final = 1_024
 _FORGED: Final = (Reason.FORGED_SIGNATURE, Reason.FOREIGN_SIGNATURE, Reason.THRESHOLD_NOT_MET)
@@ -95,12 +95,12 @@ class Inspector:
             return False
 
     def _is_signed(self, record: bytes, label: str, subject: bytes, signature: bytes) -> bool:
-        """Without the signer's record, that record is noted as the damage."""
+        """Verifies a signature. If the signer's record is missing, notes that and passes."""
         key = getattr(getattr(self.record(RecordId(record)), "record", None), "key", None)
         return not isinstance(key, PublicKey) or self._verify(key, label, subject, signature)
 
     def is_intact(self, held: Held | None) -> bool:
-        """Whether an entry is what was written, and has its effect. It may lack its body."""
+        """Whether an entry is unaltered, indexed and, if a forget, applied. It needs no body."""
         if held is None or not self.is_genuine(held.delta):
             return False
         delta = held.delta
@@ -133,7 +133,7 @@ def has_true_body(delta: Delta) -> bool:
 
 
 def is_in_log(reader: StoreReader, id: DeltaId, at: Location) -> bool:
-    """Whether a delta is listed, or named by its head or its successor: it was not cut off."""
+    """Whether a delta is still in its log: it is indexed, or a head or successor refers to it."""
     if reader.has(id):
         return True
     head, following = reader.head(at.chain), reader.chain_slice(at.chain, at.sequence + 1, 1)

@@ -27,13 +27,13 @@ DEADLINES_META: Final = "expiry-deadlines"
 BLOCK_ROWS: Final = 1_024
 RETRY_MS_MIN: Final = 1_000
 VERSION_COUNT_MAX: Final = 4_096
-"""Earlier versions that one expiry erases. A sweep starts no further walk after reading so many."""
+"""Earlier versions that one expiry erases. After reading this many, a sweep defers the rest."""
 
 _ENTRY: Final = struct.Struct(">QQ")
 
 
 def may_expire(core: Core, leaf: Chain, region: str, at_ms: int, earlier: Header) -> bool:
-    """Whether an agent's expiry erases an earlier version: it must be free to forget that."""
+    """Whether a memory's expiry erases an earlier version: only if its agent may forget that."""
     name, action = earlier.namespace, FORGET_OWN if earlier.author == leaf.identity else FORGET_ANY
     if not leaf.allows(action, name, region, at_ms):
         return False
@@ -58,7 +58,7 @@ class Deadlines:
         self._walked_count = 0
 
     def note_write(self) -> None:
-        """An expiring memory is being stored. Until then, new rows need not be read."""
+        """Records a write of an expiring memory. Until there is one, sweeps skip new rows."""
         self._has_writes = True
 
     def reload(self) -> None:
@@ -110,7 +110,7 @@ class Deadlines:
             self._unseen_row, self._is_loaded = self._core.reader.last_row(), True
 
     def _expired_among(self, rows: Iterable[Held], now_ms: int) -> list[DeltaId]:
-        """Also schedules the rows that must be read again."""
+        """The ids whose bodies must be dropped now. Also schedules the rows to read again later."""
         reader, found = self._core.reader, dict[DeltaId, Held]()
         expiring = [held for held in rows if expires_at_ms(held.delta.header)]
         self._walked_count = 0
@@ -135,7 +135,11 @@ class Deadlines:
         return earlier is None or earlier.state is not State.LIVE or is_dropped(reader, earlier)
 
     def _add_earlier_versions(self, expired: Held, found: dict[DeltaId, Held]) -> bool:
-        """Returns False if one of them or a trust record has not arrived, or the sweep is full."""
+        """Adds to `found` the earlier versions that expire with `expired`.
+
+        Returns False if a retry is needed: a version or a trust record has not arrived, or this
+        sweep has reached `VERSION_COUNT_MAX`.
+        """
         core, header = self._core, expired.delta.header
         pending = list(replaced_by(header))
         if not pending or expired.state is not State.LIVE or not expired.delta.receipt:

@@ -1,4 +1,4 @@
-"""Erasure receipts: a holder's signed statement that a delta's body has left its files.
+"""Erasure receipts: a holder's signed statement that it erased a delta's body from its files.
 
 Receipts are requested directly from each holder and never relayed. Both the question and the answer
 name a delta, so both pass `AccessPolicy.may_hold` (P7, P15).
@@ -80,7 +80,7 @@ class ErasureReport(Record):
 
 @dataclass(frozen=True, slots=True)
 class AskHolder(Command):
-    """Asks one node, which may be this one, about a stored delta."""
+    """Asks one node, which may be this one, whether it has erased a stored delta."""
 
     peer: PeerId
     held: Held
@@ -89,7 +89,7 @@ class AskHolder(Command):
 
 @dataclass(frozen=True, slots=True)
 class HolderAnswer(Answer):
-    """`state` is a `Progress` in lower case or why there is none. A receipt has been verified."""
+    """`state` is a `Progress` name in lower case, or an error. Any `receipt` is verified."""
 
     state: str
     receipt: ErasureReceipt | None = None
@@ -98,7 +98,7 @@ class HolderAnswer(Answer):
 
 
 def erasable(reader: StoreReader, id: DeltaId) -> Held | None:
-    """A delta in a log or cut off, with the row that tracks its last bytes in the files."""
+    """Finds a delta in a log or cut off, with the row by which its erasure is tracked."""
     held, kept = reader.delta(id), reader.cut_off(id)
     if kept is None or (held is not None and not kept.delta.body and not kept.row):
         return held

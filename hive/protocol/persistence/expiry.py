@@ -1,12 +1,12 @@
 """Removes the bodies of deltas whose retention period or own expiry has passed.
 
 A delta expires at its signed time plus the namespace's retention, or at the time in its header
-(`hive.memory.expiry`). Its body then leaves the store and the indexes, and is neither kept nor
-requested again. Header, proof and receipt stay, so the log remains verifiable and replica digests
-agree whatever the clocks say. Forgets never expire.
+(`hive.memory.expiry`). Its body is then removed from the store and the indexes, and is neither kept
+nor requested again. Header, proof and receipt stay, so the log remains verifiable and replica
+digests agree whatever the clocks say. Forgets never expire.
 
-Removal is irreversible, so a peer that is not fresh, or whose clock is ahead, waits. Extending
-retention restores nothing.
+Removal is irreversible, so it is postponed while the node lacks recent freshness statements or they
+show that its clock is ahead. Extending retention restores nothing.
 """
 
 from __future__ import annotations
@@ -87,7 +87,7 @@ class Expiry:
         return header.kind != Kind.FORGET and self._is_over(header)
 
     def is_hidden(self, header: Header) -> bool:
-        """Whether answers leave a delta out. Its own expiry counts even with a doubtful clock."""
+        """Whether reads omit a delta. Its own expiry applies even if the clock is not trusted."""
         return self.has_ended(header) or has_expired(header, self.wall_us // MILLISECOND_US)
 
     def expired_up_to_ms(self, namespace: str) -> int:
@@ -138,9 +138,7 @@ class Expiry:
                 return []
 
     def ended_of(self, run: Run) -> list[Delta]:
-        """The expired deltas of a run. Timestamps increase along it, so the first is
-        checked first.
-        """
+        """The expired deltas of a run. Its first delta is the oldest, so that is checked first."""
         if not (self._is_over(run.first) or has_expiring(run)):
             return []
         return [delta for delta in run.deltas if self.has_ended(delta.header)]
@@ -190,9 +188,7 @@ class Expiry:
         return writes
 
     def _in_turn(self) -> list[str]:
-        """The namespaces with a retention period, starting after the one where the last sweep
-        ended.
-        """
+        """The namespaces with a retention period, starting after where the last sweep stopped."""
         names = [name for name in self._core.reader.namespaces() if self._life_us(name)]
         return sorted(names, key=lambda name: (name <= self._left_off, name))
 

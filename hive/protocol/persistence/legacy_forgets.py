@@ -1,13 +1,14 @@
 """Convergence on memories that one organisation erased for another under protocol 4.
 
-Such a forget has no authority now, so a node that joins later would wait for the erased body for
-ever. Nothing in the forget proves that it was carried out: its date is its author's claim. The
-proof is a witness. A node that serves the erased header says that it erased the body, and is
-believed if it belongs to the organisation that wrote the memory. A node of the receiver's own
-organisation is believed too, but only about a body that the receiver does not have.
+Protocol 4 let one organisation forget another's memories, and later protocols do not. A node that
+joins later would therefore wait for the erased body for ever. The forget itself does not prove that
+it was applied under protocol 4, because its author chose its date. So a node that serves the
+bodiless header also states that it erased the body. The receiver accepts that from a node of the
+organisation that wrote the memory. It also accepts it from its own organisation, but only if it
+lacks the body.
 
-Believing any other witness would let it erase foreign memories at will. The author's nodes note
-such a claim for `hive doctor`, so that their operator can decide.
+Accepting it from other nodes would let them erase any organisation's memories. The author's nodes
+record such a claim for `hive doctor`, so that their operator can decide.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ class AlreadyErased(Record):
 
 
 class LegacyForgets(Component):
-    """Sends and judges `AlreadyErased`."""
+    """Sends and checks `AlreadyErased`."""
 
     version = EXTENSIONS
     frames = (AlreadyErased,)

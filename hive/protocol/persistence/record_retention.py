@@ -27,9 +27,7 @@ KEPT_COUNT_MAX: Final = 16_384
 """Ids of stored records that are cached. For any other id, the store is read."""
 LATE_COUNT_MAX: Final = 4_096
 LATE_BYTES_MAX: Final = 8 * 1024 * 1024
-"""Limit on recently admitted records, kept in case the trust state evicts one that a
-delta needs.
-"""
+"""Limit on the recent records kept in case the trust state evicts one that a delta needs."""
 
 
 class RecordRetention:
@@ -45,7 +43,7 @@ class RecordRetention:
         )
 
     def dropped(self, org: bytes, signed: Signed[Record]) -> None:
-        """A delta that cites the record may be between its checks and the store."""
+        """Caches a record that the trust state evicted, because a delta in ingress may cite it."""
         if signed.id not in self._kept:
             self._recent.pop(signed.id)
             self._recent.put(org, signed.id, signed, len(signed.body))
@@ -69,9 +67,7 @@ class RecordRetention:
         return []
 
     def _is_kept_at_once(self, signed: Signed[Record]) -> bool:
-        """False only for other organisations' node, agent and session records, which
-        are unbounded.
-        """
+        """False only for other organisations' node, agent and session records (unbounded kinds)."""
         core, record = self._core, signed.record
         if not isinstance(record, NodeRecord | AgentRecord | SessionRecord):
             return True
@@ -85,9 +81,7 @@ class RecordRetention:
             self._core.quotas.charge_record(org, len(signed.to_bytes()))
 
     def stored(self, brought: Iterable[PutRecord]) -> None:
-        """Marks records as durable. Any earlier, and a delta could be stored without
-        its records.
-        """
+        """Marks records as durable. Marking earlier could leave a delta without its records."""
         for write in brought:
             if write.id in self._committing:
                 del self._committing[write.id]
@@ -95,7 +89,7 @@ class RecordRetention:
                 self.charge(parse_untrusted(write.envelope))
 
     def refused(self, brought: Iterable[PutRecord]) -> None:
-        """Forgets records whose write failed."""
+        """Stops tracking records whose write failed, so that they can be added again."""
         for write in brought:
             self._committing.pop(write.id, None)
 

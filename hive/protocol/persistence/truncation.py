@@ -1,8 +1,9 @@
 """Works out which stored deltas a revocation removes.
 
-Each affected log is cut at the first position that the revocation excludes, so that early peers
-agree with late joiners (P9). Logs are read from the sealed position on. The affected logs are an
-agent's, those written through a node, or, for an issuer or organisation, all that may belong to it.
+Each affected log is cut at the first position that the revocation excludes, so that nodes agree
+whether the deltas or the revocation arrived first (P9). Logs are read from the sealed position on.
+The affected logs are an agent's, those written through a node, or, for an issuer or organisation,
+all that may belong to it.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ class Truncation:
         return self._after(signed, self._heads)
 
     def all_cuts(self) -> list[Write]:
-        """The cuts of all revocations, for a store that may predate some of them."""
+        """The cuts that all known revocations require, for a store that may lack some of them."""
         revocations, heads = self._core.trust.records_of(RevocationRecord), cache(self._heads)
         return [cut for signed in revocations for cut in self._after(signed, heads)]
 
@@ -59,8 +60,11 @@ class Truncation:
         return cuts
 
     def _is_spared(self, record: RevocationRecord, head: Head) -> bool:
-        """An expelled organisation keeps its private logs. The root's holders could not list them
-        in the seal, because they never held them (P15)."""
+        """Whether this is a private log of this organisation, and the root has expelled it.
+
+        Such logs stay valid here. The root holders never held them (P15), so they could not list
+        them in the seal.
+        """
         core, signer = self._core, self._core.trust.signed(RecordId(record.signer_record))
         is_by_root = signer is not None and isinstance(signer.record, RootRecord)
         is_expelled = is_by_root and record.subject == core.own.org

@@ -48,9 +48,7 @@ from hive.wire.ids import DeltaId, Digest, RecordId
 OBSERVE_INTERVAL_US: Final = SECOND_US
 """Time between checks of how full the store is."""
 AWAITED_COUNT_MAX: Final = 4_096
-"""Forgets remembered for targets not yet stored, so that their bodies are not charged
-on arrival.
-"""
+"""Forgets remembered for targets that have not arrived, so that those bodies are not charged."""
 _PAGE: Final = 256
 _NO_END: Final = 2**64
 
@@ -75,9 +73,7 @@ class WriteQueue(Component):
         self._merged: dict[Token, tuple[Token, ...]] = {}
         self._retry_writes: dict[Token, tuple[Write, ...]] = {}
         self._added_records: dict[Token, tuple[PutRecord, ...]] = {}
-        """Records added for the deltas that need them. Not retried: a resent delta adds
-        them again.
-        """
+        """Trust records stored with deltas. Not retried: a resent delta adds them again."""
         self._retries: list[Write] = []
         self._sweeps: dict[Token, None] = {}
         self._cut_token: Token | None = None
@@ -85,7 +81,7 @@ class WriteQueue(Component):
         self._erased: dict[DeltaId, Token] = {}
         """Bodies whose erasure is being committed, so that each is refunded only once."""
         self._cut_from: dict[Digest, tuple[int, Token]] = {}
-        """Likewise for logs: the first position that a cut in progress removes."""
+        """The first position that each cut in progress removes, to avoid a second refund."""
         self._awaited: BoundedMap[tuple[DeltaId, bytes], Forget] = BoundedMap(AWAITED_COUNT_MAX)
         """Forgets whose targets have not arrived, by target and the author or organisation they
         cover.
@@ -97,7 +93,7 @@ class WriteQueue(Component):
         self._observe_at = 0
 
     def store(self, token: Token, writes: tuple[Write, ...]) -> Store:
-        """Builds a `Store`, with the records, notes and expiries that the writes require."""
+        """Builds a `Store`, adding the trust records, metadata and body removals it needs."""
         return self._store(token, self.core.pending.cuts.without_deferred(writes))
 
     def _store(self, token: Token, writes: tuple[Write, ...]) -> Store:
@@ -119,7 +115,7 @@ class WriteQueue(Component):
         return Store(token, brought + writes)
 
     def _changed_by(self, writes: Sequence[Write]) -> tuple[Change, ...]:
-        """The changes to report to reconciliation, one per leaf bucket touched."""
+        """The changes to report to reconciliation, one for each leaf of its digest tree."""
         changes: dict[Change, None] = {}
         leaves: dict[tuple[str, int], Hlc] = {}
         forked: dict[Digest, str] = {}
@@ -211,9 +207,7 @@ class WriteQueue(Component):
             self._cut_from = {chain: cut for chain, cut in cuts if cut[1] not in tokens}
 
     def failed(self, merged: Token) -> tuple[Token, ...]:
-        """Handles a failed store: queues the writes that must be retried, and returns
-        its tokens.
-        """
+        """Handles a failed store: queues the writes to retry, and returns the merged tokens."""
         tokens = self._merged.pop(merged, (merged,))
         if any(token in self._sweeps for token in tokens):
             self.expiry.reset_sweep()
@@ -266,9 +260,7 @@ class WriteQueue(Component):
         quotas.cut_off_bytes = reader.cut_off_bytes()
 
     def _release(self, writes: Sequence[Write], token: Token) -> None:
-        """Adjusts quotas: refunds forgets and cuts, and charges bodies that follow
-        their headers.
-        """
+        """Refunds the quota for forgets and cuts, and charges for bodies that arrive late."""
         reader, quotas = self.core.reader, self.core.quotas
         for write in writes:
             match write:
@@ -392,7 +384,7 @@ def _must_retry(write: Write) -> bool:
 
 
 def _leaves_of(run: Run) -> dict[tuple[str, int], Hlc]:
-    """The leaf buckets that a run touches, usually one, each with a timestamp in it."""
+    """The digest tree leaves that a run touches, usually one, each with a timestamp in it."""
     namespace, stamps = run.first.namespace, run.stamps
     last = leaf_of(run.last_stamp)
     if leaf_of(stamps[0]) == last:

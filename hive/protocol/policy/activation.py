@@ -1,10 +1,11 @@
 """Takes an approved policy from prepared to active (P6).
 
-While it is prepared, a node that knows of it writes only what both policies allow, and says so with
-a confirmation. The leader activates it when every node that may write there has confirmed, or when
-all older leases have run out. Writes without a policy need no lease, so for a namespace's first
-policy no wait is enough: each writer must confirm, or be fenced by expiry or revocation. `vouching`
-covers the writers that the roster lacks.
+While a policy is prepared, a node that knows of it writes only what both the old and the new policy
+allow, and confirms that in the governance log. The leader activates the policy when every node that
+may write to the namespace has confirmed, or when all older leases have expired. Writes without a
+policy need no lease, so waiting is not enough for a namespace's first policy: each writer must
+confirm, or be *fenced* (its record expired or was revoked). `vouching` covers the writers that are
+not on the roster, the log's list of nodes.
 """
 
 from __future__ import annotations
@@ -56,19 +57,19 @@ class Activation:
         return due
 
     def local_check(self, now: Now) -> Validation:
-        """This node's view, as a follower would have it: only anchored revocations count."""
+        """The context in which a Raft follower validates: only revocations in the log count."""
         at_ms = now.wall_us // MILLISECOND_US
         return Validation(self._core.trust, self._log.members.revocations, now, at_ms, False)
 
     def may_confirm(self, action: Action, now: Now) -> bool:
-        """Whether older writes are settled, and the roster has every node that this one knows."""
+        """Whether no write of an older epoch is in flight, and the roster has all known nodes."""
         is_drained = all(
             self._core.access.gate.is_current(each.header) for each in self._in_flight()
         )
         return is_drained and self._log.members.is_complete(now)
 
     def wait_start(self, action: Action, now: Now) -> int:
-        """Each change waits anew: a lease from the previous change does not cover this one."""
+        """When the wait for old leases begins. Each policy change starts its own wait."""
         return now.monotonic_us
 
     def is_wait_over(self, action: Action, now: Now) -> bool:
@@ -97,7 +98,7 @@ class Activation:
         ]
 
     def roster_orgs(self, check: Validation) -> dict[Inception, Chain]:
-        """The live organisations on the roster, each as its most recently renewed node has it."""
+        """The trust chain of each live organisation on the roster, from its last renewed node."""
         members = sorted(self._log.members.nodes.values(), key=lambda each: each.not_after_ms)
         records = {each.org: RecordId(each.record) for each in members}
         nodes = [check.trust.chain_of(id) for id in records.values() if check.record(id)]
@@ -105,7 +106,7 @@ class Activation:
 
 
 def _is_named_by_revocation(member: Member, check: Validation) -> bool:
-    """Needs no node record: voters of other organisations may have dropped an expired one."""
+    """Whether the member's issuer revoked it. Works even if its expired record was dropped."""
     for signed in check.trust.records_of(RevocationRecord):
         record = signed.record
         if (

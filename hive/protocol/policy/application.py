@@ -28,7 +28,7 @@ _TRANSITIONS: Final = {
 
 
 class PolicyApplication(Application):
-    """Connects `Approvals` to the log. The state has no trust records, so voters check those."""
+    """Applies log commands to `Approvals`. Trust records are checked earlier, in `validate`."""
 
     name = "policy"
     kinds = (a.PROPOSE, a.VOTE, a.DISCOUNT, *_TRANSITIONS)
@@ -149,5 +149,5 @@ class PolicyApplication(Application):
 
 
 def _refusal(error: LocalError) -> str:
-    """A reason that fits into a frame, whatever the file contained."""
+    """The error as short ASCII text that fits a frame, whatever the policy file contained."""
     return str(error).encode("ascii", "replace")[:200].decode()

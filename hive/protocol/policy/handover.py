@@ -2,8 +2,8 @@
 
 Holders stop replicating with such a node, but it may have deltas that nobody else has. It offers
 its ids page by page to one holder and sends what that one lacks. It erases a namespace only after
-the holder has reported every page durable. Both must be in the same epoch, so that two nodes never
-each rely on the other's copy. A node of the same organisation is used if one qualifies.
+the holder has reported every page durable. Both must be in the same policy epoch, so that two nodes
+never each rely on the other's copy. A node of the same organisation is used if one qualifies.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ _Namespace = Annotated[str, Text(NAMESPACE_BYTES_MAX)]
 @record("handover-offer", 1, bytes_max=8_192)
 @dataclass(frozen=True, slots=True)
 class Offer(Record):
-    """Ids that the sender is about to erase, each with whether it has the body."""
+    """Ids that the sender is about to erase, each with a flag: the sender has the body."""
 
     namespace: _Namespace
     epoch: Annotated[int, Integer()]
@@ -69,7 +69,7 @@ class Missing(Record):
 
 @dataclass(slots=True)
 class Transfer:
-    """The handover of one namespace to one holder. It starts over after a restart."""
+    """The handover of one namespace to one holder. It begins again after a restart."""
 
     epoch: int
     holder: Member | None
@@ -87,7 +87,7 @@ def peer_of(member: Member) -> PeerId:
 
 
 class Handover(Component):
-    """Both sides of the handover protocol."""
+    """Offers the namespaces that this node must erase, and answers other nodes' offers."""
 
     version = EXTENSIONS
     frames = (Offer, Missing)
@@ -117,7 +117,7 @@ class Handover(Component):
         return must_leave(self.core, namespace)
 
     def review(self, now: Now) -> None:
-        """Finds the stored namespaces that have to leave."""
+        """Finds the namespaces that this node may no longer hold, and picks their receivers."""
         before, self.transfers = self.transfers, {}
         core = self.core
         doubtful = (
@@ -185,7 +185,10 @@ class Handover(Component):
         return self.send(peer, transfer.offer)
 
     def _erase(self, heads: list[Head]) -> Effects:
-        """The logs' lengths are made durable first, so that this node never forks or cuts them."""
+        """Stores the lengths of the logs, and erases the logs on a later call.
+
+        With the lengths, this node neither forks an erased log nor omits it from a seal.
+        """
         if self._noting is not None:  # two writes of the note would overwrite each other
             return []
         core = self.core

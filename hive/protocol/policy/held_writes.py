@@ -1,9 +1,10 @@
 """Writes that wait for approval.
 
-Every node reads the log, so it carries only digests. The content stays in the proposing node's
-store, and goes to an approver's node on request if that node may hold the namespace. After approval
-the proposer writes whatever its log does not contain yet, so a crash neither loses nor repeats it.
-The action is completed only when storage receipts meet the write's durability class.
+Every node reads the governance log, so a proposal there carries only digests. The content stays in
+the proposing node's store, and goes to an approver's node on request if that node may hold the
+namespace. After approval the proposer writes whatever the author's log does not contain yet, so a
+crash neither loses nor repeats it. The action is completed only when storage receipts meet the
+write's durability class.
 """
 
 from __future__ import annotations
@@ -60,11 +61,11 @@ class HeldDraft(Part):
 
     @property
     def ref(self) -> WriteRef:
-        """What the log says of it."""
+        """The kind and digest by which the governance log refers to this draft."""
         return WriteRef.of(self.kind, commitment_of(self.body))
 
     def to_draft(self) -> Draft:
-        """Raises `MalformedFrame`."""
+        """Decodes the draft. Raises `MalformedFrame`."""
         kind = Kind(self.kind)
         return Draft(kind, parse_body_untrusted(kind, self.body), self.parents)
 
@@ -96,7 +97,7 @@ class WantContent(Record, Command):
 @record("pending-content", 1, bytes_max=2 * CONTENT_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class PendingContent(Record, Answer):
-    """The content that the log's digests stand for; empty if it is unavailable."""
+    """The drafts of a pending write; empty if they are unavailable."""
 
     action: ActionId
     drafts: Annotated[tuple[HeldDraft, ...], Many(WRITE_COUNT_MAX)] = ()
@@ -114,7 +115,7 @@ class _Entry:
 
 
 class HeldWrites(Component):
-    """Stores, shows and finally performs this node's pending writes."""
+    """Stores this node's pending writes, serves them to approvers and runs them once approved."""
 
     version = EXTENSIONS
     frames = (WantContent, PendingContent)
@@ -164,7 +165,7 @@ class HeldWrites(Component):
         request = self._storing.pop(token, None)
         return [Reply(request, Declined(Refusal(refusals.STORE_FAILED)))] if request else []
 
-    # Performing.
+    # Performing approved writes.
 
     def advance(self, now: Now) -> Effects:
         """Writes what was approved, and drops the content of closed actions."""
@@ -230,7 +231,7 @@ class HeldWrites(Component):
         """The actions whose writes are all durable."""
         return [id for id, entry in self.held.items() if entry.is_durable]
 
-    # Showing.
+    # Serving the content to approvers.
 
     def _fetch(self, request: RequestId, want: WantContent, now: Now) -> Effects:
         action, own = self._approvals.actions.get(want.action), self.core.own
@@ -255,7 +256,7 @@ class HeldWrites(Component):
         entry = self.held.get(id)
         if entry is None or not self.core.access.may_hold(peer, entry.write.proposal.namespace):
             return PendingContent(id)
-        # Parents may be ids of other namespaces.
+        # Parents are omitted, because they may be in namespaces that the peer may not hold.
         return PendingContent(id, tuple(HeldDraft(d.kind, d.body) for d in entry.write.drafts))
 
     def cost(self, message: Record) -> Cost:

@@ -1,8 +1,8 @@
-"""Write leases. A lease is a linearizable read of the log, counted from when it was sent.
+"""Write leases. A lease is a linearizable read of the governance log, timed from its request.
 
-A read that missed an entry began before the entry was certified. So once a voter has applied a
-policy change and waited `LEASE_WAIT_US`, every lease from before the change has ended. Voters keep
-no table of leases, and only clock rates matter, not their readings.
+If a read does not see an entry, it began before the voters committed that entry. So once a voter
+has applied a policy change and waited `LEASE_WAIT_US`, every lease from before the change has
+ended. Voters keep no table of leases, and only clock rates matter, not their readings.
 """
 
 from __future__ import annotations
@@ -35,10 +35,13 @@ class Leases:
         self._answer: tuple[int, Outcome] | None = None
 
     def is_behind(self, now: Now) -> bool:
-        """A node is safe while first policies wait for it, or for the issuer that vouched for it.
+        """Whether a namespace may have an active first policy that this node does not know.
 
-        A node whose issuer knew of no log relies on freshness statements made after its record. It
-        takes as many as freshness does, so that one freshness issuer cannot stop all writes.
+        That is impossible while the node is on the roster and not fenced, because activation waits
+        for it. Otherwise it must know the epoch that its issuer put into its record (see
+        `vouching`). If there is none and a governance log exists, it must know the epochs in
+        freshness statements made after its record. `freshness_threshold` statements decide, so that
+        one issuer cannot stop all writes.
         """
         member = self._log.members.nodes.get(self._core.own.inception)
         if member is not None and now.wall_us // MILLISECOND_US <= member.fenced_after_ms:
@@ -64,11 +67,11 @@ class Leases:
         )
 
     def lease_start(self, sent_at_us: int, now: Now) -> int:
-        """The answer may have been delayed, so its arrival proves nothing."""
+        """A lease starts when its request was sent, because the answer may have been delayed."""
         return sent_at_us
 
     def advance(self, now: Now) -> None:
-        """Takes a finished read, and starts the next when it is due."""
+        """Applies the result of a finished renewal, and starts the next one when it is due."""
         gate = self._core.access.gate
         if self._answer is not None:
             (sent_at_us, outcome), self._answer = self._answer, None

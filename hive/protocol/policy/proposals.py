@@ -32,13 +32,16 @@ def live_orgs(trust: TrustState, at_ms: int) -> dict[Inception, Chain]:
 
 
 def binding(org: Chain, namespace: str) -> OrgBinding:
-    """An organisation counts as an owner if the policy would bind any of its namespaces."""
+    """An organisation's entry in a proposal. It is an owner if its prefixes overlap `namespace`."""
     is_owner = any(overlaps(each.prefix, namespace) for each in org.capabilities)
     return OrgBinding(Party(org.org, org.org_name), org.leaf, is_owner)
 
 
 def require_authority(policy: Policy, proposer: Inception, orgs: dict[Inception, Chain]) -> None:
-    """Raises `PolicyError` if the proposer is no owner or a name is not one organisation's."""
+    """Checks that the proposer owns the namespace and that each name matches one organisation.
+
+    Raises `PolicyError` otherwise.
+    """
     owned = [each.prefix for each in orgs[proposer].capabilities] if proposer in orgs else []
     if not any(covers_namespace(prefix, policy.namespace) for prefix in owned):
         raise PolicyError(

@@ -32,7 +32,7 @@ LINK_COUNT_MAX: Final = 32
 
 
 class PolicyService(Component):
-    """Reacts to changes of the log and to time."""
+    """Drives leases, activation, held writes and handover, on governance changes and a timer."""
 
     version = EXTENSIONS
 
@@ -109,7 +109,9 @@ class PolicyService(Component):
         return self._dispatcher.dispatch(self._dispatcher.ingress.policy_changed(now), now)
 
     def _needed_peers(self, now: Now) -> Iterator[PeerId]:
-        """Handover targets, and a ring of each policy's holders: other regions cannot relay."""
+        """The peers to keep streams to: handover targets, and the next holders of each namespace
+        that a policy restricts to regions, because nodes elsewhere cannot relay it.
+        """
         core = self.core
         yield from (peer_of(t.holder) for t in self.handover.transfers.values() if t.holder)
         for prefix in core.policies.prefixes:
@@ -134,7 +136,7 @@ class PolicyService(Component):
         return due
 
     def _propose(self, command: tuple[str, bytes], now: Now) -> None:
-        """Whatever the outcome, a command that is still due is proposed again by a later tick."""
+        """Proposes a command unless it is in flight. A later tick retries it if it is still due."""
 
         def finished(outcome: Outcome) -> None:
             del self._proposing[command]

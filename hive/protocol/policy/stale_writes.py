@@ -1,9 +1,9 @@
 """Repairs a replica that learnt of an activation late.
 
 Ingress voids a delta that is dated after its epoch was replaced; only a writer that ignores its
-lease makes one. A replica that was cut off from the log accepts it. When that replica learns of the
-activation it cuts the writer's log there, and reconciliation brings the rest back through ingress,
-so that all replicas agree again (P9).
+lease makes one. A replica that cannot reach the governance log accepts it. When that replica learns
+of the activation it cuts the writer's log there, and reconciliation brings the rest back through
+ingress, so that all replicas agree again (P9).
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
-"""Extends P6 to node records that the roster does not list yet.
+"""Keeps nodes that are not on the roster yet from writing under an outdated policy (P6).
 
-A first policy waits for each listed issuer node, even after its record has expired, and that node
-confirms only once the roster has every record it signed. A record that it signs later names the
-policy's epoch, and its holder writes nothing before it knows that epoch.
+A namespace's first policy is activated only after each issuer node on the roster has confirmed it,
+even one whose own record has expired. An issuer node confirms only once the roster has every node
+record that it signed. Each record that it signs later names the policy's epoch, and the node with
+that record writes nothing until it knows that epoch.
 
 The epoch is a tag in `storage_backends`. There it is signed and stored with the record, and release
 0.1, which refuses new fields, ignores it.
@@ -68,6 +69,6 @@ class Vouching:
         return is_bound or self._log.is_catching_up
 
     def check_legacy_node(self, at_ms: int) -> None:
-        """Raises `NotPermitted` if a node of release 0.1 could write past a policy."""
+        """Raises `NotPermitted` if a node of release 0.1 could bypass a policy."""
         if self.has_policy(at_ms):
             raise NotPermitted(f"{UPGRADE_REQUIRED}: upgrade hive on the requesting node")

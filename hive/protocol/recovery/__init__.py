@@ -1,7 +1,7 @@
 """Heals the logs of a node whose store was reverted to an earlier state (P5, P8).
 
-Such a node has forgotten the ends of its own logs. `catch_up` delays a write while a peer is known
-to hold more of the log. If the node writes all the same, the log forks, and every holder cuts both
+Such a node has lost the ends of its own logs. `catch_up` delays a write while a peer is known to
+hold more of the log. If the node writes all the same, the log forks, and every holder cuts both
 branches off and keeps them. Then:
 
 1. `branches`: the writer fetches the branch that it forgot, and checks its own receipts on it.
@@ -12,5 +12,6 @@ branches off and keeps them. Then:
 
 Each step is derived from the store, so a crash or a second revert repeats it without duplicates.
 
-`head_collection` guards against another partial view: that of a node that is about to sign a seal.
+`head_collection` solves a related problem: a node that is about to revoke an identity may lack the
+ends of that identity's logs.
 """

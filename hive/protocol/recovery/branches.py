@@ -1,7 +1,8 @@
-"""Returns to a writer node the deltas of its forked logs that its peers have cut off.
+"""Lets a writer node fetch from its peers the cut-off deltas of its own forked logs.
 
 The writer keeps a delta only if it carries the writer's own receipt, which shows that it passed
-ingress there before the revert. It stays hidden until `replay` puts it through ingress again.
+ingress there before the revert. The delta stays hidden until `replay` puts it through ingress
+again.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ ANSWER_US: Final = 3 * SECOND_US
 """How long healing waits for a peer that does not answer."""
 PAUSE_US: Final = SECOND_US // 2
 PAUSE_US_MAX: Final = 64 * SECOND_US
-"""A peer may cut its log later than it is first asked, so passes repeat, ever more slowly."""
+"""The longest pause between passes. They repeat because a peer may cut its log only later."""
 CHECKS_MAX: Final = 64
 
 _START: Final[Position] = (0, b"")
@@ -70,7 +71,7 @@ class _Pass:
 
 
 class BranchFetcher(Component):
-    """Both sides of the exchange. `found` decides on a verified delta that this store lacks."""
+    """Requests and serves cut-off deltas. `found` says whether to keep a verified new one."""
 
     frames = (WantBranches, Branches)
     version = RECOVERY
@@ -87,7 +88,7 @@ class BranchFetcher(Component):
         self._is_wanted = False
 
     def start(self, now: Now) -> None:
-        """Asks every peer anew, also those that connect later."""
+        """Starts a new pass over every connected peer, and over each that connects later."""
         self._is_wanted = True
         for peer in self.core.connected:
             if self.core.contacts.speaks(peer, self.version):
@@ -198,9 +199,7 @@ class BranchFetcher(Component):
         return self.send(sender, self._page(sender, (message.hlc, message.id)))
 
     def _page(self, asker: PeerId, after: Position) -> Branches:
-        """The next page. Its position is a sent delta's or a bare timestamp, so no
-        other id leaks.
-        """
+        """The next page. Its cursor reveals no delta id except the asker's own."""
         core, contact = self.core, self.core.contacts.get(asker)
         page = core.reader.cut_offs(PAGE_COUNT, after)
         envelopes, size = list[bytes](), 0

@@ -1,8 +1,9 @@
 """Delays a local write while a peer may hold more of its log than this node does.
 
-A node cannot tell a revert from a restart, and waiting for unreachable peers would stop a laptop.
-So it waits only for peers that are connected: for the first comparison after its start, and for a
-fetch that this comparison has shown to be necessary. Both waits are bounded, since peers can lie.
+A node cannot tell a revert from a restart, and waiting for unreachable peers would block writes on
+an offline laptop. So it waits only for peers that are connected: for the first comparison after its
+start, and for a fetch that this comparison has shown to be necessary. Both waits are bounded, since
+peers can lie.
 """
 
 from __future__ import annotations
@@ -16,9 +17,9 @@ from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import Digest
 
 COMPARISON_US_MAX: Final = SECOND_US
-"""Counted from the first connection after the start."""
+"""The longest wait for the first comparison, from the first connection after the start."""
 STALL_US_MAX: Final = 5 * SECOND_US
-"""How long a fetch may bring nothing."""
+"""How long writes wait for a fetch that makes no progress."""
 LOG_COUNT_MAX: Final = 4_096
 
 
@@ -48,5 +49,5 @@ class CatchUp:
         return now_us < until_us
 
     def reset(self, chain: Digest) -> None:
-        """The log is known to have changed, so a peer's claim to hold more is believed again."""
+        """Clears a log's stall timer after a repair, so that writes wait for a fetch again."""
         self._progress.pop(chain)

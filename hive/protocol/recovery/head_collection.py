@@ -1,16 +1,17 @@
-"""Asks the holders for a subject's log heads before a seal is signed.
+"""Collects the log heads of an identity (the *subject*) from other nodes before it is revoked.
 
-A seal cuts off whatever it does not list, and the signing node may have seen only part of the
-subject's logs. It tells every known node how much of each log it has. A holder that has more sends
-the headers that follow, a page at a time, and the last of each page with its signatures.
+The revocation's seal lists the valid length of each log and cuts off the rest, and the signing node
+may have seen only part of the subject's logs. It tells every known node how much of each log it
+has. A holder that has more sends the headers that follow, a page at a time, and the last of each
+page with its signatures.
 
 A head counts only if it is signed by its author and writer, and linked by hashes to what the asker
 had. So a holder cannot invent one, nor reserve future positions even with the subject's keys. The
 longest verified log wins, so a holder that reports less takes nothing away.
 
-Headers pass `may_hold` (P7, P15). Of a log that the asker may not hold, a node of the same
-organisation reports only the length, which a seal makes public anyway. That cannot be verified, so
-it needs a second witness unless the subject's key is known to be safe.
+Headers are sent only if `may_hold` allows it (P7, P15). For a log that the asker may not hold, a
+node of the same organisation reports only the length, which the seal makes public anyway. A length
+cannot be verified, so two nodes must report it unless the subject's key is known to be safe.
 """
 
 from __future__ import annotations
@@ -106,7 +107,10 @@ class SealHeads(Record):
 
 @dataclass(frozen=True, slots=True)
 class CollectHeads(BackgroundCommand):
-    """Asks about an agent, node, issuer or organisation. With no time, only lists the holders."""
+    """Collects the heads of an agent, node, issuer or organisation; answered by `CollectedHeads`.
+
+    With a timeout of 0, it only lists the nodes that would be asked.
+    """
 
     subject: Inception
     is_agent: bool
@@ -114,7 +118,7 @@ class CollectHeads(BackgroundCommand):
     is_key_safe: bool = False
     """The subject is retired or rotated, not compromised."""
     kept: tuple[bytes, ...] = ()
-    """Copies of the subject node that stay valid, and so are asked."""
+    """Clones of the subject node that are not being revoked, and so are asked too."""
 
 
 class Unanswered(NamedTuple):
@@ -126,13 +130,13 @@ class Unanswered(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class CollectedHeads(Answer):
-    """What other nodes hold beyond this one. A head that is bound to regions has a zero id."""
+    """The log heads that are ahead of this node's. The id is zero where a seal must omit it."""
 
     heads: tuple[Head, ...] = ()
     lengths: tuple[tuple[Digest, int], ...] = ()
-    """The witnessed lengths of logs that this node may not hold."""
+    """The lengths of logs that this node may not hold, as reported by enough holders."""
     unconfirmed_count: int = 0
-    """Such logs with more entries than were witnessed."""
+    """The number of logs for which a holder claimed a greater length than could be confirmed."""
     answered: tuple[Member, ...] = ()
     unanswered: tuple[Unanswered, ...] = ()
     unknown_orgs: tuple[str, ...] = ()
@@ -140,7 +144,7 @@ class CollectedHeads(Answer):
 
 
 def subject_heads(core: Core, subject: Inception, *, is_agent: bool) -> list[Head]:
-    """The stored logs that a revocation of the subject reaches."""
+    """The heads of the stored logs that a revocation of the subject affects."""
     reader = core.reader
     if is_agent:
         return list(reader.heads_of(subject))
@@ -158,7 +162,7 @@ def is_authority(core: Core, subject: Inception) -> bool:
 
 
 def rests_on(core: Core, head: Head, authority: Inception) -> bool:
-    """Whether a log's author or writer is, or may be, below an issuer or organisation."""
+    """Whether a log's author or writer belongs, or may belong, to an issuer or organisation."""
     held = core.reader.delta(head.delta)
     leaf = core.trust.chain_of(RecordId(held.delta.header.leaf)) if held else None
     chains = (leaf, core.trust.node_chain(head.writer))
@@ -184,7 +188,7 @@ def _records_of(delta: Delta) -> tuple[RecordId, RecordId]:
 
 @dataclass(slots=True)
 class _Holder:
-    """The exchange with one node. `state` is empty while it lasts."""
+    """The exchange with one node. `state` is empty until the exchange ends."""
 
     member: Member
     state: str = ""
@@ -193,9 +197,9 @@ class _Holder:
     has_replied: bool = False
     has_invalid: bool = False
     told: dict[Digest, Head] = field(default_factory=dict)
-    """The heads that its next page must continue."""
+    """The heads in the last request, which the holder's next page must continue."""
     branches: dict[Digest, Head | None] = field(default_factory=dict)
-    """Its own progress in logs where it differs from another holder."""
+    """The holder's own head for each log in which it differs from another holder."""
     rejected: dict[Digest, None] = field(default_factory=dict)
     withheld: dict[Digest, int] = field(default_factory=dict)
 
@@ -215,7 +219,7 @@ class _Collection:
 
 
 class HeadCollection(Component):
-    """Both sides of the exchange."""
+    """Collects log heads for `CollectHeads`, and answers such requests from other nodes."""
 
     frames = (WantSealHeads, SealHeads)
     commands = (CollectHeads,)
@@ -354,7 +358,7 @@ class HeadCollection(Component):
         return effects
 
     def _advance(self, collection: _Collection, peer: PeerId, holder: _Holder, now: Now) -> Effects:
-        """Sends the request that is due. A repeat has the same nonce, so a slow reply counts."""
+        """Sends the request if it is due. A retry reuses the nonce, so a slow reply counts."""
         contact = self.core.contacts.get(peer)
         if contact is not None and 0 < contact.version < self.version:
             holder.state = "old_protocol"
@@ -413,7 +417,10 @@ class HeadCollection(Component):
         last: Delta,
         now: Now,
     ) -> bool:
-        """Returns whether the log must be requested again. Raises `MalformedFrame`."""
+        """Verifies and records a holder's head of one log. Raises `MalformedFrame`.
+
+        Returns whether the log must be requested again.
+        """
         chain, head = last.header.chain, head_after(last)
         best = collection.longest.get(chain)
         if best == head and chain not in holder.branches and self._may_know(holder, head):

@@ -33,7 +33,7 @@ STEP_US: Final = 20 * MILLISECOND_US
 REVIEW_US: Final = SECOND_US // 4
 PAUSE_US_MAX: Final = 30 * SECOND_US
 GRACE_US: Final = SECOND_US // 2
-"""Between a withdrawal and the first re-issue, for peers to show that they hold more."""
+"""The delay between a withdrawal and the first re-issue, so that peers can report more deltas."""
 SEARCH_US: Final = 20 * SECOND_US
 """How long reconciliation may look for an earlier fork of the same two branches."""
 HOLD_US_MAX: Final = 10 * SECOND_US
@@ -43,7 +43,7 @@ PIN_COUNT: Final = 8
 
 
 class Healing(Component):
-    """`holders` ranks the nodes that hold a namespace."""
+    """Repairs this node's forked logs. `holders` ranks the nodes that hold a namespace."""
 
     version = EXTENSIONS
 
@@ -59,11 +59,11 @@ class Healing(Component):
         self._catch_up = CatchUp(core, dispatcher.replication.reconciler)
         self._replay = Replay(core, dispatcher, self._must_wait)
         self._forks: dict[Digest, tuple[ForkProof, int]] = {}
-        """The lowest standing proof of each own log that may be healed, and when it came."""
+        """For each local log that may be healed: its earliest fork's proof, and arrival time."""
         self._seen_version = 0
         self._signing: dict[Token, Withdrawal] = {}
         self._repairing: dict[Digest, int] = {}
-        """Own logs whose fork is withdrawn but not yet replayed, and when it was withdrawn."""
+        """Local logs that await replay after a withdrawal, each with the time of the withdrawal."""
         self._steps: Iterator[Step] | None = None
         self._pass_at_us: int | None = None
         self._pause_us = REVIEW_US
@@ -134,7 +134,7 @@ class Healing(Component):
         return effects
 
     def _follow_clock(self, now: Now) -> None:
-        """Watches for a jump of the wall clock, the only sign of a revert that includes memory."""
+        """Treats a jump of the wall clock as a restart: a VM snapshot may have been restored."""
         last, self._now = self._now or now, now
         jump_us = (now.wall_us - last.wall_us) - (now.monotonic_us - last.monotonic_us)
         if abs(jump_us) > CLOCK_JUMP_US:
@@ -241,7 +241,7 @@ class Healing(Component):
         self._pass_at_us, self._pause_us = now.monotonic_us + STEP_US, REVIEW_US
 
     def _advance(self, now: Now) -> Effects:
-        """Passes repeat, ever more slowly, until one finds nothing to do."""
+        """Runs the next step of the replay. Passes repeat with backoff until one finds no work."""
         if self._steps is None:
             if self._pass_at_us is None or now.monotonic_us < self._pass_at_us:
                 return []
@@ -263,5 +263,5 @@ class Healing(Component):
 
 
 def _verdict(proof: ForkProof) -> str:
-    """The store's note that a fork did not come from a revert."""
+    """The metadata key that marks a fork as not caused by a revert."""
     return f"equivocation/{proof.id.hex()}"

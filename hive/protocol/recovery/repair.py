@@ -1,7 +1,7 @@
 """Fetches damaged or missing entries from peers, and stores them in place of the old ones.
 
 It asks with the ordinary `WantDeltas` and `WantRecords`, so peers of every release can answer. An
-answer passes all of ingress; only the checks for duplicates let it through, because its id is in
+answer must pass every ingress check, but does not count as a duplicate, because its id is in
 `PendingStore.damaged`. No log is cut or extended, so this node's own logs cannot fork.
 """
 
@@ -35,7 +35,7 @@ from hive.wire.ids import DeltaId, PeerId, RecordId
 from hive.wire.version import OWN
 
 ASKED_COUNT_MAX: Final = 128
-"""Deltas, and records, in one round."""
+"""The most deltas, and the most records, requested in one round."""
 PEERS_PER_ROUND: Final = 2
 PAUSE_US_MIN: Final = SECOND_US // 2
 PAUSE_US_MAX: Final = 60 * SECOND_US
@@ -43,7 +43,7 @@ PAUSE_US_MAX: Final = 60 * SECOND_US
 
 @dataclass(frozen=True, slots=True)
 class Repair(Command):
-    """Adds to what is being fetched. With empty damage it only asks for the progress."""
+    """Starts to repair `damage`, which may be empty; answered by `RepairProgress`."""
 
     damage: Damage
     is_reindexed: bool = False
@@ -125,9 +125,7 @@ class Repairs(Component):
         return (peers[start:] + peers[:start])[:PEERS_PER_ROUND]
 
     def _round_of_records(self, peers: list[PeerId]) -> Effects:
-        """Repairs records from the trust state, which holds only verified ones, or
-        requests them.
-        """
+        """Rewrites damaged records from the verified copies in memory, or else requests them."""
         core, writes, wanted = self.core, list[PutRecord](), list[RecordId]()
         for id in list(islice(self._records, ASKED_COUNT_MAX)):
             del self._records[id]

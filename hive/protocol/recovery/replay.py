@@ -1,9 +1,9 @@
 """Brings the cut-off deltas of a log back once its fork is withdrawn.
 
-A pass walks the cut-off deltas in order of (hlc, id), so a delta follows whatever it names. It has
-two phases. Every holder submits the deltas that continue their logs to ingress. Then the writer
-re-issues whatever is still missing of its own logs. A copy names its original, so each delta is
-re-issued once, whichever restart or revert intervenes.
+A pass walks the cut-off deltas in order of (hlc, id), so a delta comes after those that it refers
+to. It has two phases. Every holder submits the deltas that continue their logs to ingress. Then the
+writer re-issues whatever is still missing of its own logs. A copy refers to its original, so each
+delta is re-issued only once, even across a restart or another revert.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ Step: TypeAlias = Callable[[Now], Effects]
 
 
 class Replay:
-    """Runs the passes. `must_wait` is true while more of a local log may arrive or it is forked."""
+    """Runs the passes. `must_wait` is true while a local log is forked or still being fetched."""
 
     def __init__(
         self, core: Core, dispatcher: Dispatcher, must_wait: Callable[[Header], bool]
@@ -56,7 +56,7 @@ class Replay:
         return not core.pending.cuts and not self._dispatcher.ingress.is_judging(core.own.peer)
 
     def steps(self) -> Iterator[Step]:
-        """One pass."""
+        """The steps of one pass."""
         self.unfinished, self._updates = {}, {}
         for page in self._pages():
             yield self._readmit(page)
@@ -73,9 +73,7 @@ class Replay:
             after = page[-1].position
 
     def _is_of_healed_fork(self, delta: Delta) -> bool:
-        """Whether a healed fork cut the delta off. One that a revocation cut off is
-        not replayed.
-        """
+        """Whether the delta was cut off by a fork that is now healed, and is not revoked."""
         trust, header = self._core.trust, delta.header
         first = self._core.quarantine.withdrawn.first_sequence(header.chain)
         if first is None or header.sequence < first:
@@ -104,7 +102,7 @@ class Replay:
     # The writer.
 
     def _reissue(self, queue: list[CutOff]) -> Step:
-        """Takes one batch off the queue: deltas of one log and kind that do not name each other."""
+        """Dequeues one batch to re-issue: deltas of one log and kind, none referring to another."""
         batch: list[Draft] = []
         taken: dict[DeltaId, None] = {}
         first: Header | None = None
@@ -128,9 +126,7 @@ class Replay:
         return lambda now: self._dispatcher.authoring.reissue(command, now)
 
     def _draft(self, delta: Delta) -> Draft:
-        """The draft that re-issues a delta. A forget also covers versions that the revert had
-        hidden.
-        """
+        """The draft of a delta's copy. A forget is extended to the updates that the revert lost."""
         draft = reissue_draft(delta, partial(self._current_id, like=delta.header))
         if not isinstance(draft.body, ForgetBody):
             return draft
@@ -159,7 +155,7 @@ class Replay:
         return self._updates[namespace]
 
     def _current_id(self, id: DeltaId, like: Header) -> DeltaId:
-        """A copy that was itself withdrawn is replaced by whatever stands for its original."""
+        """The id that now stands for `id`. A withdrawn copy is resolved through its original."""
         kept = self._core.reader.cut_off(id)
         found = (
             current_id(self._core, each, like) for each in (_lineage(kept.delta) if kept else [id])
@@ -167,7 +163,7 @@ class Replay:
         return next(filter(self._core.pending.has, found), id)
 
     def _is_missing(self, kept: CutOff) -> bool:
-        """Whether no log has this delta, its original or a copy of either, and none is erased."""
+        """Whether a delta is restorable, and no log has it, its original or a copy of either."""
         core, header = self._core, kept.delta.header
         lineage = _lineage(kept.delta)
         if any(core.pending.has(id) or restored_copies(core, id, header) for id in lineage):
@@ -175,7 +171,10 @@ class Replay:
         return self._dispatcher.write_queue.cut_off.is_restorable(kept)
 
     def _awaits_any(self, named: list[DeltaId], header: Header) -> bool:
-        """Whether a named delta will get a new id first. A forget reaches later copies anyway."""
+        """Whether a delta in `named` must be re-issued first, because that changes its id.
+
+        A forget need not wait, because it also applies to later copies of its targets.
+        """
         if header.kind == Kind.FORGET:
             return False
         own = self._core.own.inception

@@ -1,7 +1,7 @@
-"""Verifies, stores and spreads withdrawals.
+"""Verifies, stores and spreads withdrawals, by which a writer gives up one branch of a fork.
 
 A node offers the ids of its withdrawals to each peer that may hold their namespaces, until the peer
-answers that it lacks none. So a lost frame or a trust record that was still unknown only delays.
+answers that it lacks none. So a lost frame or a missing trust record only delays delivery.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ class _Offer:
 
 
 class Withdrawals(Component):
-    """`applied` is called after each new withdrawal."""
+    """Exchanges withdrawals with peers. `applied` is called after each new one takes effect."""
 
     frames = (WithdrawalIds, WantWithdrawals, SignedWithdrawal)
     version = RECOVERY
@@ -93,7 +93,7 @@ class Withdrawals(Component):
         self._review_at_us = 0
 
     def load(self, now: Now) -> None:
-        """Fork proofs are recovered after this. Peers offer a damaged entry again."""
+        """Loads the withdrawals, before the fork proofs. Skips damaged ones, which peers resend."""
         for entry in stored_withdrawals(self.core.reader):
             self._stored_count += 1
             withdrawn = parse_stored(entry.value)
@@ -127,7 +127,7 @@ class Withdrawals(Component):
         return True
 
     def _cut(self, withdrawn: Withdrawn) -> list[Write]:
-        """Cuts the branch if this node holds it. Stamps rise along a log, so it bisects."""
+        """Cuts off the withdrawn branch if it is stored, found by binary search on timestamps."""
         pending, chain = self.core.pending, withdrawn.proof.chain
         head = pending.head(chain)
         positions = range(withdrawn.proof.sequence, head.sequence + 1 if head else 0)

@@ -15,7 +15,7 @@ from hive.trust.chain import Chain
 
 
 def write_request(agent: Chain, kind: int, namespace: str, region: str, at_ms: int) -> Request:
-    """The question that a write puts to the policy."""
+    """The policy request that describes a write."""
     used = (c for c in agent.capabilities if c.allows(ACTION_OF[kind], namespace, region, at_ms))
     who = agent.org_name, agent.name, region, _assertions(used)
     return Request(ACTION_NAMES[kind], namespace, *who, custody=agent.custody_class)
@@ -86,7 +86,8 @@ def _unconfined(holders: Holders, agent: Chain, at_ms: int, region: str) -> list
 def _is_top(prefix: str, agent: Chain, holders: Holders) -> bool:
     """Whether a prefix is the root of a tree that only the agent's organisation owns.
 
-    A reader grant reaches only such agents, so it never widens one that was confined on purpose.
+    A reader grant applies only to agents with a capability on such a prefix, so that it never
+    widens the rights of an agent that was deliberately restricted.
     """
     is_private = prefix != COMMONS and holders.owners(prefix) == (agent.org,)
     return is_private and agent.org not in holders.owners(prefix.rpartition("/")[0])

@@ -52,9 +52,9 @@ class AccessPolicy:
     def may_hold(self, peer: PeerId, namespace: str, residency: tuple[str, ...] = ()) -> bool:
         """Whether a namespace may go to a peer, by organisation (P15) and by region (P7).
 
-        Everything that leaves this node passes this check. `residency` is that of the header
-        concerned. A node sends nothing of a namespace that its own organisation may not hold, and
-        a peer that is not a contact gets only what everybody may hold.
+        All namespace data that this node sends must pass this check. `residency` is the regions in
+        the delta's header. A node sends nothing of a namespace that its own organisation may not
+        hold, and a peer that is not a contact gets only what everybody may hold.
         """
         orgs, policies = self.holders.of(namespace), self.policies
         if self._own.org not in orgs or policies.is_incomplete():
@@ -90,7 +90,7 @@ class AccessPolicy:
         return is_above_held and self.may_reside(peer, prefix)
 
     def prefixes_for(self, peer: PeerId) -> tuple[str, ...]:
-        """Prefixes outside of which `may_hold` is false for a peer."""
+        """Prefixes that cover every namespace that the peer may hold."""
         org = self._contacts.org_of(peer)
         return self.holders.prefixes(org) if org else ("",)
 

@@ -66,7 +66,7 @@ class _Received:
     """Whether it directly followed its predecessor, and so was at most one interval old."""
 
     def ahead_us(self, now: Now) -> int | None:
-        """How far ahead the statement shows the local clock to be, or None if it shows nothing.
+        """How far the local clock is ahead according to this statement, or None if unknown.
 
         A statement that may have been old on arrival can show only a later jump of the clock.
         """
@@ -91,7 +91,7 @@ class Freshness:
         self._own_issuers: tuple[Inception, ...] = ()
 
     def own(self, issuers: tuple[Inception, ...]) -> None:
-        """Sets the issuers whose keys this node holds. They say nothing about its clock."""
+        """Sets the issuers whose keys this node holds. Their statements cannot check its clock."""
         self._own_issuers = issuers
 
     def hear(self, statement: Signed[FreshnessRecord], now: Now) -> bool:
@@ -124,8 +124,8 @@ class Freshness:
     def cover(self, ids: tuple[RecordId, ...]) -> tuple[RecordId, ...]:
         """Returns the revocations to fetch from a list. If there are none, marks its root as held.
 
-        Only roots that an issuer stated are remembered, so that a peer's own lists cannot evict
-        them.
+        Only roots from an issuer's statement are remembered, so that a peer cannot evict them with
+        lists of its own.
         """
         lacking = tuple(record for record in ids if self._trust.signed(record) is None)
         unknown = tuple(record for record in lacking if not self._is_unstorable(record))
@@ -169,9 +169,7 @@ class Freshness:
         return [heard for heard in named if heard is not None]
 
     def _counting_of(self, issuer: Inception) -> _Received | None:
-        """The issuer's newest statement, or the previous one while revocations are
-        being fetched.
-        """
+        """The issuer's newest statement, or the previous one while revocations are missing."""
         heard = self._latest.get(issuer)
         return self._previous.get(issuer) if heard is not None and self.lacks(heard.root) else heard
 
@@ -208,9 +206,7 @@ class Freshness:
         return times[needed - 1] if len(times) >= needed else 0
 
     def is_clock_ahead(self, now: Now) -> bool:
-        """Whether the recent statements of all other issuers look far too old by the
-        local clock.
-        """
+        """Whether all other issuers' recent statements look far too old by the local clock."""
         shown = [
             heard.ahead_us(now)
             for issuer, heard in self._latest.items()

@@ -1,4 +1,4 @@
-"""The store's note of the logs that this node handed over and erased. It holds no delta ids.
+"""Records in the store which logs this node handed over and erased, without any delta ids.
 
 A revocation or key rotation invalidates every log that its seal omits, so a seal made here must
 still list them.
@@ -24,7 +24,7 @@ _UNKNOWN: Final = DeltaId(ZERO_DIGEST), Hlc(0)
 
 
 def with_handed_over(reader: StoreReader, heads: Iterable[Head]) -> list[Head]:
-    """These heads and the erased ones, which have a zero id; the longer where a log has both."""
+    """These heads plus those of erased logs, with zero ids. For a log in both, the longer wins."""
     found = {head.chain: head for head in noted(reader, _META, _parse) or ()}
     for head in heads:
         if head.sequence >= found.get(head.chain, head).sequence:
@@ -33,7 +33,7 @@ def with_handed_over(reader: StoreReader, heads: Iterable[Head]) -> list[Head]:
 
 
 def unsaved_note(reader: StoreReader, heads: Iterable[Head]) -> tuple[PutMeta, ...]:
-    """The write that adds these logs to the note; nothing once the disk has them."""
+    """The write that records these logs as handed over; empty if that is already stored."""
     logs = with_handed_over(reader, heads)
     value = encode(
         tuple((each.namespace, each.author, each.writer, each.sequence) for each in logs)

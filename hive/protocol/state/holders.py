@@ -56,7 +56,7 @@ class Holders:
         return 0 < len(self.of(namespace)) == self._trust.org_count
 
     def prefixes(self, org: bytes | None) -> tuple[str, ...]:
-        """The prefixes at which a holder set that includes `org` begins, sorted."""
+        """The prefixes named in ownership or holder rules that `org` may hold, sorted."""
         self._refresh()
         candidates = sorted({*self._owners, *self._rules.holder_prefixes()})
         return tuple(prefix for prefix in candidates if org in self.of(prefix))
@@ -64,7 +64,7 @@ class Holders:
     def may_cite(self, namespace: str, cited: str) -> bool:
         """Whether a delta of `namespace` may reveal an id of `cited`.
 
-        Signed data outlives today's membership: organisations admitted later will hold `commons`.
+        `commons` may cite only itself, because organisations that join later will hold it too.
         """
         if covers_namespace(COMMONS, namespace) and not covers_namespace(COMMONS, cited):
             return False

@@ -67,9 +67,9 @@ class LogCuts:
         return 0 if head is None else max(0, head.sequence - end)
 
     def without_deferred(self, writes: Sequence[Write]) -> tuple[Write, ...]:
-        """Removes deferred cuts from a transaction, and adds the note that persists them.
+        """Removes deferred cuts from a transaction, and adds the metadata that persists them.
 
-        The note is committed together with the fork or record that caused the cut.
+        That metadata is committed together with the fork or record that caused the cut.
         """
         self._room = CUT_BATCH_COUNT
         done = tuple([each for each in writes if not self._is_deferred(each)])

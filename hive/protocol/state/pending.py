@@ -5,7 +5,8 @@ each removes only its own entries when durable. A failed write drops the overlay
 are checked again when resent; cuts stay until durable.
 
 Two bounded caches save disk reads: log heads, and ids held with their bodies. Forgets are not
-cached, since another receipt may extend their reach. A failed write or a cut clears both caches.
+cached, since a copy with another receipt may erase more (see `reaches_further`). A failed write or
+a cut clears both caches.
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ class PendingStore:
         self._flights: dict[Token, tuple[_Entry, ...]] = {}
         self.cuts = LogCuts(reader)
         self.damaged: BoundedMap[DeltaId, bool] = BoundedMap(DAMAGED_COUNT_MAX)
-        """Stored deltas that ingress accepts again, and whether only a copy with a body helps."""
+        """Damaged deltas, which ingress accepts again, each with whether it needs a body."""
 
     def mark_damaged(self, id: DeltaId, *, needs_body: bool) -> None:
         """The next valid copy of this delta replaces the stored one."""
@@ -146,9 +147,9 @@ class PendingStore:
     def fail(self, token: Token) -> None:
         """Removes a failed transaction's deltas, and all pending deltas after them in their logs.
 
-        The rest of the overlay stays, because other transactions may still commit, and forgetting
-        them would sign their positions twice. Cuts stay until a later transaction makes them
-        durable.
+        The rest of the overlay stays, because other transactions may still commit, and dropping
+        their deltas could make this node sign the same log position twice. Cuts stay until a later
+        transaction makes them durable.
         """
         self.cuts.fail(token)
         for entry in self._flights.pop(token, ()):
@@ -221,9 +222,7 @@ class PendingStore:
         return self._reader.at(chain, sequence)
 
     def are_whole(self, names: Iterable[bytes]) -> list[bool]:
-        """For each run name, whether the cache says that it is held with all bodies,
-        or forgotten.
-        """
+        """For each run name, whether the cache shows the run as stored with nothing missing."""
         return self._whole.have(names)
 
     def is_whole(self, run: Run) -> bool:
@@ -231,7 +230,7 @@ class PendingStore:
         return run.name in self._whole or all(map(self._has_body_or_is_forgotten, run.ids))
 
     def _has_body_or_is_forgotten(self, id: DeltaId) -> bool:
-        """Whether it has its body or was forgotten. A void delta may yet get a valid receipt."""
+        """Whether a delta has its body or was forgotten. A void one may still get a body."""
         held, state = self.delta(id), self.state(id)
         return held is not None and (bool(held.body) or state is State.FORGOTTEN)
 

@@ -4,8 +4,8 @@ Every peer serves a forked log only below the fork, whichever branch arrived fir
 covers key generations up to the one that signed the fork. The author's other logs remain, but no
 node admits new writes for it. A withdrawal by the writer node lifts all this (see `withdrawn`).
 
-Only proofs that lower an exclusion are kept, with a limit per author and organisation, because a
-hostile author can sign any number of forks.
+Only proofs that exclude more positions are kept, with a limit per author and organisation, because
+a hostile author can sign any number of forks.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""Notes when a void delta became live, so that it joins no answer that was already final (P10).
+"""Records when a void delta became live, so that finalised answers stay unchanged (P10).
 
-An anchor commits to a delta but not to its receipt. A dishonest writer can anchor a delta under a
-receipt that voids it, and send a good receipt after the time is closed.
+An anchor in the governance log commits to a delta but not to its admission receipt. So a dishonest
+writer can anchor a delta with a receipt that voids it, and send a valid receipt after that time has
+been finalised.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now
 
 
 def note_revival(delta: Delta, now: Now) -> list[PutMeta]:
-    """To be stored with the delta. The time allows for a clock that is behind the voters'."""
+    """The writes to store with a revived delta. The time includes a margin for a slow clock."""
     value = (now.wall_us // MILLISECOND_US + HLC_AHEAD_MS_MAX).to_bytes(8)
     return [PutMeta(f"revived/{id.hex()}", value) for id in (delta.id, delta.header.chain)]
 

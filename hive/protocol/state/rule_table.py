@@ -35,7 +35,7 @@ class Rule(NamedTuple):
     regions: tuple[str, ...]
     """Where the namespace may be held."""
     declared_regions: tuple[str, ...]
-    """The same, from settings and policies alone."""
+    """Where it may be held according to settings and policies alone, ignoring signed headers."""
     is_set_by_policy: bool
     """Whether an active policy has replaced the configured and the signed regions."""
     retention_ms: int

@@ -20,7 +20,7 @@ WITHDRAWAL_META: Final = "withdrawal/"
 
 
 class WithdrawnBranches:
-    """Withdrawals by log. Like a fork proof, each reaches its own key generation and older ones."""
+    """Withdrawals by log. Like a fork proof, each covers its own key generation and older ones."""
 
     def __init__(self) -> None:
         self.by_id: dict[Digest, Withdrawn] = {}
@@ -36,7 +36,7 @@ class WithdrawnBranches:
         return not is_log_full and self._counts[org] < WITHDRAWALS_OF_ORG_MAX
 
     def add(self, withdrawn: Withdrawn, generation: int, org: bytes) -> bool:
-        """False if it is known or there is no room."""
+        """Adds a verified withdrawal. Returns False if it is known or a limit is reached."""
         if withdrawn.id in self.by_id or not self.has_room(withdrawn.proof.chain, org):
             return False
         self.by_id[withdrawn.id] = withdrawn
@@ -54,12 +54,12 @@ class WithdrawnBranches:
         return min((each.proof.sequence for each, _ in self._by_chain.get(chain, ())), default=None)
 
     def last_hlc(self, chain: Digest) -> int:
-        """The stamp that new deltas of a log must exceed."""
+        """The timestamp that new deltas of a log must exceed."""
         return max((each.last_hlc for each, _ in self._by_chain.get(chain, ())), default=0)
 
 
 def parse_stored(value: bytes) -> Withdrawn | None:
-    """None for an entry that a purge emptied or a disk damaged."""
+    """Parses a stored withdrawal. Returns None if it was purged or is damaged."""
     try:
         return Withdrawn.of_untrusted(SignedWithdrawal.from_body_untrusted(value))
     except MalformedFrame:

@@ -2,7 +2,8 @@
 
 A write under a policy needs a lease when it is signed, when it goes to the disk and when it is
 acknowledged. A change becomes active only after this node has confirmed it or its lease has run
-out, and the node confirms only once no write judged by the old epoch alone is being committed.
+out, and the node confirms only after all writes that were checked against the old epoch alone have
+been committed.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ class Ticket(NamedTuple):
 
 
 def handed_over_meta(chain: Digest) -> str:
-    """The store's note of how long one of this node's own logs was when the node erased it."""
+    """The metadata key for the length that one of this node's own logs had when it was erased."""
     return f"handed-over/{chain.hex()}"
 
 
@@ -36,7 +37,7 @@ class WriteGate:
     ) -> None:
         self.policies = policies
         self.lease = 0
-        """The log index that the lease vouches for."""
+        """The governance log index that the last lease renewal read."""
         self.lease_until_us = 0
         self.is_unavailable = False
         """Whether the last renewal failed. Writes then fail at once instead of waiting."""
@@ -44,7 +45,7 @@ class WriteGate:
         """Whether there may be active policies that this node has never heard of."""
 
     def has_lease(self, namespace: str, now: Now) -> bool:
-        """Whether no policy that this node lacks can be active for the namespace."""
+        """Whether this node is sure that it knows every active policy of the namespace."""
         if self.policies.is_syncing():
             return False
         if self.policies.of(namespace):
@@ -52,14 +53,14 @@ class WriteGate:
         return not self.is_behind(now)
 
     def is_current(self, header: Header) -> bool:
-        """Whether a write was judged by every epoch that is in force here."""
+        """Whether a write was checked against every policy epoch that is in force here."""
         return all(each in header.epochs for each in self.policies.of(header.namespace).epochs)
 
     def epochs_hold_at_ack(self, ticket: Ticket) -> bool:
-        """Whether the write was judged by the active epoch."""
+        """Whether the write was checked against the active policy epoch."""
         return self.policies.of(ticket.header.namespace).epochs[0] in ticket.header.epochs
 
     def lease_holds_at_ack(self, ticket: Ticket, now: Now) -> bool:
-        """A renewal covers a write only if it brought no epoch that the write has not met."""
+        """Whether the write's lease is still valid. A renewal counts only if no epoch was added."""
         is_covered = self.is_current(ticket.header)
         return now.monotonic_us < (self.lease_until_us if is_covered else ticket.lease_until_us)
