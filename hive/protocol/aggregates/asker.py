@@ -1,7 +1,8 @@
 """Signs one voucher for a query, and offers it to one holder after another.
 
-A holder that declines is replaced at once, and a silent one after a quarter of the time. The log
-accepts the voucher only once, so retries cost no budget. The node subscribes to nothing new.
+A holder that declines is replaced at once, and a silent one after a quarter of the timeout. The
+governance log accepts a voucher only once, so retries cost no privacy budget. The node's interest
+does not change.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ from hive.wire.schema import Record
 from hive.wire.version import AGGREGATES
 
 CHARGE_TIME_DIVISOR: Final = 5
-"""The last fifth of the time is kept for the commit, the computation and the response."""
+"""The last fifth of the timeout is reserved for the commit, the computation and the response."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +85,7 @@ class _Inquiry:
 
 
 class AggregateAsker(Component):
-    """The asking side. It holds one inquiry for each of the driver's waiting commands."""
+    """Sends aggregate queries to holders. Keeps one `_Inquiry` per unfinished `Aggregate`."""
 
     frames = (AggregateResponse,)
     commands = (Aggregate,)

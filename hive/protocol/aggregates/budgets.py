@@ -1,8 +1,9 @@
 """Privacy budgets, as an application of the governance log.
 
-An account belongs to an organisation and the namespace of a grant, and only grows. A grant is
-measured against every account at, above or below it, so changing or moving it refunds nothing.
-The log's order decides between concurrent charges, and accepts each voucher once.
+An account records one organisation's privacy loss in the namespace of one grant, and only grows. A
+grant's budget is compared with the sum of the accounts at, above or below its namespace, so
+changing or moving the grant refunds nothing. Concurrent charges are applied in log order, and each
+voucher is accepted once.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from hive.wire.schema import Many, Part, Record, part, record
 CHARGE: Final = "aggregate-charge"
 VOUCHER_LIFE_MS: Final = 300_000
 USED_COUNT_MAX: Final = 256
-"""The newest vouchers kept for each organisation. Anything older than those counts as used."""
+"""How many charged vouchers are kept per organisation. Any older voucher counts as used."""
 
 
 @part
@@ -62,7 +63,8 @@ class PrivacyBudgets(Application):
         self._used: dict[Inception, list[_Used]] = {}
 
     def grants(self, *, prepared: bool = False) -> list[tuple[Inception, str, Grant]]:
-        """Each active grant with its organisation and namespace; or each newest approved one."""
+        """The (organisation, namespace, grant) of each grant in the active policies. With
+        `prepared`, uses the newest approved policies even if they are not active yet."""
         versions = (v for v in self._policies.versions if prepared or v.activated_at_ms)
         policies = {each.policy.namespace: each.policy for each in versions}
         return [
@@ -72,7 +74,7 @@ class PrivacyBudgets(Application):
         ]
 
     def epoch(self, namespace: str) -> int:
-        """Changes with every policy that could affect an answer about the namespace."""
+        """The highest epoch of the policies at, above or below the namespace."""
         versions = (v for v in self._policies.versions if overlaps(v.policy.namespace, namespace))
         return max((each.epoch for each in versions), default=0)
 
@@ -120,7 +122,8 @@ class PrivacyBudgets(Application):
         return self.refusal(voucher)
 
     def _is_from_holder(self, command: Command, namespace: str, check: Validation) -> bool:
-        """Voters see a voucher before it is charged, and could otherwise spend it for nothing."""
+        """Whether a holder of the namespace proposed the charge. Voters see a voucher before it is
+        charged, and could otherwise use up its budget without any query being answered."""
         node = check.chain(command.record)
         org = check.chain(node.record_ids[1]) if node else None
         if org and any(covers_namespace(each.prefix, namespace) for each in org.capabilities):
@@ -140,7 +143,7 @@ class PrivacyBudgets(Application):
         self._accounts[org, namespace] = cost.plus(self._accounts.get((org, namespace), Loss()))
 
     def generation_started(self) -> None:
-        """Counts every budget as spent: the abandoned log may have charged all of it."""
+        """Counts every budget as spent after a reset, because lost entries may have charged it."""
         for org, namespace, grant in (*self.grants(), *self.grants(prepared=True)):
             self.debit(org, namespace, grant.budget.minus(self.spent(org, namespace)))
 

@@ -1,13 +1,14 @@
 """Answers aggregate queries.
 
-1. Wait for the agent's chain and the policy that it saw, then authorise without reading any data.
-2. Have the driver prepare its table and the mechanism. A holder that cannot has charged nothing.
-3. Propose the charge, and go on only if this very proposal took effect. Any other request with the
+1. Wait for the agent's trust chain and for the policy epoch that its voucher names. Then authorise
+   the query without reading any data.
+2. Have the driver prepare its table and the noise mechanism. If that fails, nothing is charged.
+3. Propose the charge, and continue only if this proposal took effect. Any other request with the
    same voucher, on another holder or after a restart, finds it used.
-4. Have the driver compute the figures, and send them at the next multiple of `PAD_US`, which blurs
-   how long that took.
+4. Have the driver compute the figures. Send them at the next multiple of `PAD_US`, to hide the
+   exact duration of the computation.
 
-The query meets the data only after the charge. Otherwise an asker could time a computation any
+The query runs on the data only after the charge. Otherwise an asker could time the computation any
 number of times for free, with a request that is then declined.
 """
 
@@ -58,7 +59,7 @@ ANSWERED_COUNT_MAX: Final = 64
 
 @dataclass(frozen=True, slots=True)
 class Compute(Evaluate):
-    """Asks the driver for the figures of an authorised query; it owes exactly one `Computed`."""
+    """Asks the driver for an authorised query's figures. It must reply with one `Computed`."""
 
     query: Query
     prefix: str
@@ -84,7 +85,7 @@ class _Job:
     request: AggregateRequest
     began_us: int
     due_us: int | None = 0
-    """None while the driver or the log is working."""
+    """When to take the next step. None while the job waits for the driver or the governance log."""
     trial: Compute | None = None
     outcome: Outcome | None = None
     computing_since_us: int | None = None
@@ -92,7 +93,7 @@ class _Job:
 
 
 class AggregateHolder(Component):
-    """The answering side."""
+    """Answers aggregate requests, in the steps that the module docstring lists."""
 
     frames = (AggregateRequest,)
     commands = (Computed,)
@@ -178,7 +179,8 @@ class AggregateHolder(Component):
         return self.send(job.asker, response)
 
     def charge(self, charge: Charge, now: Now, done: Callable[[Outcome], None]) -> None:
-        """The voters check the agent, the policy and the budget again, so no lease is needed."""
+        """Proposes the charge. The voters check the agent, the policy and the budget again, so this
+        node needs no policy lease."""
         self._log.propose(CHARGE, charge.to_body(), now, done)
 
     def _charged(self, job: _Job, outcome: Outcome) -> None:

@@ -34,7 +34,8 @@ _Tags = Annotated[tuple[str, ...], Array(Text(TAG_BYTES_MAX), TAG_COUNT_MAX)]
 @record("aggregate-query", 1, bytes_max=QUERY_BYTES_MAX)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Query(Record):
-    """What to count. The random `salt` keeps the log's digest from confirming a guessed query."""
+    """What to count. The random `salt` stops readers of the governance log, which holds the query's
+    digest, from confirming a guessed query."""
 
     salt: Id
     namespace: Namespace
@@ -52,19 +53,20 @@ class Query(Record):
 
     @property
     def needs_threshold(self) -> bool:
-        """Whether the labels come from the data."""
+        """Whether the labels come from the data, so that rare ones must be left out."""
         return self.by in (TAG, RELATION) and not self.labels
 
     @property
     def public_labels(self) -> tuple[str, ...]:
-        """The label of every figure, unless `needs_threshold`. A bucket's is its start."""
+        """The labels of the figures, unless `needs_threshold`. Time buckets use their start."""
         if self.by == TIME:
             return tuple(map(str, self.edges_ms[:-1]))
         return self.labels if self.by else ("",)
 
     @property
     def is_valid(self) -> bool:
-        """A repeated label would get two noise draws for one count."""
+        """Whether the query is well formed. Labels must be distinct, because a repeated one would
+        reveal two noisy samples of one count."""
         return (
             is_namespace(self.namespace)
             and self.by in ("", TAG, RELATION, TIME)
@@ -116,7 +118,8 @@ class Charge(Record):
 @record("aggregate-request", 1, bytes_max=QUERY_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class AggregateRequest(Record):
-    """A holder does not charge once `wait_us` has passed, because nobody would get the answer."""
+    """A query and its charge. After `wait_us` the holder no longer charges the voucher, because the
+    answer would arrive too late."""
 
     charge: Charge
     query: Query
@@ -126,7 +129,8 @@ class AggregateRequest(Record):
 @part
 @dataclass(frozen=True, slots=True)
 class Figures(Part):
-    """Noisy counts by label. Each is within `margin` of its bounded count with probability 0.95."""
+    """Noisy counts by label. With probability 0.95, each is within `margin` of the count before
+    noise, in which contributions are already bounded."""
 
     counts: Annotated[
         tuple[tuple[str, int], ...], Array(Fields((_LABEL, _SIGNED)), LABEL_COUNT_MAX)
@@ -160,4 +164,4 @@ REASONS: Final = {
     "failed": "failed",
     "timeout": "did not answer in time",
 }
-"""Why a holder gave no figures. No check before the charge runs the query on the data."""
+"""Why a holder gave no figures. A reason given before the charge reveals no query result."""

@@ -147,8 +147,11 @@ class Anchoring(Application):
             self._anchor(now)
 
     def _may_be_reverted(self) -> bool:
-        """A sole voter that was reverted would fork the log with its next entry. So after a start
-        it adds no routine entry until a peer has told it the log's length, or a query waits."""
+        """True if this node is the sole voter and may be running from a reverted disk snapshot.
+
+        Its next entry would then fork the log. So after a start it proposes no anchor until a peer
+        has reported its log position, or a query waits for the frontier.
+        """
         log = self._log
         is_alone = log.voter is not None and log.voter.raft.is_alone
         if not is_alone or len(log.members.nodes) < 2 or self._wanted_ms > self.frontier_ms:
@@ -163,7 +166,7 @@ class Anchoring(Application):
             self.deadline = self._due_us = 0
 
     def _close(self, now: Now) -> None:
-        """Moves the frontier, once this node has anchored all it wrote until `now`."""
+        """Proposes a new frontier if one is due. This node's writes until `now` are anchored."""
         if self._should_close(now):
             at_ms = (now.wall_us - self._config.grace_us) // MILLISECOND_US
             self._is_proposing = True

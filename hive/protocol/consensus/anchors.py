@@ -4,9 +4,9 @@ An anchor commits to the head of one author log. It holds hashes in place of the
 delta's id and the namespace's name. It does show who wrote how much under which owned prefix, and
 a namespace's name can be confirmed by guessing it.
 
-The index is derived from the whole governance log and lives on disk. Each row notes the frontier
-at the time of anchoring; the anchored deltas belong only to as-of answers for later times.
-It covers the prefixes that this node's organisation may hold, and is rebuilt if those grow.
+The index is derived from the whole governance log and lives on disk. Each row records the frontier
+at the time of anchoring: the anchored deltas appear only in as-of answers for later times. The
+index covers the prefixes that this node's organisation may hold, and is rebuilt if those grow.
 """
 
 from __future__ import annotations
@@ -59,7 +59,8 @@ def blinded(id: bytes) -> bytes:
 @record("governance-author-log", 1, bytes_max=8_192)
 @dataclass(frozen=True, slots=True)
 class AuthorLog(Record):
-    """The blinded description of an author log. `scope` is the prefix that the reporter owns."""
+    """An author log, with its id and namespace hashed. `scope` is the prefix above that namespace
+    that the anchoring node's organisation owns."""
 
     chain: Id
     scope: Annotated[str, Text(NAMESPACE_BYTES_MAX)]
@@ -154,17 +155,18 @@ class Prefixes(Record):
 
 
 class AnchorIndex:
-    """The anchors in the log. Memory holds one entry per namespace.
+    """An on-disk index of the anchors in the governance log. Only its groups are kept in RAM.
 
-    Author logs that differ only in their `chain` form a group. A group is described by a `Listing`
-    with a zero chain, whose count is that of its logs. The cursor counts the groups.
+    Author logs that differ only in their `chain` (the blinded log id) form a group. A group is
+    stored as a `Listing` whose `chain` is zero and whose `count` is the number of its logs.
+    `Cursor.log_count` is the number of groups.
     """
 
     def __init__(self, storage: Storage, ledger: Ledger, federation: bytes) -> None:
         self._storage, self._ledger, self._federation = storage, ledger, federation
         self.cursor = Cursor()
         self.groups: dict[tuple[bytes, ...], dict[AuthorLog, Listing]] = {}
-        """By the blinded path of their namespace."""
+        """The groups, keyed by the blinded path of their namespace."""
         self._prefixes: tuple[str, ...] = ()
 
     def recover(self) -> None:
@@ -197,7 +199,7 @@ class AnchorIndex:
         if slot is None or slot.position >= group.count:
             return None
         listing = self._listing(group, slot.position)
-        return listing if listing.log.chain == chain else None  # else it predates a rebuild
+        return listing if listing.log.chain == chain else None  # else the slot is stale
 
     def _listing(self, group: Listing, position: int) -> Listing:
         return self._load(f"{INDEX}/{group.number << GROUP_BITS | position}", Listing)
@@ -213,7 +215,7 @@ class AnchorIndex:
         return self._load(f"{INDEX}/{listing.number}/{number}", Row)
 
     def count_before(self, listing: Listing, at_ms: int) -> int:
-        """How many of an author log's rows were added before this time was closed."""
+        """How many of an author log's rows were added before the frontier reached `at_ms`."""
         if self.row(listing, listing.count).frontier_ms < at_ms:
             return listing.count
         numbers = range(1, listing.count + 1)
@@ -237,7 +239,7 @@ class AnchorIndex:
         return True
 
     def _index(self, command: Command) -> int:
-        """Returns the number of anchors that it read."""
+        """Indexes one command. Returns the number of anchors decoded, as a measure of work."""
         if command.kind == CLOSE:
             at_ms = max(self.cursor.frontier_ms, Close.from_body_untrusted(command.payload).at_ms)
             self.cursor = replace(self.cursor, frontier_ms=at_ms)
@@ -251,9 +253,8 @@ class AnchorIndex:
         return len(anchors)
 
     def _may_concern(self, payload: bytes) -> bool:
-        """A quick filter that avoids decoding most commands: a covered path starts with a known
-        tag.
-        """
+        """False if the payload cannot hold an anchor for an indexed prefix. Searching the raw bytes
+        for the tags of the top-level namespaces avoids decoding most commands."""
         tops = dict.fromkeys(each.partition("/")[0] for each in self._prefixes)
         return "" in tops or any(tag_of(self._federation, top) in payload for top in tops)
 

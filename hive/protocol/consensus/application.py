@@ -16,12 +16,13 @@ from hive.wire.ids import RecordId
 from hive.wire.schema import Record
 
 RETRY: Final = "not valid yet"
-"""A verdict of `Application.validate`: ask again shortly."""
+"""Returned by `Application.validate` if it cannot decide yet; the voter retries shortly."""
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """The end of a proposal or a read. A proposal that ends unavailable may still be applied."""
+    """The result of a proposal or a read. A proposal may still be applied after a result with
+    `is_unavailable`."""
 
     index: int = 0
     refusal: str = ""
@@ -38,7 +39,7 @@ Done: TypeAlias = Callable[[Outcome], None]
 
 @dataclass(frozen=True, slots=True)
 class Applied:
-    """The entry that holds a command."""
+    """The position and time of the entry that holds a command."""
 
     generation: int
     index: int
@@ -47,11 +48,11 @@ class Applied:
 
 @dataclass(slots=True)
 class Validation:
-    """What a voter judges a command by. `at_ms` is the time of the entry that will hold it."""
+    """The context in which a voter validates a command. `at_ms` is the time of its entry."""
 
     trust: TrustState
     revocations: Container[bytes]
-    """The revocations that the log has anchored."""
+    """The ids of the revocations that are recorded in the governance log."""
     now: Now
     at_ms: int
     is_leader: bool
@@ -59,7 +60,7 @@ class Validation:
     missing: list[RecordId] = field(default_factory=list)
 
     def record(self, record: bytes) -> Signed[Record] | None:
-        """A trust record. If it is unknown it is fetched, and the verdict becomes `RETRY`."""
+        """Looks up a trust record. An unknown one is fetched, and the verdict becomes `RETRY`."""
         signed = self.trust.recalled(RecordId(record))
         if signed is None:
             self.missing.append(RecordId(record))
@@ -75,7 +76,8 @@ class Validation:
         return chain
 
     def is_revoked(self, chain: Chain) -> bool:
-        """The leader counts every revocation that it knows, a follower only anchored ones."""
+        """Whether the chain is revoked. The leader counts every revocation that it knows, and a
+        follower only those recorded in the governance log."""
         ended = self.trust.ended_by(chain)
         return ended is not None and (self.is_leader or ended.revocation in self.revocations)
 
@@ -89,14 +91,14 @@ class Application(ABC):
     name: str
     kinds: tuple[str, ...]
     deadline: int | None = None
-    """When `poll` is next wanted, in monotonic microseconds."""
+    """When to call `poll` next, in monotonic microseconds."""
 
     @abstractmethod
     def validate(self, command: Command, check: Validation) -> str:
         """Runs on each voter before it acknowledges. Returns "", `RETRY` or a reason to refuse.
 
-        What an honest leader accepts, every honest voter must accept eventually. A check that can
-        turn from yes to no belongs under `check.is_leader`.
+        Every honest voter must eventually accept what an honest leader accepts. So a check that can
+        pass now and fail later must run only if `check.is_leader`.
         """
 
     @abstractmethod
@@ -116,7 +118,8 @@ class Application(ABC):
         """Replaces the replicated state with a snapshot."""
 
     def generation_started(self) -> None:  # noqa: B027 (optional hook)
-        """Runs like `apply`, at the first entry and at each reset, which may have lost entries."""
+        """Called on every node at the log's first entry and at each reset, which may have lost
+        entries. The rules of `apply` hold here too."""
 
     def poll(self, now: Now) -> None:  # noqa: B027 (optional hook)
         """Runs after the state changed and when `deadline` is due. It may propose and read."""

@@ -15,7 +15,9 @@ from hive.protocol.consensus.log import GovernanceLog
 
 
 def next_page(log: GovernanceLog, charter: bytes, last: int) -> list[tuple[int, bytes]] | None:
-    """What follows index `last` in an archive of this charter; None while the log has gaps.
+    """The next (index, body) pairs for an archive that has this charter and ends at `last`.
+
+    Returns None while this node's log is incomplete.
 
     A page that starts at 0 replaces the archive, because a reset may have abandoned its entries.
     """

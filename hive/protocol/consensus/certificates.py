@@ -10,7 +10,7 @@ from hive.wire.ids import Digest
 
 
 def is_endorsed(voters: VoterSet, entry_hash: Digest, endorsement: Endorsement) -> bool:
-    """Whether a member signed the entry, with its listed key or the one it committed to next."""
+    """Whether a voter signed the entry, with its listed key or its committed successor key."""
     voter, key = voters.find(endorsement.voter), endorsement.key
     if voter is None or (key != voter.key and key.digest != voter.next_key_digest):
         return False

@@ -39,7 +39,7 @@ RESET: Final = "reset"
 @record("governance-charter", 1, bytes_max=CHARTER_BYTES_MAX)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Charter(Record):
-    """What the holders sign. `index` and `head` name the last certified entry that they saw.
+    """What the root holders sign. `index` and `head` name the last certified entry they saw.
 
     The empty log has index 0 and the federation's id as its head. `issuers`, if any, replace the
     freshness issuers that the root names.

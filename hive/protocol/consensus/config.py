@@ -10,7 +10,7 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GovernanceConfig:
-    """Safety depends on none of these values."""
+    """Timers and bounds. They affect liveness only: safety depends on none of them."""
 
     heartbeat_us: int = 200 * MILLISECOND_US
     election_us: int = 600 * MILLISECOND_US
@@ -18,14 +18,14 @@ class GovernanceConfig:
     stall_us: int = 3 * SECOND_US
     """How long a valid proposal may stay uncertified before the leader is replaced."""
     retry_us: int = 500 * MILLISECOND_US
-    """Between retransmissions of a proposal, read or fetch."""
+    """The interval between retransmissions of a proposal, read or fetch."""
     request_timeout_us: int = 5 * SECOND_US
     announce_us: int = 10 * SECOND_US
-    """Between announcements of an unchanged log position."""
+    """The interval between announcements of an unchanged log position."""
     checkpoint_entries: int = 256
     """Entries between snapshots. A node further behind than this installs one."""
     anchor_us: int = 3 * SECOND_US
-    """Between a node's checks for writes and members that the log lacks."""
+    """The interval at which a node looks for writes to anchor and nodes to add to the roster."""
     grace_us: int = 10 * SECOND_US
     """How far the frontier stays behind the clock, so that writers anchor in time."""
 

@@ -27,7 +27,7 @@ Name = Annotated[str, Text(NAME_BYTES_MAX)]
 Issuers = Annotated[tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), KEY_COUNT_MAX)]
 
 verify_cached: Final = lru_cache(maxsize=4_096)(verify)
-"""A voter sees each signature twice: alone, and then in a certificate or an entry."""
+"""Cached because a voter sees each signature twice: alone, then in a certificate or an entry."""
 
 
 @part
@@ -45,7 +45,7 @@ class Voter(Part):
 
     @classmethod
     def of(cls, node: NodeRecord) -> Voter:
-        """Nominates the node of this record."""
+        """The `Voter` for the node that this record describes."""
         identity = Inception(node.inception), Inception(node.org)
         keys = node.key, node.next_key_digest
         return cls(*identity, node.name, node.region, *keys, node.not_before_ms)

@@ -1,9 +1,10 @@
-"""Decides which deltas belong to the past, and whether this node holds them all (P10).
+"""Decides which deltas an as-of answer includes, and whether this node holds them all (P10).
 
-The answer as of a closed time T consists of the deltas that are stamped at or before T and were
-anchored before T was closed. A delta that was anchored later is kept like any other, but is hidden
-from that answer. So neither backdating nor a healed partition changes the past, and no write is
-ever refused for being late. Revocations and forks can still remove deltas.
+A time T is *closed* once the frontier has passed it. The answer as of T then consists of the deltas
+that are stamped at or before T and were anchored before T was closed. A delta that was anchored
+later is kept like any other, but is hidden from that answer. So neither backdating nor a healed
+partition changes the answer, and no write is ever refused for being late. Revocations and forks can
+still remove deltas.
 """
 
 from __future__ import annotations
@@ -88,7 +89,8 @@ class Finality:
         return Past(is_final, frozenset(hidden))
 
     def _is_expected(self, log: AuthorLog, prefix: str) -> bool:
-        """Whether a namespace that this node has never seen may arrive under the prefix."""
+        """Whether this node should hold an anchored log under `prefix`, although it has stored
+        nothing of that log's namespace yet."""
         core = self._core
         if prefix and tag_of(core.federation, prefix) not in log.path:
             return False
@@ -101,8 +103,9 @@ class Finality:
         )
 
     def anchored(self, head: Head, at_ms: int) -> tuple[int, bool]:
-        """Up to which sequence a held log was anchored before `at_ms` was closed, as far as this
-        node can check, and whether it could check every anchor."""
+        """Returns the last sequence of a log that was anchored before `at_ms` was closed, and
+        whether this node holds all that those anchors cover. If not, the sequence may be too
+        low."""
         groups = self._index.groups.get(path_of(self._core.federation, head.namespace), {})
         listings = (self._index.find(group, blinded(head.chain)) for group in groups.values())
         results = [self._resolve(each, head.namespace, at_ms) for each in listings if each]
@@ -124,7 +127,8 @@ class Finality:
         return sequence, is_held
 
     def _reached(self, log: AuthorLog, head: AnchoredHead, namespace: str | None) -> int | None:
-        """The sequence that an anchor still covers; None unless this node holds that much."""
+        """The last sequence of an anchor that no fork or revocation has cut off. None if this node
+        lacks the deltas or trust records to confirm it."""
         reader, signers = self._core.reader, self._signers(log, head, namespace)
         if signers is None:
             return None
@@ -152,7 +156,8 @@ class Finality:
         return (author, writer) if namespace is None or blinded(chain) == log.chain else None
 
     def _is_void(self, row: Row, namespace: str | None, log: AuthorLog) -> bool:
-        """Whether a compromised node anchored another node's log. A seal covers its own logs."""
+        """Whether to ignore an anchor, because a compromised node reported it for another node's
+        log. Anchors of the compromised node's own logs are limited by the revocation's seal."""
         trust = self._core.trust
         reporter = self._chain(row.reporter_record) if trust.revocation_index else None
         ended = trust.ended_by(reporter) if reporter else None
@@ -200,7 +205,8 @@ class Finality:
         return not is_awaited and len(missing) < MISSING_BODY_COUNT_MAX
 
     def _late(self, head: Head, first: int, at_ms: int) -> Iterator[DeltaId]:
-        """The deltas from `first` on that are stamped at or before a time. Stamps only rise."""
+        """The deltas from sequence `first` on that are stamped at or before `at_ms`. Stamps
+        increase along a log, so the scan stops at the first later one."""
         count = 1
         while first <= head.sequence:
             for held in self._core.reader.chain_slice(head.chain, first, count):

@@ -187,7 +187,7 @@ class Ledger:
     # Entries.
 
     def adopt(self, signed: SignedCharter) -> None:
-        """Takes the verified charter of a newer generation."""
+        """Stores the already verified charter of a newer generation."""
         self._move(replace(self.position, charter=(signed,), is_synced=False))
         self._reach_charter()
 
@@ -201,7 +201,7 @@ class Ledger:
             self.roll_back()
 
     def roll_back(self) -> None:
-        """Drops a log that a reset abandoned. The node then fetches the chosen one."""
+        """Discards this node's log, which a reset abandoned, so that the right one is fetched."""
         self._restore(Snapshot())
         self.last = self.governing = None
         self._move(Position(charter=self.position.charter, rollbacks=self.position.rollbacks + 1))

@@ -80,7 +80,7 @@ class GovernanceLog:
 
     @property
     def is_leader(self) -> bool:
-        """Whether this node believes that it leads."""
+        """Whether this node believes that it is the leader."""
         return self.voter is not None and self.voter.raft.role is Role.LEADER
 
     @property
@@ -110,7 +110,7 @@ class GovernanceLog:
         )
 
     def start_generation(self, signed: SignedCharter) -> None:
-        """Enables or resets the log for this node's operator. Raises `LocalError`."""
+        """Enables or resets the log at the operator's request. Raises `LocalError`."""
         charter, ledger = signed.charter, self.ledger
         if charter == ledger.charter:
             return
@@ -150,7 +150,7 @@ class GovernanceLog:
     def advance(self, now: Now) -> tuple[list[Output], tuple[PutMeta, ...]]:
         """Does all that is due. Returns the outputs to perform now and a batch to store.
 
-        Report the batch's fate to `storage`, then call this again.
+        Report the write with `storage.stored` or `storage.failed`, then call `advance` again.
         """
         outputs: list[Output] = []
         writes: tuple[PutMeta, ...] = ()
@@ -195,14 +195,15 @@ class GovernanceLog:
             self.voter = self.make_voter(now)
 
     def make_voter(self, now: Now) -> VoterRole:
-        """The role of a node that has become a voter or learner."""
+        """Creates the `VoterRole` when this node becomes a voter or learner."""
         return VoterRole(self, now)
 
     @property
     def has_lost_votes(self) -> bool:
-        """Whether this node is listed as a voter but may have voted from another store.
+        """Whether this node is listed as a voter but its store may lack votes that it has cast.
 
-        That holds for a restored or copied store, and for one made after the nomination.
+        That is true of a restored or copied store, and of one created after the node was nominated.
+        Such a node must not vote.
         """
         listed = self.ledger.voters.find(self.core.own.peer)
         return listed is not None and (self.is_copy or self._enrolled_ms > listed.since_ms)

@@ -25,7 +25,7 @@ from hive.wire.schema import Many, Part, Record, part, record
 REPORT_COUNT_MAX: Final = 64
 EXPIRED_KEPT_MS: Final = 30 * DAY_MS
 ADMISSION_US_MAX: Final = 600 * SECOND_US
-"""A record that was signed here and is still unknown after this long was refused."""
+"""A node record that this node signed counts as refused if it is not admitted within this time."""
 
 
 @part
@@ -45,7 +45,8 @@ class Member(Part):
 
     @property
     def fenced_after_ms(self) -> int:
-        """An issuer node can renew itself and others until its organisation's record expires."""
+        """The time after which this node can no longer hold a valid record. A node with an issuer
+        key can renew itself and others until its organisation's record expires."""
         return self.not_after_ms + (ORG_LIFE_MS if self.may_issue else 0)
 
     @classmethod
@@ -72,7 +73,7 @@ class Roster(Record):
 
 
 class Members(Application):
-    """Keeps the roster, and reports what it lacks."""
+    """Maintains the roster, and proposes the nodes and revocations that are missing from it."""
 
     name = "members"
     kinds = ("members",)
@@ -131,7 +132,7 @@ class Members(Application):
         return not self._still_expected(now) and not self._unlisted(now)
 
     def expect(self, record: RecordId, now: Now) -> None:
-        """Counts a node record that was signed here as known, before it is admitted."""
+        """Makes `is_complete` wait for a node record that this node signed but has not admitted."""
         self._expected = {**self._still_expected(now), record: now.monotonic_us + ADMISSION_US_MAX}
 
     def _still_expected(self, now: Now) -> dict[RecordId, int]:
@@ -142,10 +143,9 @@ class Members(Application):
         }
 
     def is_listed_issuer(self, at_ms: int) -> bool:
-        """Whether the roster lists this node as an issuer for the whole life of a record signed
-        now.
+        """Whether the roster lists this node as an issuer until a record signed at `at_ms` expires.
 
-        A namespace's first policy waits for every such node.
+        A namespace's first policy waits for every node that is listed as an issuer.
         """
         own = self.nodes.get(self._core.own.inception)
         return own is not None and own.may_issue and at_ms + DAY_MS <= own.fenced_after_ms

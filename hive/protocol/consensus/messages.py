@@ -43,9 +43,8 @@ class Slot(Part):
 @record("gov-request-vote", 1, bytes_max=128)
 @dataclass(frozen=True, slots=True)
 class RequestVote(Record):
-    """A campaign. `is_transfer` means that the leader asked for it, so followers do
-    not ignore it.
-    """
+    """Raft's vote request. `is_transfer` means that the leader asked for this election, so
+    followers answer although they have a live leader."""
 
     generation: Number
     term: Number
@@ -182,7 +181,7 @@ class Fetch(Record):
 @record("gov-snapshot", 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class InstallSnapshot(Record):
-    """A state, the entry that holds its digest, and the voter changes that lead to that entry."""
+    """A snapshot, the entry that holds its digest, and the voter changes up to that entry."""
 
     milestones: Annotated[tuple[Certified, ...], Many(MILESTONE_COUNT_MAX)]
     checkpoint: Certified

@@ -1,7 +1,7 @@
 """Quorums and joint membership change (Ongaro's dissertation, section 4.3).
 
-With `faults` lying voters among n, a quorum is floor((n + faults) / 2) + 1, so any two quorums
-share an honest voter. Without liars that is a majority.
+With up to `faults` Byzantine (lying) voters among n, a quorum is floor((n + faults) / 2) + 1, so
+any two quorums share an honest voter. With `faults` = 0 that is a majority.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _Peers = Annotated[tuple[PeerId, ...], Array(Octets(PEER_ID_BYTES, PEER_ID_BYTES
 
 
 class Change(Enum):
-    """What a membership change makes of one node."""
+    """A node's role after a membership change."""
 
     VOTER = "voter"
     LEARNER = "learner"
@@ -33,7 +33,7 @@ Changes: TypeAlias = Iterable[tuple[Change, PeerId]]
 
 
 def quorum_size(count: int, faults: int) -> int:
-    """How many of `count` voters decide."""
+    """The size of a quorum among `count` voters, of which `faults` may be Byzantine."""
     return (count + faults) // 2 + 1
 
 
@@ -62,7 +62,7 @@ class Configuration(Part):
 
     @property
     def liars(self) -> int:
-        """How many voters may lie."""
+        """The number of Byzantine voters that this configuration tolerates."""
         return max(self.faults, self.outgoing_faults)
 
     def _halves(self) -> list[tuple[tuple[PeerId, ...], int]]:
@@ -70,7 +70,7 @@ class Configuration(Part):
         return [(half, quorum_size(len(half), faults)) for half, faults in halves if half]
 
     def is_quorum(self, peers: Container[bytes]) -> bool:
-        """Whether these peers can decide."""
+        """Whether these peers form a quorum; in a joint configuration, of both voter sets."""
         return all(sum(each in peers for each in half) >= size for half, size in self._halves())
 
     def tally(self, votes: Mapping[PeerId, bool]) -> bool | None:

@@ -1,8 +1,8 @@
 """Raft elections and replication (Ongaro 2014), with pre-vote, check-quorum and transfer.
 
-The machine holds only the uncertified end of the log. `base` is the last certified entry and plays
-the part of Raft's snapshot; `compact` moves it. The caller must make `hard_state` durable before it
-sends anything from `outbox`.
+The machine holds only the uncertified tail of the log. `base` is the last certified entry and takes
+the place of Raft's snapshot; `compact` advances it. The caller must make `hard_state` durable
+before it sends anything from `outbox`.
 
 Three things differ from the paper:
 
@@ -41,13 +41,13 @@ from hive.wire.randomness import Stream
 from hive.wire.schema import Many, Record, record
 
 SLOT_COUNT_MAX: Final = 16_384
-"""Uncertified entries: one with content, and an empty one for each leader that failed since."""
+"""The most uncertified entries. At most one has content; each new leader adds an empty one."""
 TERM_STEP_MAX: Final = 2**16
 """One message raises the term by at most this, so that a lying voter cannot exhaust the terms."""
 
 
 class Role(Enum):
-    """A member's part in the current term."""
+    """A member's Raft role in the current term."""
 
     FOLLOWER = "follower"
     PRE_CANDIDATE = "pre-candidate"
@@ -68,7 +68,7 @@ class HardState(Record):
 
 
 class Raft:
-    """One member of one generation. Times are monotonic microseconds."""
+    """The Raft state of one member in one generation of the log. Times are monotonic µs."""
 
     def __init__(
         self,
@@ -91,7 +91,7 @@ class Raft:
         self.leader: PeerId | None = None
         self.leader_since_us = now_us
         self.led_since_us = now_us
-        """Since when there has been some leader, ignoring gaps as short as an election."""
+        """Since when the log has had a leader, ignoring gaps of up to `stall_us`."""
         self._led_us: int | None = None
         self.transferee: PeerId | None = None
         self.outbox: list[tuple[PeerId, RaftMessage]] = []
@@ -216,7 +216,8 @@ class Raft:
         self._advance_commit()
 
     def transfer(self, target: PeerId | None, now_us: int) -> None:
-        """Hands leadership to a voter once it has the whole log; by default to the furthest."""
+        """Transfers leadership to `target` once it has the whole log. The default target is the
+        most up-to-date voter."""
         voters = self._others(self.configuration.voters)
         if self.role is not Role.LEADER or not voters or target not in (None, *voters):
             return
@@ -245,7 +246,7 @@ class Raft:
         self._wait(now_us)
 
     def _agree_on_term(self, sender: PeerId, message: RaftMessage, now_us: int) -> bool:
-        """Adopts a newer term or answers an older one. Returns whether the message counts."""
+        """Adopts a newer term or rejects an older one. Returns whether to process the message."""
         if message.term < self.term:
             if isinstance(message, Append | RequestVote):
                 self.outbox.append((sender, Vote(self.generation, self.term, False, False)))
@@ -369,5 +370,6 @@ class Raft:
     def _commit(self, index: int) -> None:
         if index > self.commit:
             self.commit = index
-            # Only a lying leader would overwrite a committed entry after a restart.
+            # The commit index must survive a restart only if a Byzantine leader could try to
+            # overwrite a committed entry.
             self.is_dirty |= self.configuration.liars > 0

@@ -28,7 +28,7 @@ from hive.wire.schema import Many, Record, record
 
 VOTER_KEY: Final = "voter-key"
 ROOT_NEWS_MS: Final = 30 * DAY_MS
-"""How long a successor root may take from its date, through its ceremony, to every node."""
+"""The time allowed for a new root to be signed and to reach every node, counted from its date."""
 
 
 @record("governance-target", 1, bytes_max=CHARTER_BYTES_MAX)
@@ -51,7 +51,7 @@ class VoterKey(Record):
 
 
 class Reconfiguration(Application):
-    """Keeps the target, from which every voter derives the same next step."""
+    """Stores the target voter set, from which every voter derives the same next step."""
 
     name = "voters"
     kinds = (CHARTER_KIND, VOTERS, VOTER_KEY)
@@ -103,7 +103,8 @@ class Reconfiguration(Application):
         return self._staleness(charter, self._ledger.generation, self._ledger.index + 1)
 
     def _judged_at_ms(self, check: Validation) -> int:
-        """Followers allow for a leader that had not yet heard of a new root."""
+        """The time at which a charter's root must still be in force. Followers use an earlier time,
+        because the leader may not have heard of a new root yet."""
         return check.at_ms if check.is_leader else check.at_ms - ROOT_NEWS_MS
 
     def _staleness(self, charter: Charter, generation: int, index: int) -> str:

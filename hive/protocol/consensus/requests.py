@@ -1,8 +1,9 @@
 """A node as client of the voters: proposals and linearizable reads.
 
-A read asks every voter for its read index, and ends when a quorum has named nothing beyond what
-this node has applied. That quorum shares an honest voter with every certificate, so the node then
-holds every entry that was certified before the read began. No leader or clock is involved.
+A read asks every voter for its read index, and completes when this node has applied the log up to
+the indexes that a quorum reported. That quorum shares an honest voter with every certificate, so
+the node then holds every entry that was certified before the read began. No leader or clock is
+involved.
 """
 
 from __future__ import annotations
@@ -94,7 +95,7 @@ class Requests:
             request.indexes[sender] = min(position, request.indexes.get(sender, position))
 
     def advance(self, now: Now) -> None:
-        """Finishes what is decided, and sends what is due."""
+        """Completes the requests that have an outcome or timed out, and retransmits the others."""
         for nonce, request in list(self.open.items()):
             outcome = request.outcome or self._outcome(request)
             if outcome is not None or now.monotonic_us >= request.ends_us:

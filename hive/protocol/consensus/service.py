@@ -152,7 +152,7 @@ class Governance(Component):
         return [] if deadline is None or deadline > now.monotonic_us else self._advance(now)
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
-        # The greeting holds only certified facts, so it need not wait for the disk.
+        # The greeting holds only certified data, so it need not wait for pending writes.
         return self.send(peer, self.log.sync.greeting) if self.log.is_enabled else []
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
@@ -225,8 +225,11 @@ class Governance(Component):
         return []
 
     def _advance(self, now: Now) -> Effects:
-        """The peer holds back an event's effects behind its `Store`, and drops them if that fails.
-        A batch is therefore postponed to the next tick whenever there are other effects."""
+        """Advances the log, and returns its outputs as effects.
+
+        The peer delays all effects of an event until its `Store` succeeds, and drops them if it
+        fails. So if there are other effects, the `Store` is postponed to the next tick.
+        """
         if self._postponed is not None:
             store, self._postponed = self._postponed, None
             return [store]
@@ -247,7 +250,8 @@ class Governance(Component):
         return effects
 
     def _needed_peers(self) -> list[PeerId]:
-        """A voter pins its clients too, because it has more of them than it accepts pins."""
+        """The peers whose streams must stay open: the voters and learners and, on a voter, its
+        connected clients. A voter has more clients than it accepts pin requests from."""
         members = self.members.nodes.values() if self.log.voter else ()
         clients = (peer_id(each.node, each.org) for each in members)
         linked = [peer for peer in clients if peer in self.core.connected]

@@ -1,4 +1,4 @@
-"""The log's durable values, and the rule that nothing leaves the node before they are stored."""
+"""The log's durable values. No message or signature is released before they are stored."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from hive.wire.schema import Record, label_of_untrusted
 
 PREFIX: Final = "governance/"
 HELD_COUNT_MAX: Final = 8_192
-"""Outputs that wait for the disk. More are dropped; all are retransmitted."""
+"""The most outputs that may wait for a write. Further ones are dropped and later retransmitted."""
 
 R = TypeVar("R", bound=Record)
 
@@ -58,7 +58,7 @@ class Storage:
         self._dirty[name] = value
 
     def emit(self, output: Output) -> None:
-        """Queues an output behind every value that is put before the next `flush`."""
+        """Queues an output until every value that is put before the next `flush` is durable."""
         if len(self._held) + len(self._behind_write) < HELD_COUNT_MAX:
             self._held.append(output)
 
@@ -67,11 +67,11 @@ class Storage:
         self.emit((peer, message))
 
     def when_durable(self, done: Callable[[], None]) -> None:
-        """Calls back from a `flush` that finds nothing left to write."""
+        """Registers `done`, which the first `flush` with nothing left to write calls."""
         self._waiters.append(done)
 
     def flush(self, now_us: int) -> tuple[list[Output], tuple[PutMeta, ...]]:
-        """The outputs that may leave now, and the batch to write, if any."""
+        """Returns the outputs that may be performed now, and the batch to write, if any."""
         writes: tuple[PutMeta, ...] = ()
         if self._dirty and not self._writing and now_us >= (self.retry_at_us or 0):
             self._writing, self._dirty, self.retry_at_us = self._dirty, {}, None
@@ -91,7 +91,7 @@ class Storage:
         self._writing, self._behind_write = {}, []
 
     def failed(self, retry_at_us: int) -> None:
-        """The batch was not written. The node stays silent until a retry succeeds."""
+        """The write failed. Drops the waiting outputs, and sends nothing until a retry succeeds."""
         self._dirty = self._writing | self._dirty
         self._writing, self._behind_write, self._held = {}, [], []
         self.retry_at_us = retry_at_us

@@ -40,7 +40,7 @@ class Sync:
         self._contradicting: dict[PeerId, None] = {}
         self.last_refusal = ""
         self.has_heard = False
-        """Whether a peer has told its position since this node started."""
+        """Whether any peer has reported its log position since this node started."""
         self.forked_at = 0
         """An index at which the voters certified another entry than this node holds, or 0."""
 
@@ -167,7 +167,8 @@ class Sync:
             ledger.backfill(certified)
 
     def _suspect_own_branch(self, sender: PeerId) -> None:
-        """A reset may continue another branch than this node's. Each peer may say so once."""
+        """Rolls the log back, because the reset seems to continue a different branch than this node
+        holds. The claim is unverified, so each peer can cause only one rollback."""
         if sender not in self._contradicting:
             self._contradicting[sender] = None
             self._ledger.roll_back()

@@ -21,14 +21,14 @@ from hive.wire.codec import INTEGER_MAX
 from hive.wire.ids import Digest
 
 CHECK_COUNT_MAX: Final = 512
-"""Urgent logs checked in one call, and as many watched ones."""
+"""The most urgent logs that one call checks. The same limit applies to watched logs."""
 PAGE_COUNT: Final = 256
 HEADS_PER_ROW: Final = 4
 """About how many heads can be read for the cost of one delta."""
 
 
 class UnanchoredLogs:
-    """The candidates under the prefixes that this node's organisation owns."""
+    """The author logs that may need an anchor, under the prefixes that this organisation owns."""
 
     def __init__(self, core: Core, finality: Finality, owned: tuple[str, ...]) -> None:
         self._core, self._finality, self.owned = core, finality, owned
@@ -44,7 +44,7 @@ class UnanchoredLogs:
         return next((each for each in self.owned if covers_namespace(each, namespace)), None)
 
     def due(self, now_us: int, patience_us: int, *, is_first: bool) -> tuple[list[Head], bool]:
-        """The heads for one command, and whether nothing else is known to be due.
+        """The heads to anchor in one command, and whether no other head is known to be due.
 
         Before a node's first report (`is_first`), every log is urgent.
         """
@@ -59,7 +59,8 @@ class UnanchoredLogs:
             is_open = head is not None and sequence < head.sequence
             if is_open and len(due) == ANCHOR_COUNT_MAX:
                 return due, False
-            # A log that is still unanchored moves to the back, so busy logs starve none.
+            # A log that is still unanchored moves to the back, so busy logs cannot starve the
+            # others.
             self._urgent.pop(chain, None)
             self._watched.pop(chain, None)
             if head is None or not is_open:

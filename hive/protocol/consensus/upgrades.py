@@ -1,8 +1,9 @@
 """The oldest wire protocol that may take part in the log.
 
-A node of protocol 5 skips a command or a policy that it cannot parse, and goes on taking leases as
-if it had applied it. So the log is upgraded before it holds anything newer. From that entry on,
-older nodes get no frame of the log. To them this is a partition, which policies already tolerate.
+A node of protocol 5 skips a command or a policy that it cannot parse, and keeps taking leases as if
+it had applied it. So an `upgrade` command is committed before any entry that needs a newer
+protocol. From then on, older nodes receive no governance frames. They see a network partition,
+which policies already tolerate.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ UPGRADE: Final = "upgrade"
 
 
 class Upgrades(Application):
-    """Keeps `Ledger.protocol`."""
+    """Applies `upgrade` commands, which raise `Ledger.protocol`."""
 
     name = UPGRADE
     kinds = (UPGRADE,)
@@ -51,7 +52,8 @@ class Upgrades(Application):
         core, protocol = self._core, command.payload[0]
         if not check.is_leader or protocol <= self._ledger.protocol:
             return ""
-        # Every node keeps a stream to the leader. A voter that it has not heard from may be old.
+        # Every node keeps a stream to the leader. A voter whose version the leader does not know
+        # may be too old.
         names = self.outdated(protocol, check.now) + [
             each.name
             for each in (*self._ledger.voters.members, *self._reconfiguration.target.voters)

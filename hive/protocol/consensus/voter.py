@@ -123,7 +123,7 @@ class VoterRole:
                 self.raft.step(sender, message, now_us)
 
     def advance(self, now: Now) -> None:
-        """Does what is due, and queues Raft's messages behind its state."""
+        """Runs timers, proposes and signs. Raft's messages are sent once its state is stored."""
         self._now, now_us, raft = now, now.monotonic_us, self.raft
         base = self._ledger.last
         if base is not None and base is not raft.base:
@@ -147,10 +147,12 @@ class VoterRole:
     # Validation.
 
     def _check(self, at_ms: int | None = None) -> Validation:
-        """A follower's view of an entry with this time, or else a leader's view now."""
+        """The context for validation: a follower's for an entry dated `at_ms`, or without `at_ms`
+        the leader's at the current time."""
         is_leader = at_ms is None
         if at_ms is None:
-            # A sole voter's entry times may decrease, or one future date would block it for good.
+            # A sole voter's entry times may decrease. Otherwise one entry dated in the future would
+            # block it permanently.
             floor_ms = 0 if self.raft.is_alone else self.raft.base.at_ms
             at_ms = max(floor_ms, self._now.wall_us // MILLISECOND_US)
         trust, revocations = self._host.core.trust, self._host.members.revocations

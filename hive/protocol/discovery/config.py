@@ -62,7 +62,7 @@ class DiscoveryConfig:
     k dead ones. The cost falls on the responder. 2 k..255.
     """
     passers_max: int = 512
-    """Recently verified contacts cached beside buckets and siblings, to avoid new handshakes."""
+    """Size of the cache of recently verified contacts (`Table.passers`), which saves handshakes."""
     fails_max: int = 3
     """Consecutive failed exchanges after which a contact is evicted. 2..8."""
     probe_idle_us: int = 15 * 60 * SECOND_US

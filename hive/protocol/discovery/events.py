@@ -76,9 +76,8 @@ class RecordRequested:
 
 @dataclass(frozen=True, slots=True)
 class PeerSought:
-    """Locates a peer that `told_by` named. Answered by `RecordFound`, which is empty if the address
-    from `told_by` already led to a session.
-    """
+    """Locates a peer that the contact `told_by` mentioned. Answered by `RecordFound`, which is
+    empty if the address from `told_by` already led to a session."""
 
     token: Token
     peer: PeerId
@@ -87,7 +86,7 @@ class PeerSought:
 
 @dataclass(frozen=True, slots=True)
 class SearchCancelled:
-    """End the reads of this peer's record; each is answered by an empty `RecordFound`."""
+    """Ends the reads of this peer's record; each is answered by an empty `RecordFound`."""
 
     peer: PeerId
 

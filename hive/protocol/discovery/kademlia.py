@@ -273,7 +273,7 @@ class Discovery:
             return []
         self._queries.has_joined = False
         for bucket in self.table.buckets:
-            if not len(bucket):  # the join lookup met nobody there
+            if not len(bucket):  # the join lookup found no peer in this range
                 bucket.touch_last_updated(None)
         return self._refresh(now)
 

@@ -27,7 +27,7 @@ A candidate without a session needs a handshake first, which counts as part of i
 
 A reply is valid only if its pointers are in strictly increasing distance. Pointers to this node and
 to the responder are dropped. So are ids other than the target that are nearer to it than chance
-allows at the estimated network size, because they must have been ground.
+allows at the estimated network size, because an attacker must have found them by brute force.
 """
 
 from __future__ import annotations
@@ -47,12 +47,13 @@ from hive.protocol.discovery.shortlist import Candidate, Shortlist, Standing
 from hive.wire.ids import PEER_ID_BYTES, PeerId
 
 BACKGROUND_OPEN_MAX: Final = 8
-"""Open queries of a background lookup over all paths, apart from those in doubt."""
+"""The most open queries of a background lookup over all paths, not counting doubtful ones."""
 
 
 @dataclass(frozen=True, slots=True)
 class Thoroughness:
-    """How far a path goes beyond the k nearest: a distance, and a number of diverse responders."""
+    """What a path must query beyond the k nearest: every candidate within the distance `region`,
+    and at least `diverse_count` responders, counting only a few per organisation."""
 
     region: int = 0
     diverse_count: int = 0
@@ -239,7 +240,8 @@ class Lookup:
         return path.open.get(peer) if path is not None else None
 
     def next_pages(self, now_us: int) -> list[Candidate]:
-        """The responders to ask for another page, because their horizon is too near."""
+        """The responders to ask for another page, because their last page ended nearer to the
+        target than the k-th nearest responder."""
         answered = sorted(self._answered(), key=lambda c: int(c.long_id ^ self.target.long_id))
         nearest = answered[: self._config.k]
         edge = None

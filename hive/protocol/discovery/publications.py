@@ -19,7 +19,7 @@ from hive.wire.ids import Inception
 from hive.wire.randomness import Stream
 
 REPEAT_US: Final = 10 * SECOND_US
-"""The repeat comes within one to two of these, so that a burst of joins causes only one."""
+"""An early republication is delayed by one to two times this, so a burst of joins causes one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +63,8 @@ class Publications:
         self._kept[slot] = Publication(opened, due_at, is_scarce, known_count)
 
     def started(self, opened: Opened, now: Now, known_count: int) -> None:
-        """The lookup for a record starts now, possibly after waiting for the join."""
+        """Updates a record's schedule when its lookup starts. The number of contacts may have
+        changed while the lookup waited for the join."""
         kept = self._kept.get((opened.key, opened.record.inception))
         if kept is not None and kept.opened is opened and kept.known_count != known_count:
             self.published(opened, now, known_count)
@@ -72,9 +73,8 @@ class Publications:
         return self._stream.below(self._config.republish_jitter_us + 1)
 
     def contacts_changed(self, now: Now, known_count: int) -> None:
-        """Brings forward the records that were published with far fewer than `known_count`
-        contacts.
-        """
+        """Schedules an early republication of the records that were published with fewer than k
+        contacts, once the number of contacts has doubled or reached k."""
         if not self._has_scarce:
             return
         self._has_scarce = known_count < self._config.k

@@ -3,12 +3,14 @@
 A query runs its lookup, then verifies signatures (a read) or stores (a publication). A stage ends
 when nothing is outstanding or time is up. Queries share handshakes.
 
-To locate a peer, the contact that named it is asked before a full read, which costs about 100
-requests. The read is cancelled once the peer has completed a handshake. Few such reads run at once
-for one contact's names: when many handshakes time out together, the cause is usually overload.
+A *search* locates a peer that a contact mentioned. It first asks that contact for the address,
+because a full read costs about 100 requests. The read is cancelled once the peer has completed a
+handshake. Only `SEARCHES_PER_SOURCE_MAX` such reads run at once per mentioning contact: when many
+handshakes time out together, the cause is usually overload.
 
-Reads and publications wait for the join lookup. They ask every peer in a region whose size is
-estimated from the routing table, and with only a bootstrap contact in it that is the whole network.
+Reads and publications wait for the join lookup. They query every peer in a region whose size is
+estimated from the routing table. If the table held only a bootstrap contact, that region would be
+the whole network.
 """
 
 from __future__ import annotations
@@ -58,7 +60,7 @@ from hive.wire.clock import Now
 from hive.wire.ids import PeerId
 
 SEARCHES_PER_SOURCE_MAX: Final = 2
-"""Reads running at once for peers that one contact named."""
+"""The most reads that run at once to locate peers mentioned by the same contact."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -266,7 +268,7 @@ class Queries:
         return not (spec.is_for_record and self.is_joining)
 
     def _busy_sources(self) -> list[PeerId]:
-        """The contacts for whose names no further read may start."""
+        """The contacts whose searches have reached `SEARCHES_PER_SOURCE_MAX` running reads."""
         counts = Counter(running.spec.told_by for running in self._queries.values())
         return [peer for peer, count in counts.items() if peer and count >= SEARCHES_PER_SOURCE_MAX]
 

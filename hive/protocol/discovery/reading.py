@@ -5,9 +5,10 @@ a limit on records and on bad signatures (a few are normal after a key rotation)
 has a limit on verified records, and unverifiable records have a total limit.
 
 A record from an unknown signer cannot be verified, and anyone can forge a high sequence number.
-Each responder therefore has one vote per slot, and several versions are returned, those with the
-most votes first, for the caller to try. A slot with fewer than half the votes of the leading slot
-is left out: liars are fewer than a record's holders, but could bury it in invented ones.
+Each responder therefore has one vote per *slot* (a record kind and signer), and several versions
+are returned, those with the most votes first, for the caller to try. A slot with fewer than half
+the votes of the leading slot is left out. Otherwise a few liars could hide a real record among many
+invented ones.
 """
 
 from __future__ import annotations

@@ -128,7 +128,7 @@ class Service:
         self._stream = stream
         self.store = RecordStore(own, config)
         self.contact_of = contact_of
-        """Finds a contact by id that the routing table has no room for."""
+        """Looks up a verified peer by id, including peers that did not fit in the routing table."""
 
     def handle(self, sender: PeerId, request: Request, now: Now) -> Send | Verify:
         """Returns the reply, or a `Verify` if a record's signature must be checked first."""

@@ -30,7 +30,8 @@ class Standing(Enum):
 
 @dataclass(eq=False)
 class Candidate(Node):  # type: ignore[misc]  # kademlia carries no types
-    """A peer that a lookup may query. `source` named it, or is None for the routing table."""
+    """A peer that a lookup may query. `source` is the responder that returned it, or None if it
+    came from the routing table."""
 
     id: PeerId
     untrusted_address: bytes
@@ -65,7 +66,7 @@ class Shortlist(NodeHeap):  # type: ignore[misc]  # kademlia carries no types
     distances: dict[bytes, int]
     """The distance of each candidate, by pointer. Most pointers in a reply are found here."""
     unasked: dict[PeerId, None]
-    """The candidates that have not been claimed yet."""
+    """The candidates that this path has not queried yet."""
 
     def __init__(self, target: Node, k: int, candidates_max: int) -> None:
         super().__init__(target, k)

@@ -46,9 +46,7 @@ class Table(RoutingTable):  # type: ignore[misc]  # kademlia carries no types
         super().__init__(None, config.k, self.own)
 
     def flush(self) -> None:
-        """Empties the table. The first bucket ends at the last id, not one past it as
-        in the base.
-        """
+        """Empties the table. Unlike the base class, ends the range exactly at the highest id."""
         self.buckets = [Bucket(0, 2**ID_BITS - 1, self.config)]
         self.siblings: dict[PeerId, Contact] = {}
         self.passers: dict[PeerId, Contact] = {}

@@ -21,13 +21,12 @@ class ViewConfig:
     mesh_max: int = 8
     """Cells with up to this many other members form a full mesh instead of using views. 0–16."""
     own_choice_min: int = 2
-    """Active slots reserved for peers that this node chose, so that attackers cannot
-    take all. 1–4.
-    """
+    """Active slots reserved for peers that this node chose, so attackers cannot take all. 1–4."""
     outlook_count: int = 2
-    """Extra lazy links to random peers of other organisations. One is replaced per shuffle. 0–4."""
+    """The number of *outlooks*: extra lazy links to random peers of other organisations. One is
+    replaced per shuffle. 0–4."""
     guest_max: int = 8
-    """Peers that may use this node as an outlook. Further ones are declined. 2–32."""
+    """The number of *guests*: peers that use this node as an outlook. More are declined. 2–32."""
     join_walk_hops: int = 6
     """Length of a newcomer's random walk (the paper's ARWL)."""
     passive_walk_hops: int = 3
@@ -91,10 +90,9 @@ class TreeConfig:
     mesh_digest_interval_us: int = 250 * MILLISECOND_US
     """As `digest_interval_us`, in a mesh."""
     crossing_wait_us: int = SECOND_US
-    """Upper bound of an extra wait for announcements from another region. Each node draws its wait
-    once, so usually one node fetches a delta across. Several round trips; higher values save copies
-    but add latency.
-    """
+    """Upper bound of an extra wait before grafting from another region. Each node draws its wait
+    once, so usually only one node per region fetches a delta. Allow several round trips; higher
+    values save copies but add latency."""
     digest_interval_us: int = 20 * MILLISECOND_US
     """How long ids are batched into one digest. Higher values delay repair. 1–100 ms."""
     digest_ids_max: int = 4_096
@@ -106,9 +104,7 @@ class TreeConfig:
     cache_bytes_max: int = 32 * MEBIBYTE
     """Total size of the payload cache."""
     seen_max: int = 65_536
-    """Ids kept to detect duplicates, about 200 B each. A forgotten id costs a
-    duplicate. 2^10–2^20.
-    """
+    """Ids kept to detect duplicates, about 200 B each. Evicted ids may be refetched. 2^10–2^20."""
     missing_max: int = 16_384
     """Announced ids awaiting their payload. At the limit, ids from the peer that announced the most
     are dropped and left to reconciliation.

@@ -75,7 +75,7 @@ class Disseminator:
         self.announced = announced or (
             lambda peer, wanted: tuple(prefix for prefix in wanted if may(peer, prefix, ()))
         )
-        """Which of the wanted prefixes a neighbour is told."""
+        """Given a neighbour and the wanted prefixes, returns those that it may be told about."""
         self.is_shared = is_shared
         """Whether every organisation may relay a namespace."""
         self.pinned: dict[PeerId, None] = {}
@@ -116,7 +116,8 @@ class Disseminator:
         return self._view(peer).is_guest(peer) and not self._is_only_pinned(peer)
 
     def carries(self, peer: PeerId, namespace: str) -> bool:
-        """Shared namespaces keep to the views, so that pinned links do not change their trees."""
+        """Whether the link is part of the namespace's tree. A link that exists only because it is
+        pinned carries no shared namespace, so pinning does not change those trees."""
         return not (self._is_only_pinned(peer) and self.is_shared(namespace))
 
     def _is_only_pinned(self, peer: PeerId) -> bool:

@@ -14,7 +14,10 @@ from hive.wire.clock import SECOND_US, MonotonicUs
 from hive.wire.ids import PeerId
 
 RESERVE_DIVISOR: Final = 4
-"""An organisation below this part of a link's limits may exceed them, up to twice the limit."""
+"""Each organisation has a reserve of 1/RESERVE_DIVISOR of a link's byte rate and digest size.
+
+While it stays within that reserve, the link's limits are doubled for it.
+"""
 
 
 @dataclass(slots=True)
@@ -29,13 +32,13 @@ class Link:
     prefixes: tuple[str, ...] | None = None
     """The prefixes that the neighbour wants, or None until it has sent them."""
     told: tuple[str, ...] | None = field(default=None, kw_only=True)
-    """What it was last told that this node wants."""
+    """The prefixes that this node last sent to the neighbour as its own interest."""
     unanswered: int = 0
     digests: dict[str, dict[bytes, int]] = field(default_factory=dict)
     digest_count: int = 0
     digests_of: dict[bytes, int] = field(default_factory=dict)
     busy_until: dict[bytes, int] = field(default_factory=dict)
-    """For each organisation, when its reserved rate will have paid for what it sent."""
+    """For each organisation, the time by which its reserved rate covers all bytes sent for it."""
 
     def wants(self, namespace: str) -> bool:
         """Whether a prefix that the neighbour wants covers the namespace."""
@@ -67,7 +70,8 @@ class Link:
 
 
 def is_shaping(id: bytes) -> bool:
-    """True for one id in 32. The routes of these *shaping* deltas fix the tree's edges."""
+    """True for one id in 32. The edges that such a *shaping* delta crosses become *settled*:
+    ordinary duplicates do not prune them. See `plumtree`."""
     return id[-1] % 32 == 0
 
 
@@ -119,9 +123,8 @@ class Trees:
         self._trees: OrderedDict[str, dict[PeerId, Edge]] = OrderedDict()
 
     def of(self, namespace: str) -> dict[PeerId, Edge]:
-        """The namespace's edges, creating its tree if needed. Other links are in their default
-        state.
-        """
+        """The namespace's edges, creating its tree if needed. A link without an entry is in its
+        initial state."""
         tree = self._trees.get(namespace)
         if tree is None:
             tree = self._begin()
@@ -143,7 +146,7 @@ class Trees:
         return self._begins_eager(link) if edge is None else edge.is_eager
 
     def is_settled(self, namespace: str, peer: PeerId) -> bool:
-        """Whether a shaping delta has used this edge."""
+        """Whether the edge is protected from ordinary prunes; see `Edge`."""
         edge = self.of(namespace).get(peer)
         return edge is not None and edge.is_settled
 
@@ -166,7 +169,7 @@ class Trees:
         return True
 
     def settle(self, namespace: str, link: Link, ids: Iterable[bytes]) -> None:
-        """Settles an eager edge within the region if one of the deltas it carried is shaping."""
+        """Marks an eager edge within the region as settled if any of `ids` is a shaping delta."""
         if any(map(is_shaping, ids)) and not link.is_far and self.is_eager(namespace, link):
             self._edge(namespace, link).is_settled = True
 

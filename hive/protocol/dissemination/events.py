@@ -9,9 +9,7 @@ from hive.protocol.machine import Received, Send, Ticked
 from hive.wire.ids import PeerId
 
 Admissible = Callable[[PeerId, str, tuple[str, ...]], bool]
-"""Whether a peer may hold deltas of a namespace that are restricted to these regions
-(empty: any).
-"""
+"""Whether a peer may hold a namespace's deltas that are restricted to these regions (if any)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +53,7 @@ class LinkClosed:
 
 @dataclass(frozen=True, slots=True)
 class LinkPinned:
-    """The stream to a peer must stay open whatever the views decide, or need not any more."""
+    """Pins or unpins a stream. A pinned stream stays open even if the peer is in no view."""
 
     peer: PeerId
     is_pinned: bool
@@ -102,9 +100,9 @@ class StoredDelta:
     made_at_us: int
     envelope: bytes
     last_delta: bytes = b""
-    """The full id of its last delta, by which the store is asked whether it is durable."""
+    """The full id of the envelope's last delta, used to check that the envelope is durable."""
     org: bytes = b""
-    """The author's organisation, whose share of links and caches it uses."""
+    """The author's organisation. The delta counts against its share of links and caches."""
 
 
 @dataclass(frozen=True, slots=True)

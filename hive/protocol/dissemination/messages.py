@@ -40,8 +40,8 @@ class Push(Record):
     """Delta envelopes pushed along a tree edge, in log order. Each must pass ingress.
 
     `hops` includes this hop. `is_aside` marks an off-tree push from the author to an outlook.
-    `gateway` identifies the node that brought them into this region, or is empty if they began
-    here.
+    `gateway` identifies the node that brought the deltas into this region, and is empty if they
+    were written in it.
     """
 
     hops: Annotated[int, Integer(1, HOPS_MAX)]
@@ -124,9 +124,7 @@ class Disconnect(Record):
 @record("view-shuffle", 1, bytes_max=1_024)
 @dataclass(frozen=True, slots=True)
 class Shuffle(Record):
-    """A sample of the origin's views on a random walk. The last node replies with its
-    own sample.
-    """
+    """A sample of the origin's views on a random walk. The last node replies with its own."""
 
     layer: _Layer
     origin: _Peer

@@ -39,7 +39,7 @@ class GraftRequest:
 
 
 class Missing:
-    """The graft timers. Cancelled entries stay in the heap and are skipped when they surface."""
+    """The graft timers. Cancelled entries stay in the heap and are skipped when popped."""
 
     def __init__(self, config: TreeConfig) -> None:
         self._config = config
@@ -48,9 +48,7 @@ class Missing:
         self._due: list[tuple[MonotonicUs, bytes]] = []
         self.dropped_count = 0
         self.patience_us = 0
-        """The adaptive lower bound on the first wait, from how late pushed payloads
-        have arrived.
-        """
+        """The shortest wait before a first graft. It adapts to how late pushed payloads arrive."""
 
     def __len__(self) -> int:
         return len(self._lacks)
@@ -95,7 +93,8 @@ class Missing:
             lack.announcers.setdefault(peer, hops)
 
     def _make_room(self, peer: PeerId) -> bool:
-        """Evicts an id from the peer that announced the most, unless that is about `peer`'s count.
+        """Evicts an id of the peer that announced the most, if it announced at least two more than
+        `peer`. Returns whether there is room now.
 
         A peer that invents ids therefore cannot displace the announcements of others.
         """
@@ -144,10 +143,11 @@ class Missing:
         return asks
 
     def adapt_wait(self, late_us: int, has_crossed: bool) -> None:
-        """Adapts the first wait to a payload that arrived, ungrafted, after its announcement.
+        """Adapts the wait before a first graft. A payload arrived without a graft, `late_us` after
+        its announcement.
 
-        A payload from another region was delayed by grafts itself. Its lateness is capped, or each
-        wait would increase the next.
+        A payload from another region (`has_crossed`) was itself delayed by a graft. Its lateness is
+        capped, or each wait would increase the next.
         """
         if has_crossed:
             late_us = min(late_us, self._config.crossing_wait_us // 4)

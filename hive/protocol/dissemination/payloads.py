@@ -12,9 +12,7 @@ from hive.wire.ids import PeerId
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """How a payload arrived: hop count (0 if local), whether off-tree, its gateway and
-    its sender.
-    """
+    """How a payload arrived: hop count (0 if local), whether off-tree, gateway and sender."""
 
     hops: int
     is_aside: bool
@@ -33,14 +31,15 @@ class Payload:
     origin: Origin
     kept_at: MonotonicUs
     last_delta: bytes = b""
-    """The full id of its last delta, by which the store is asked whether it is durable."""
+    """The full id of the envelope's last delta, used to check that the envelope is durable."""
     org: bytes = b""
-    """The author's organisation, whose share of links and caches it uses."""
+    """The author's organisation. The delta counts against its share of links and caches."""
 
 
 @dataclass(slots=True)
 class Arriving:
-    """The peers that pushed an id still in ingress. `is_in_vain` is set if a copy was refused."""
+    """The peers that pushed a delta that is still in ingress. `is_in_vain` means that ingress
+    refused a copy."""
 
     ways: dict[PeerId, Origin] = field(default_factory=dict)
     is_in_vain: bool = False
@@ -73,9 +72,7 @@ class Payloads:
         return self._kept.get(id)
 
     def put(self, payload: Payload) -> None:
-        """Caches a payload. If the cache is full, evicts from the organisation that
-        uses the most.
-        """
+        """Caches a payload. A full cache evicts from the organisation that uses the most bytes."""
         if payload.id in self._seen:
             return
         if len(self._seen) >= self._config.seen_max:
@@ -100,9 +97,8 @@ class Payloads:
             self._kept[id] = replace(kept, origin=origin)
 
     def forget(self, id: bytes, rest: bytes) -> None:
-        """Replaces a payload that held a forgotten memory with `rest`, or drops it if that is
-        empty.
-        """
+        """Erases a forgotten memory from a cached payload. `rest` is the envelope without its body;
+        if `rest` is empty, the whole payload is dropped."""
         kept = self._kept.get(id)
         if kept is None:
             return

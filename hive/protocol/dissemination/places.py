@@ -19,9 +19,7 @@ ORGS_COUNTED_MAX = 3
 
 @dataclass(slots=True)
 class Seat:
-    """An occupied slot: since when, whether this node chose the peer, and whether it
-    is connected.
-    """
+    """An occupied slot: since when, whether this node chose the peer, and if a stream is open."""
 
     since: MonotonicUs
     is_own_choice: bool
@@ -29,8 +27,8 @@ class Seat:
 
 
 class Places:
-    """Active neighbours, outlooks (digest links chosen here) and guests (who chose this node as
-    one).
+    """The three kinds of slot in a view: active neighbours, *outlooks* (digest-only links that this
+    node chose) and *guests* (peers that chose this node as an outlook).
 
     No organisation may exceed its share of the active slots. Other regions together get at most
     half while local members can fill the rest, so that a delta that reaches a region spreads in it.
@@ -77,7 +75,8 @@ class Places:
             self.active[peer] = Seat(now_us, own < peer, True)
 
     def has_room(self, peer: PeerId, members: Members, *, is_asked: bool) -> bool:
-        """Whether a slot is free for the peer. Reserved slots count only if this node asked it."""
+        """Whether an active slot is free for the peer. The slots reserved by `own_choice_min` are
+        available only if this node asked the peer."""
         if len(self.active) >= self._config.active_max or self.rivals(members)(peer):
             return False
         others = sum(1 for seat in self.active.values() if not seat.is_own_choice)
@@ -152,8 +151,8 @@ class Places:
     ) -> list[PeerId]:
         """The neighbours that may be evicted for `peer`.
 
-        If it has rivals, only they qualify. Neighbours that this node chose qualify only if it
-        asked `peer` too and the request is not urgent.
+        If `peer` is over a diversity limit, only its `rivals` qualify. A neighbour that this node
+        chose qualifies only if this node also asked `peer` and the request is not urgent.
         """
         pool = list(self.active) if is_in_need else self._redundant_by_region(peer, members)
         rivals = self.rivals(members)(peer)

@@ -68,9 +68,9 @@ Out = Send | Blamed
 PENDING_MAX = 16_384
 """Pushed ids awaiting the result of ingress. The oldest is evicted, as if it had never arrived."""
 LATE_WAITS = 4
-"""A duplicate this many times `graft_first_us` late prunes even a settled edge, because every delta
-on it would need a graft. Lower values prune edges after one lost frame, and double the grafts.
-"""
+"""A duplicate that is later than this many times `graft_first_us` prunes even a settled edge,
+because every delta on so slow an edge would need a graft. Lower values prune edges after one lost
+frame, and double the grafts."""
 
 
 class PlumTree:
@@ -210,7 +210,8 @@ class PlumTree:
         return self.trees.is_settled(namespace, second)
 
     def _is_better(self, second_copy: Origin, first: Origin) -> bool:
-        """Whether to keep the second route: it is direct in a mesh, or has a smaller gateway."""
+        """Whether the second copy's route is better: in a mesh, it comes directly from the author;
+        between regions, its gateway has the smaller id."""
         if second_copy.source not in self.links or first.source not in self.links:
             return False
         if self._views.is_in_mesh(second_copy.source):
@@ -230,9 +231,7 @@ class PlumTree:
         self._send_allowed(link, namespace, Prune(namespace).to_body())
 
     def not_taken(self, id: bytes) -> None:
-        """Records that ingress refused a pushed copy, so the id may still be grafted
-        from others.
-        """
+        """Records that ingress refused a pushed copy, so the id may be grafted from others."""
         if (arriving := self._arriving.get(id)) is not None:
             arriving.is_in_vain = True
 
@@ -304,9 +303,7 @@ class PlumTree:
                     self._on_second_copy(payload.id, known, second_copy, now.monotonic_us)
 
     def _forward(self, group: list[tuple[Payload, Arriving]], now_us: MonotonicUs) -> None:
-        """Forwards a group of payloads. Links that lack the same ones share the
-        encoded messages.
-        """
+        """Forwards a group of payloads. Links that lack the same ones share one encoding."""
         namespace, origin = group[0][0].namespace, group[0][0].origin
         if origin.hops > HOPS_MAX:
             return
@@ -494,8 +491,9 @@ class PlumTree:
             payload = self.payloads.get(id)
             if payload is None or payload.namespace != graft.namespace:
                 continue
-            # Payloads are cached before the disk has them. If a local write is lost, its position
-            # is signed again, and a copy elsewhere would prove a fork against an honest author.
+            # Payloads are cached before they are durable. If a local write is lost in a crash, its
+            # log position is signed again, and a copy elsewhere would then look like a fork by an
+            # honest author.
             if payload.origin.source is None and not self.is_durable(payload):
                 continue
             if not self._may(sender, payload.namespace, payload.residency):

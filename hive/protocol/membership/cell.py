@@ -118,7 +118,8 @@ class Cell:
         """Selects the statements to piggyback on a message to `receiver`.
 
         First comes any accusation against the receiver (Lifeguard's buddy system), then this node's
-        latest incarnation if the receiver `is_behind`, then queued gossip.
+        own latest statement if the receiver has an old incarnation of it (`is_behind`), then queued
+        gossip.
 
         A statement is sent a limited number of times, so a member that pings constantly could use
         up all of them. Gossip in replies (`is_asked`) is therefore rate limited per organisation.

@@ -324,7 +324,8 @@ class Hierarchy:
     def _elect_all(self, now: Now) -> Effects:
         """Joins or leaves each ring according to the elections.
 
-        The periodic work is brought forward on super-peers, and elsewhere if they changed.
+        The periodic maintenance runs sooner if this node is a super-peer, or if its cell's
+        super-peers changed.
         """
         soon_us = now.monotonic_us + self._config.seek_interval_us
         if self.is_super_peer or self.super_peers() != self._interests_sent_to:
@@ -346,8 +347,8 @@ class Hierarchy:
     def _is_entitled(self, level: Level) -> bool:
         """Whether this node is elected to the ring and would not be alone in it.
 
-        It has company if it knows a peer of another group, or if a fellow representative sent it a
-        datagram from that ring.
+        It is not alone if it knows a peer of another group, or if another representative of its own
+        group sent it a datagram from that ring.
         """
         is_elected = self.is_super_peer if level == Level.CLUSTER else self.is_region_peer
         if not is_elected:

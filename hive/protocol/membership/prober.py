@@ -6,8 +6,8 @@ local health stretches.
 The wall clock selects the target: in each interval, every member probes the member at the same
 offset from itself in peer id order. Each member is thus probed once per interval, and a failure is
 noticed within two. With the paper's independent random orders, the slowest 1% take more than four.
-The offset advances by the golden ratio of the cell size, which visits every member within two
-rounds. Clock skew or a different view only makes a member's choice look random.
+The offset advances by the cell size divided by the golden ratio, which visits every member within
+two rounds. Clock skew or a different view only makes a member's choice look random.
 
 The schedule also shows which members the target probed recently, and these become the helpers. A
 member behind a NAT receives only from peers that it contacted recently, so random helpers in a
@@ -29,7 +29,7 @@ from hive.wire.ids import Inception, PeerId
 _TURNS_PER_HELPER = 4
 """Candidates examined per helper, to find helpers from different organisations."""
 _QUIET_INTERVALS = 4
-"""After this many intervals without any message, a member may be the only one still alive."""
+"""After this many intervals without any message, this node may be the only one still alive."""
 _GOLDEN = 0x9E3779B9
 """2^32 divided by the golden ratio."""
 _MASK_32 = (1 << 32) - 1

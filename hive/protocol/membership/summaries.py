@@ -1,4 +1,4 @@
-"""Group summaries (counts, digest, interests), sent upward by the first super-peer."""
+"""Summaries of a cell or cluster (counts, digest, interests), exchanged in the ring above it."""
 
 from __future__ import annotations
 

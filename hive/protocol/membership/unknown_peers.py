@@ -1,4 +1,4 @@
-"""Peers named in gossip but not yet met: reported once, with their last statement kept."""
+"""Peers that gossip mentioned before their records were verified, and their newest `alive`."""
 
 from __future__ import annotations
 

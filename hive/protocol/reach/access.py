@@ -1,8 +1,8 @@
 """Decides which part of a question this node may answer, for its own agents and for others'.
 
-An asker does not know which namespaces exist, so questions and answers refer to prefixes. The
-namespace tree is *cut* at each prefix where ownership, policy, residency, the agent's rights or
-this node's interest change. A prefix then stands for the namespaces below it, down to the next cut.
+An asking node does not know which namespaces exist, so questions and answers refer to prefixes. A
+*cut* is a prefix at which ownership, policy, residency, the agent's rights or this node's interest
+change. Each cut stands for the namespaces below it, down to the next cut, and gets one reason code.
 """
 
 from __future__ import annotations
@@ -34,7 +34,8 @@ class Share(NamedTuple):
 
 
 class ReadAccess:
-    """For questions that return content. Other kinds override `is_entitled` and `permits`."""
+    """The access rule for questions that return content. Other kinds of question override
+    `is_entitled` and `permits`."""
 
     def __init__(self, core: Core, interest: Callable[[], tuple[str, ...]]) -> None:
         self.core = core
@@ -51,7 +52,7 @@ class ReadAccess:
     def share(
         self, reader: Reader, selection: Mapping[str, bool], now: Now, *, is_remote: bool
     ) -> Share:
-        """What this node can say about the selected namespaces."""
+        """Decides for each selected prefix whether this node answers, and from which namespaces."""
         cuts = {
             prefix: selection.get(enclosing(selection, prefix), False)
             for prefix in sorted({*selection, *self._cuts(reader)})
@@ -66,8 +67,9 @@ class ReadAccess:
             if not reason:
                 reason, permitted = self._permitted(reader, prefix, stored.get(prefix, []))
                 namespaces += permitted
-            # Omit a sub-prefix with its parent's reason, so that names under a refused prefix stay
-            # secret. The asking node keeps those it does not hold: each may have other holders.
+            # Omit a sub-prefix that has the same reason as its parent, so that names under a
+            # refused prefix stay secret. The asking node keeps the sub-prefixes that it does not
+            # hold, because each may have different holders.
             is_needed = prefix in selection or (reason == "not_held" and not is_remote)
             if is_needed or reasons.get(parent_in(reasons, prefix)) != reason:
                 reasons[prefix] = reason
@@ -84,7 +86,8 @@ class ReadAccess:
         ]
 
     def _may_name(self, reader: Reader, prefix: str) -> bool:
-        """Whether a cut may be revealed. Interests are private: they show what was written to."""
+        """Whether the reader may learn that this prefix is in this node's interest. Interests are
+        private, because they reveal which namespaces were written to."""
         is_bound_by_rule = self.core.access.rules.regions(
             prefix
         ) == self.core.access.rules.declared_regions(prefix)
@@ -102,9 +105,8 @@ class ReadAccess:
         return "no_lease" if is_remote and not core.access.gate.has_lease(prefix, now) else ""
 
     def _permitted(self, reader: Reader, prefix: str, stored: list[str]) -> tuple[str, list[str]]:
-        """Filters by namespace, because a Cedar rule can treat those under one prefix
-        differently.
-        """
+        """Returns a reason code and the permitted namespaces. Each namespace is checked, because a
+        Cedar rule can treat namespaces under one prefix differently."""
         permitted = [name for name in stored if self.permits(reader, name)]
         if not permitted and not self.permits(reader, prefix):
             return "policy", []

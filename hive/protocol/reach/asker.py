@@ -1,9 +1,9 @@
-"""Puts one question to one holder of each prefix that this node does not keep.
+"""Sends a question to one holder of each prefix that this node does not store.
 
-A holder that fails is replaced at once. One that is silent for a quarter of the time is hedged: the
-next is asked too, and the first verified answer counts. At the deadline the caller gets what has
-arrived, with an account of every prefix and every holder (P12). No delta is stored, and the node's
-interest does not change.
+A holder that fails is replaced at once. If one has not answered after a quarter of the timeout, the
+next is asked too (a hedged request), and the first verified answer is used. At the deadline the
+caller gets what has arrived, with the status of every prefix and every holder (P12). No delta is
+stored, and the node's interest does not change.
 """
 
 from __future__ import annotations
@@ -63,11 +63,11 @@ class Gather(BackgroundCommand):
     selection: Mapping[str, bool]
     timeout_us: int
     sources: tuple[str, ...] = ()
-    """If the question quotes stored data: only a holder of one of these namespaces may see it."""
+    """The namespaces whose data the question quotes. If any, it is sent only to a holder of one."""
 
 
 class Outcome(NamedTuple):
-    """What became of asking one holder. `findings` has only verified deltas."""
+    """The result of asking one holder. `findings` has only verified deltas."""
 
     peer: PeerId
     chain: Chain
@@ -108,7 +108,10 @@ class _Inquiry:
 
 
 class Asker(Component):
-    """The asking side. `leaves` map an agent to its signing record, the preferred table first."""
+    """Sends questions to holders and verifies their answers.
+
+    `leaves` are tables from an agent to its signing record, the preferred table first.
+    """
 
     version = EXTENSIONS
     frames = (Response,)
@@ -216,7 +219,7 @@ class Asker(Component):
         return effects
 
     def _assign(self, inquiry: _Inquiry, now: Now) -> Effects:
-        """Gives each waiting branch its next holder, and closes those that have none left."""
+        """Assigns the next holder to each open prefix, and closes a prefix that has none left."""
         effects: Effects = []
         now_us = now.monotonic_us
         chosen: dict[PeerId, tuple[KnownPeer, list[str]]] = {}
@@ -252,7 +255,7 @@ class Asker(Component):
         return None
 
     def _begin(self, inquiry: _Inquiry, holder: KnownPeer, prefixes: list[str], now: Now) -> None:
-        # With the boot number, an answer to a question from before a restart matches nothing.
+        # The number includes the boot count, so an answer from before a restart matches no attempt.
         number = (self.core.own.boot << 40 | self.core.tokens.fresh()) % 2**64
         selection = inquiry.coverage.selection(prefixes)
         hedge_at_us = now.monotonic_us + inquiry.patience_us

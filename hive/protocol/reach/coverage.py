@@ -24,7 +24,7 @@ NEW_PREFIX_COUNT_MAX: Final = 128
 
 @dataclass(slots=True)
 class Branch:
-    """The state of the namespaces under a prefix, except those that have a longer branch.
+    """The progress of a question for one prefix, excluding sub-prefixes with their own branch.
 
     A branch with an empty `reason` is left out of the report.
     """
@@ -42,7 +42,7 @@ def is_selected(selection: Mapping[str, bool], namespace: str) -> bool:
 
 
 class Coverage:
-    """The branches of one question, starting from what the asking node itself can answer."""
+    """The `Branch` of each prefix of one question. Prefixes that this node lacks start open."""
 
     def __init__(
         self, own: PeerId, selection: Mapping[str, bool], reasons: Mapping[str, str]

@@ -43,12 +43,12 @@ SIGNATURE_LIFE_MS: Final = 300_000
 CHAIN_WAIT_US: Final = 5 * SECOND_US
 POLL_US: Final = 10 * MILLISECOND_US
 CHECKS_PER_PREFIX: Final = 8
-"""What a policy decision costs, in signature checks."""
+"""The cost of one policy decision, in the rate limiter's unit of signature checks."""
 
 
 @dataclass(frozen=True, slots=True)
 class Findings:
-    """The result of evaluating a question. A `reason` of `STATUS_OF` declines it instead."""
+    """The result of evaluating a question. A `reason` (a key of `STATUS_OF`) declines it."""
 
     deltas: tuple[Delta, ...] = ()
     payload: bytes = b""
@@ -58,7 +58,7 @@ class Findings:
 
 @dataclass(frozen=True, slots=True)
 class Evaluated(BackgroundCommand):
-    """The driver's reply to an `Evaluate` effect; it owes exactly one."""
+    """The driver's reply to an `Evaluate` effect. Each effect must get exactly one."""
 
     ticket: int
     findings: Findings
@@ -74,7 +74,7 @@ class _Job:
 
 
 class Holder(Component):
-    """The answering side. `kinds` has the access rule of each kind of question."""
+    """Authorises and answers questions. `kinds` has the access rule of each kind of question."""
 
     version = EXTENSIONS
     frames = (Question,)
@@ -151,7 +151,7 @@ class Holder(Component):
             return _nothing("agent_not_valid")
         if abs(at_ms - request.at_ms) > SIGNATURE_LIFE_MS:
             return _nothing("clock_skew")
-        if not core.freshness.is_fresh(now):  # it may have missed the agent's revocation (P4)
+        if not core.freshness.is_fresh(now):  # a revocation may have been missed (P4)
             return _nothing("stale")
         reader, selection = Reader(agent, region, at_ms), dict(question.selection)
         share = self._kinds[request.kind].share(reader, selection, now, is_remote=True)

@@ -93,7 +93,7 @@ class RecallQuestion(Record):
 @record("recall-where", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WhereQuestion(RecallQuestion):
-    """A recall that filters by metadata or key. A node before protocol 7 declines its kind."""
+    """A recall that filters by metadata or key. Nodes before protocol 7 answer `unsupported`."""
 
     where: Annotated[
         tuple[tuple[bytes, tuple[bytes, ...], bytes, bytes, bool, bool], ...],
@@ -122,7 +122,7 @@ class WhereQuestion(RecallQuestion):
 @record("graph", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GraphQuestion(Record):
-    """Asks for the statements behind some lookups; see `hive.graph.partial`."""
+    """Asks for the graph statements needed to answer `lookups`; see `hive.graph.partial`."""
 
     lookups: Annotated[
         tuple[tuple[str, str], ...],

@@ -69,7 +69,7 @@ class Request(Part):
     at_ms: Annotated[int, Integer()]
 
     def subject(self, asker: PeerId) -> Digest:
-        """Names the asking node, so that a holder cannot reuse the signature elsewhere."""
+        """The digest to sign. It includes the asking node, so a holder cannot replay it."""
         return digest(SIGNED_LABEL, encode((asker, *self.to_plain())))
 
 

@@ -15,7 +15,7 @@ from hive.wire.ids import PeerId, digest
 
 REMEMBERED_COUNT_MAX: Final = 128
 LINGER_US: Final = 60 * SECOND_US
-"""How long a stream stays pinned after a question, and a holder stays last after a failure."""
+"""How long a stream stays open after a question, and how long a failed holder is ranked lower."""
 
 
 class Routing:
@@ -39,7 +39,8 @@ class Routing:
         return sorted(found, key=lambda known: self._rank(known, prefix))
 
     def may_hold(self, known: KnownPeer, namespace: str) -> bool:
-        """Unlike `AccessPolicy.may_hold`, also for a namespace that this node may only read."""
+        """Whether a peer may hold a namespace. Unlike `AccessPolicy.may_hold`, this also works for
+        a namespace that this node may read but not hold."""
         is_holder = known.chain.org in self._core.access.holders.of(namespace)
         return is_holder and self._core.access.may_reside(known.peer, namespace)
 
@@ -61,7 +62,7 @@ class Routing:
         )
 
     def discover(self, prefix: str, now: Now) -> Effects:
-        """Looks for further holders in the DHTs. A full mesh has none."""
+        """Starts DHT lookups for more holders. In a full mesh all holders are already known."""
         directories = () if self._replication.is_mesh else self._directories.by_tag.values()
         return [
             effect

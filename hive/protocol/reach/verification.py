@@ -17,7 +17,7 @@ SLICE_COUNT: Final = 32
 
 
 class Verification:
-    """The progress through one response."""
+    """The state of verifying one response, `SLICE_COUNT` deltas per step."""
 
     def __init__(self, core: Core, response: Response) -> None:
         self._core = core

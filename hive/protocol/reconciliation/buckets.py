@@ -120,7 +120,8 @@ class BucketsStep:
         return own
 
     def _worth_opening(self, level: int, dirty: Sequence[Dirty]) -> list[int] | None:
-        """The buckets to descend into, or None if their ids are cheaper than 32 digests each."""
+        """The buckets to descend into, or None if comparing their ids is cheaper than comparing the
+        32 child digests of each."""
         if level >= FINE or not dirty:
             return None
         chosen = dirty[: self._config.descend_max]

@@ -23,9 +23,7 @@ class ReconciliationConfig:
     """The settings of one reconciler. Peers need not use the same values."""
 
     round_interval_us: int = 15 * SECOND_US
-    """Time between rounds. Lower values find a lost push sooner, at under 100 B per
-    probe. 1–300 s.
-    """
+    """Time between rounds. Lower values find a lost push sooner. Probes take <100 B. 1–300 s."""
     round_rest_us: int = 60 * SECOND_US
     """Upper bound of the time between rounds, which doubles after each round in which nothing
     changed and every probed peer agreed. 15–300 s.
@@ -33,8 +31,8 @@ class ReconciliationConfig:
     round_jitter_us: int = 5 * SECOND_US
     """Random addition to each interval, so that peers do not synchronise."""
     rest_per_namespace_us: int = 2 * MILLISECOND_US
-    """The rest after a comparison of very many namespaces, for each of them. A comparison costs
-    about 50 µs per namespace, so this keeps it at a few per cent of a core."""
+    """The pause per namespace after comparing more than `FEW_NAMESPACES` with a peer. Comparing one
+    takes about 50 µs, so this limits the load to a few per cent of a core."""
     round_peers: int = 3
     """Random connected peers probed per round. Higher values repair faster. 1–8."""
     greeting_us: int = 500 * MILLISECOND_US
@@ -81,13 +79,12 @@ class ReconciliationConfig:
     shelves_max: int = 64
     """Offers kept for all peers together."""
     slice_lines: int = 16_384
-    """Lines of the time index read or hashed in one slice (about 1 µs each)."""
+    """Entries (*lines*) of the store's time index read or hashed in one slice, about 1 µs each."""
     slice_pause_us: int = 10 * MILLISECOND_US
     """Pause between slices. Higher values leave more CPU for other work."""
     lines_per_check: int = 256
-    """Lines of work that cost a peer as much budget as one signature check. 64 would match the CPU
-    time; at 256, a comparison of 10^6 deltas fits in a peer's burst. 64–1,024.
-    """
+    """How many index lines count as one signature check in a peer's rate limit. 64 would match the
+    CPU time; at 256, a comparison of 10^6 deltas fits in a peer's burst. 64–1,024."""
     namespaces_cached_max: int = 4_096
     """Namespaces whose time buckets are cached. An evicted one is rescanned when it changes."""
     leaves_cached_max: int = 1 << 18
@@ -102,9 +99,7 @@ class ReconciliationConfig:
     ask_span_us: int = 250 * MILLISECOND_US
     """Target time from a request until its last delta is stored. 50 ms–2 s."""
     ask_rest_permille: int = 1_000
-    """Pause after a request, in thousandths of its duration. It leaves the link to
-    pushed deltas.
-    """
+    """Pause after a request, in thousandths of its duration, to free the link for pushes."""
     fetch_deltas_per_s: int = 8_000
     """Deltas requested per second from all peers together: half of what one core can verify."""
     ask_timeout_us: int = 20 * SECOND_US

@@ -35,9 +35,8 @@ PAGE: Final = 4_096
 HEADS_COMPARED_MAX: Final = 4_096
 """Above this many logs in a namespace, heads are not compared, because buckets are cheaper."""
 _SCAN_COST: Final = 64
-"""The fixed cost of scanning a namespace, in lines, so that thousands of tiny ones are
-sliced too.
-"""
+"""The fixed cost of scanning a namespace, in lines. Without it, scanning thousands of tiny
+namespaces would never use up a slice."""
 MANY_HEADS: Final = Digest(b"\xff" * DIGEST_BYTES)
 
 

@@ -27,7 +27,7 @@ ChargeWork = Callable[[int], bool]
 """Charges lines of work to the peer that caused them. Returns False if its budget is used up."""
 
 WALK_ITEMS: Final = 16_384
-"""Items encoded in one step. Fewer mean more calls, and more mean longer slices."""
+"""Items encoded in one step. A lower value needs more calls; a higher one lengthens slices."""
 
 _HASHED_COST: Final = 2
 """The cost of hashing one line to a session id, in lines."""

@@ -8,10 +8,12 @@ for at most one request. All requests together are limited to `fetch_deltas_per_
 
 A log is requested from one peer at a time, which has an exclusive *claim* on it for
 `ask_timeout_us`. A peer that recently delivered nothing gets no exclusive time, or it could block
-logs that others would deliver. A range that was requested but not accepted (refused, quarantined or
-withheld) is not requested from that peer again for `fruitless_us`, doubling each time, unless the
-peer's head changes. Meanwhile the other namespaces of its organisation go to the back of the queue,
-because an organisation over its quota may have any number of them.
+logs that others would deliver.
+
+A range that was requested but not accepted (refused, quarantined or withheld) is not requested from
+that peer again for `fruitless_us`, doubling each time, unless the peer's head changes. Other
+requests under the same top-level namespace then go to the back of the queue, because an
+organisation over its quota may have any number of namespaces that would be refused too.
 """
 
 from __future__ import annotations
@@ -70,7 +72,7 @@ class Taken:
 
 _UNSET = MonotonicUs(0)
 FRUITLESS_PULLS_MAX = 4
-"""Consecutive fruitless requests after which the rest of an offer is abandoned."""
+"""An offer is abandoned after this many consecutive pulls of which ingress accepted nothing."""
 
 
 class _Stage(Enum):
@@ -102,13 +104,14 @@ class _Fetch:
         return self.stage is _Stage.IDLE and not self.waiting and not self.parcels
 
     def give_way(self, tops: dict[str, None]) -> None:
-        """Moves everything under these top-level names to the back."""
+        """Moves the queued requests under these top-level namespaces to the back."""
         self.prefers_parcels = not self.prefers_parcels
         self.waiting = deque(sorted(self.waiting, key=lambda gap: _top(gap.namespace) in tops))
         self.parcels = deque(sorted(self.parcels, key=lambda each: _top(each.namespace) in tops))
 
     def rotate(self, tops: dict[str, None], chains: dict[Digest, None]) -> None:
-        """What was just fetched goes last, so that a long backlog delays no other log."""
+        """Moves the logs and top-level namespaces that were just fetched to the back of the queue,
+        so that a long backlog in one does not delay the others."""
         self.waiting = deque(sorted(self.waiting, key=lambda gap: gap.chain in chains))
         queued: list[Gap | Parcel] = [*self.waiting, *self.parcels]
         if any(_top(each.namespace) not in tops for each in queued):

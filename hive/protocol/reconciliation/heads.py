@@ -33,9 +33,7 @@ from hive.wire.ids import Digest, PeerId
 
 FORK_COUNT_MAX = 16
 HEAD_COST = 16
-"""The cost of reading one head, in lines. It is charged because a tiny request can
-read thousands.
-"""
+"""The cost of reading one head, in index lines. A tiny request can cause thousands of reads."""
 HeadsAnswer = list[Heads | Forks]
 
 

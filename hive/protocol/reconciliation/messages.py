@@ -97,9 +97,7 @@ class WantRoots(Record):
 @record("rc-slots", 1, bytes_max=2_048)
 @dataclass(frozen=True, slots=True)
 class Slots(Record):
-    """Session digests of a namespace's heads, in 256 slots by the first byte of the
-    log's digest.
-    """
+    """Short digests of a namespace's heads, in 256 slots by the first byte of each log's id."""
 
     session: _Session
     namespace: _Name
@@ -209,9 +207,11 @@ class WantSymbols(Record):
 @record("rc-found", 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Found(Record):
-    """Ends a window: the deltas that the sender lacks, and the size of its offer (`laid_out`).
+    """Ends the id comparison of one window. Lists the deltas that the sender lacks; `laid_out` is
+    the number of deltas that it offers to the receiver.
 
-    The missing deltas are given by session id, or as a bitmap over the list that it received.
+    The missing deltas are given by session id (`ids`), or as a bitmap (`places`) over the list of
+    ids that the sender received.
     """
 
     session: _Session

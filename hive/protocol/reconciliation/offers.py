@@ -1,9 +1,9 @@
 """Deltas that a peer lacks, listed for it to pull at its own pace.
 
 An offer belongs to one session and namespace and is ordered by (hlc, id), so logs are pulled in
-order. Deltas that a peer pulled but did not accept are withheld with their log for `fruitless_us`,
-doubling each time, so they do not hold up others. With too many offers, the organisation that has
-most loses its oldest.
+order. If a peer pulled a delta but did not accept it, that delta and its log are left out for
+`fruitless_us`, doubling each time, so that they do not delay other logs. At the limit of offers,
+the oldest offer to the organisation that has the most is evicted.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ class Offers:
         return [DeltaId(id) for id in _each(run)]
 
     def note_sent(self, peer: PeerId, id: DeltaId, chain: Digest, now_us: MonotonicUs) -> None:
-        """Records that the peer was sent this delta. If it still lacks it later, it refused it."""
+        """Records a sent delta. If the peer still lacks it in a later session, it refused it."""
         given = self._sent.setdefault(peer, {})
         known = given.pop(id, None)
         span_us = self._config.fruitless_us

@@ -12,8 +12,9 @@ _THOUSAND = 1_000
 class Pace:
     """The request size for one peer, which doubles after fast replies and halves after slow ones.
 
-    A request that took as long as the one before is bound by latency, and counts as fast. Between
-    regions, the round trips for deltas and for their authors' records alone exceed `ask_span_us`.
+    A request that took about as long as the previous one is limited by latency, and counts as fast.
+    Between regions, the round trips for deltas and for their authors' records alone exceed
+    `ask_span_us`.
     """
 
     def __init__(self, config: ReconciliationConfig) -> None:

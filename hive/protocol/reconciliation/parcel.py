@@ -1,9 +1,9 @@
 """Packs the deltas served to a peer into messages, joining those that share a receipt into runs.
 
 Deltas are added by log or in time order, so each log collects its current run separately. A delta
-that must be sent alone follows whatever its log has collected. If the local disk corrupted a body,
-only the header is sent: the log can continue from it, whereas the peer would refuse the corrupt
-body and blame this node. If the header is corrupt too, the delta is skipped.
+that must be sent alone is packed after the deltas already collected for its log. If the local disk
+corrupted a body, only the header is sent: the log can continue from it, whereas the peer would
+refuse the corrupt body and blame this node. If the header is corrupt too, the delta is skipped.
 """
 
 from __future__ import annotations

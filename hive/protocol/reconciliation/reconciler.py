@@ -105,7 +105,7 @@ class Reconciler:
         self.org_of = org_of
         """A peer's organisation, for fairness. By default, each peer counts as its own."""
         self.notices = notices
-        """Further frames to send along with forgotten deltas."""
+        """Returns extra frames to send to a peer along with the forgotten deltas served to it."""
         self._stream = stream
         self._digests = Digests(reader, config.namespaces_cached_max, config.leaves_cached_max)
         self._jobs = Jobs(self._digests.slice, config.slice_lines, config.slice_pause_us)
@@ -283,7 +283,7 @@ class Reconciler:
             self._jobs.add(self._probe(peer))
 
     def _is_under_way(self, peer: PeerId) -> bool:
-        """Whether a session with the peer exists in either role. One informs both sides."""
+        """Whether a session with the peer is open in either role. One session repairs both."""
         is_open = (peer, True) in self._sessions or (peer, False) in self._sessions
         return is_open or peer in self._opening or peer in self._probes
 
@@ -354,9 +354,7 @@ class Reconciler:
                 self._on_session_message(sender, message, now_us)
 
     def _on_probe(self, sender: PeerId, probe: Probe, now_us: MonotonicUs) -> None:
-        """Queues the reply to a probe. Allows one per `follow_up_us`, with
-        `PROBE_BURST` at once.
-        """
+        """Queues the reply to a probe, limited to one per `follow_up_us` (burst `PROBE_BURST`)."""
         spent_until = max(self._peers[sender], now_us) + self._config.follow_up_us
         key = (sender, False)
         is_over_limit = spent_until - now_us > PROBE_BURST * self._config.follow_up_us
@@ -451,9 +449,8 @@ class Reconciler:
                 self._agree(session.peer)
 
     def _charger(self, session: Session) -> ChargeWork:
-        """A function that charges lines of work to the session's peer, in whole
-        signature checks.
-        """
+        """Returns a function that charges index lines to the rate limit of the session's peer,
+        converted to signature checks."""
 
         def pay(lines: int) -> bool:
             if session.is_over:
@@ -487,7 +484,8 @@ class Reconciler:
             self._rest(session.peer)
 
     def _rest(self, peer: PeerId) -> None:
-        """Bounds the share of time that comparing takes, however many namespaces there are."""
+        """Pauses sessions with the peer in proportion to the number of shared namespaces, if they
+        are many. This bounds the share of time spent comparing."""
         count = self._replica.shared_counts.get(peer, 0)
         if count > FEW_NAMESPACES and peer in self._peers:
             rest_us = count * self._config.rest_per_namespace_us

@@ -24,14 +24,14 @@ from hive.wire.ids import Digest, PeerId, digest
 ALL_SLOTS: Final = b"\xff" * (SLOT_COUNT // 8)
 NO_SLOTS: Final = bytes(SLOT_COUNT // 8)
 FEW_NAMESPACES: Final = 1_024
-"""Above this many shared namespaces, a comparison is sliced and followed by a rest."""
+"""Above this many shared namespaces, a comparison runs in time slices and a pause follows it."""
 _NAMESPACE_COST: Final = 16
 """The work of checking and digesting one namespace, in lines of the time index."""
 Admissible = Callable[[PeerId, str], bool]
 
 
 class Replica:
-    """Reads the store for a peer. Namespaces that it may not hold are never named or hashed."""
+    """Reads the store for a peer, and never names or hashes a namespace that it may not hold."""
 
     def __init__(
         self,
@@ -42,12 +42,12 @@ class Replica:
         prefixes_for: Callable[[PeerId], Iterable[str]] = lambda peer: ("",),
     ) -> None:
         self.is_standing = is_standing
-        """Whether a stored fork proof, by its id, is not void."""
+        """Given the id of a stored fork proof, returns whether that proof is still valid."""
         self.reader = reader
         self.admissible = admissible
         self.digests = digests
         self.prefixes_for = prefixes_for
-        """Prefixes outside of which nothing is admissible for a peer."""
+        """Returns the prefixes that cover every namespace that a peer may hold, to narrow scans."""
         self.shared_counts: dict[PeerId, int] = {}
         """How many namespaces each peer's last refresh covered."""
 
@@ -56,7 +56,7 @@ class Replica:
         return list(self.between(peer, ""))
 
     def between(self, peer: PeerId, after: str, until: str | None = None) -> Iterator[str]:
-        """The same, lazily, after one name and up to another."""
+        """Like `namespaces`, but lazy, and only the names after `after`, up to `until`."""
         for name in namespaces_under(self.reader, self.prefixes_for(peer), after):
             if until is not None and name > until:
                 return
@@ -73,7 +73,7 @@ class Replica:
             if len(parts) > FEW_NAMESPACES and self.digests.slice.is_spent:
                 yield
         self.shared_counts[peer] = len(parts)
-        # Work that was spread over slices may have missed a change, so a short list is read again.
+        # A change may have arrived between slices, so a short list of namespaces is digested again.
         return self.root(peer) if len(parts) <= FEW_NAMESPACES else _root_of(parts)
 
     def root(self, peer: PeerId) -> Digest:
@@ -85,13 +85,14 @@ class Replica:
         return digest("hive/name", name.encode()) + digests.heads(name) + digests.root(name)
 
     def refresh_page(self, peer: PeerId, after: str) -> Work[None]:
-        """Updates a page's digests, because among many namespaces the probe was a while ago."""
+        """Refreshes the digests for the page of namespaces after `after`. With many namespaces,
+        those computed for the probe may be out of date by now."""
         if self.shared_counts.get(peer, 0) > FEW_NAMESPACES:
             for name in list(islice(self.between(peer, after), ROOT_COUNT_MAX)):
                 yield from self.digests.refresh_root(name)
 
     def page_of_roots(self, peer: PeerId, key: bytes, after: str) -> tuple[tuple[Root, ...], bool]:
-        """The next namespaces after a name with their session digests, and whether it ends."""
+        """The session digests of the next namespaces after `after`, and whether none follow."""
         names = list(islice(self.between(peer, after), ROOT_COUNT_MAX + 1))
         page = tuple(self.session_root(key, name) for name in names[:ROOT_COUNT_MAX])
         return page, len(names) <= ROOT_COUNT_MAX

@@ -1,6 +1,4 @@
-"""Serves requests for deltas: only those that the peer may hold, in log order, within
-its budget.
-"""
+"""Serves the deltas that a peer requests and may hold, in log order, within its byte budget."""
 
 from __future__ import annotations
 

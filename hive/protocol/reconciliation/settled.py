@@ -16,8 +16,8 @@ _Roots: TypeAlias = tuple[Digest, Digest]
 class Settled:
     """For each peer, a pair of roots that need not be compared again, and until when.
 
-    A full session leaves namespaces for the next one. The comparison is complete only if both roots
-    stayed the same across all of those sessions.
+    A session that reaches `session_namespaces_max` leaves namespaces for the next one. The
+    comparison is complete only if both roots stayed the same across all of those sessions.
     """
 
     def __init__(self, config: ReconciliationConfig) -> None:
@@ -31,7 +31,7 @@ class Settled:
         self._unfinished.pop(peer, None)
 
     def invalidate(self, peer: PeerId) -> None:
-        """Allows a new comparison, because the peer was sent deltas or one was requested."""
+        """Allows a new comparison, after the peer was sent deltas or a session was requested."""
         self._until.pop(peer, None)
 
     def compared(self, session: Session, own_root: Digest, now_us: MonotonicUs) -> None:

@@ -55,9 +55,7 @@ SYMBOLS_FIRST: Final = 16
 """The fewest coded symbols in the first message. Enough for 8 differences."""
 
 SYMBOLS_DOUBLED_MAX: Final = 128
-"""Below this count the symbols double each time, as a round trip costs more than the
-extra bytes.
-"""
+"""Below this count, each batch doubles the symbols: a round trip costs more than extra bytes."""
 
 
 class WindowsStep:
@@ -211,7 +209,8 @@ class WindowsStep:
         return True
 
     def _make_room(self, peer: PeerId) -> bool:
-        """Closes the oldest window of the organisation with the most, if it has two more.
+        """Closes the oldest window of the organisation with the most windows, if it has at least
+        two more than the peer's organisation.
 
         Otherwise peers that never finish their lists could hold every window.
         """
