@@ -11,7 +11,7 @@ from hive.wire.clock import SECOND_US, MonotonicUs, Now, WallUs
 _SUSPEND_CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
 JUMP_US: Final = 30 * SECOND_US
-"""Longer than a busy machine delays a check that is due every few seconds."""
+"""A gap between two checks that is too long to be a scheduling delay on a busy machine."""
 
 
 def read() -> Now:

@@ -67,7 +67,7 @@ class Home:
 
     @property
     def replaced_stores(self) -> list[Path]:
-        """Stores left by restores, replaced or unfinished. Forgets and expiry do not reach them."""
+        """Old or unfinished stores that a restore left. Forgets and expiry do not erase them."""
         found = (self.path.glob(f"store.{each}*") for each in ("before-", "restored"))
         return sorted(path for paths in found for path in paths)
 
@@ -128,7 +128,7 @@ class Home:
     def place(self, data: Path | None = None) -> bytes:
         """A digest of the machine id and the store file's device and inode, which a copy changes.
 
-        `data` is a file that will be renamed to become the store's, which keeps its inode.
+        `data` names a new file that is about to replace the store's. Renaming keeps its inode.
         """
         status = (data or self.store / DATA_FILE).stat()
         try:
@@ -235,7 +235,7 @@ def require_record_name(name: str) -> None:
 
 
 def require_agent_name(name: str) -> None:
-    """Raises `ConfigError` unless an agent, and so its key, can have this name."""
+    """Raises `ConfigError` unless the name is valid for an agent and for its key file."""
     require_names(name)
     try:
         check_name(AGENT_PREFIX + name)
@@ -260,7 +260,8 @@ def require_org(name: str, namespaces: Sequence[str], assertions: Sequence[str])
 
 
 def make_pair(keyring: FileKeyring, name: str, custody: str = "") -> Pair:
-    """A key with its successor. Generated if missing, in files or in the device of `custody`."""
+    """A key and its successor's digest. Missing keys are generated, in the device that `custody`
+    names or else in files."""
     keyring.ensure(name, custody)
     return Pair(keyring.signer(name).key, keyring.next_signer(name).public.digest)
 
@@ -340,7 +341,7 @@ def make_datagram_key(keyring: FileKeyring) -> bytes:
 
 
 def datagram_key(held: StoredKey) -> DatagramKey:
-    """The X25519 key whose seed the keyring keeps."""
+    """The X25519 key derived from a seed in the keyring."""
     return DatagramKey(software_key(held).seed)
 
 

@@ -16,7 +16,7 @@ def full_label(name: str, inception: bytes) -> str:
 
 
 class NodeLabels:
-    """Labels by the node records that are known now."""
+    """Labels nodes, using the node records that are known now to detect shared names."""
 
     def __init__(self, trust: TrustState) -> None:
         self._trust = trust

@@ -111,7 +111,7 @@ class Listener:
                 carrier.close()
 
     async def leave(self) -> None:
-        """Saves the known addresses, hands over the log's leadership and announces the leave."""
+        """Saves peer addresses, transfers governance leadership and announces the shutdown."""
         node = self._node
         if not node.is_copy:
             self._save_addresses()
@@ -133,7 +133,10 @@ class Listener:
             node.driver.datagrams.feed(IdentityRenewed(self._own_identity()))
 
     def issuers_changed(self) -> None:
-        """A key that cannot be read now must not stop the node. The next change tries again."""
+        """Updates the TLS contexts after the set of issuers changed.
+
+        An unreadable key is only logged, and the next change tries again.
+        """
         try:
             if self._node.driver.links is not None:
                 self.present_identity()
@@ -161,7 +164,7 @@ class Listener:
         )
 
     async def _answer_request(self, untrusted: bytes) -> bytes:
-        """Anonymous requests other than enrolment and renewal. Empty closes the stream."""
+        """Answers anonymous workload and organisation requests. An empty reply ends the stream."""
         if label_of_untrusted(untrusted) == WorkloadRequest.LABEL:
             return await self._node.workloads.exchange.answer(untrusted)
         return await self._node.org_requests.answer(untrusted)

@@ -63,8 +63,8 @@ class Log:
     def version_mismatch(self, apart: VersionsApart) -> None:
         """Logs a node with no protocol version in common with this one.
 
-        An upgrade may take weeks, so each address is logged once an hour. Incoming calls from any
-        number of addresses give at most one line a second.
+        An upgrade may take weeks, so each address is logged once an hour. Incoming handshakes from
+        any number of addresses give at most one line a second.
         """
         who, hour = (apart.address, apart.is_our_call), clocks.read().wall_us // HOUR_US
         if self._mismatch_hours.get(who) == hour:
@@ -80,7 +80,7 @@ class Log:
         )
 
     def note(self, news: events.News) -> None:
-        """Logs a report of the peer, if it is of a kind that operators need."""
+        """Logs a `News` effect of the peer, if it is of a kind that operators need."""
         match news:
             case events.RefusedNews(refusal, sender, delta):
                 level = "info" if refusal.reason.fault.value != "nobody" else "debug"

@@ -27,7 +27,8 @@ class DecodedMemory(NamedTuple):
     held: Held
     content: Content
     fields: views.View
-    """Its `content_view`. Shared: copy it, and its tags and metadata, before changing it."""
+    """The delta's `content_view`. It is shared: copy it, and its tags and metadata, before changing
+    it."""
     node_record: bytes
     admitted_at_ms: int
 
@@ -47,7 +48,7 @@ class DecodedMemory(NamedTuple):
 
 
 class MemoryCache:
-    """Evicts the least recently used. Only the event loop changes it; any thread may `get`."""
+    """An LRU cache of decoded memories. Only the event loop changes it; any thread may `get`."""
 
     def __init__(self, bytes_max: int = BYTES_MAX) -> None:
         self._bytes_max, self._size_bytes = bytes_max, 0
@@ -58,14 +59,14 @@ class MemoryCache:
         return self._by_id.get(id)
 
     def decoded(self, held: Held) -> DecodedMemory:
-        """Decodes a delta, unless it is cached. It may come from another node."""
+        """Decodes a delta, or returns the cached result. `held` may come from another node."""
         cached = self._by_id.get(held.delta.id)
         if cached and cached.held is held:
             return cached
         return DecodedMemory.of(held, views.body_of(held.delta))
 
     def put(self, memory: DecodedMemory) -> None:
-        """The memory must be intact, and must not have been erased since it was read."""
+        """Caches a memory. It must be intact, and must not have been erased since it was read."""
         id, row = memory.held.delta.id, memory.held.row
         if id in self._by_id:
             self._by_row.move_to_end(self._by_id[id].held.row)
@@ -77,7 +78,7 @@ class MemoryCache:
             self.erase([next(iter(self._by_row))])
 
     def erase(self, rows: Iterable[int]) -> None:
-        """Drops these rows of the store. It must be told of every erasure."""
+        """Evicts the memories with these store rows. Must be called for every erasure."""
         for row in rows:
             if memory := self._by_row.pop(row, None):
                 del self._by_id[memory.held.delta.id]

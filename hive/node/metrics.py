@@ -1,4 +1,4 @@
-"""Counters of refusals, by ingress step and reason, and of the peer's other reports."""
+"""Counters of refusals, by ingress step and reason, and of the peer's other `News` effects."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class Metrics:
         """The ids of the newest deltas, each with the wall time in µs at which it was durable."""
 
     def note(self, news: events.News) -> None:
-        """Counts one report of the peer."""
+        """Counts one `News` effect of the peer."""
         match news:
             case events.RefusedNews():
                 self.refused[news.refusal.reason.code] += news.count

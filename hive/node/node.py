@@ -1,7 +1,8 @@
 """Assembles a node from its parts, and starts and stops it.
 
 `running` opens a home and yields a running node, online or offline. `up` is the daemon. At the end
-the node announces its leave, closes the network, saves its indexes and closes the store.
+the node tells its peers that it is leaving, closes the network, saves its indexes and closes the
+store.
 """
 
 from __future__ import annotations
@@ -379,7 +380,7 @@ async def running(
 
 
 def _require_own_chain(node: Node) -> None:
-    """Without its chain a node cannot connect, so it could not repair its records while it runs."""
+    """Raises if the node's own trust chain is damaged: it could not connect to repair it."""
     core = node.peer.core
     if core.trust.signed(core.own.record) is None and damaged_records(node.store, core.federation):
         raise StoreError("this node's own trust records are damaged", hint=DAMAGED_HINT)
@@ -393,7 +394,7 @@ def _opened(
     log: Log,
     is_online: bool = False,
 ) -> Node:
-    """Repairs the store's indexes if they keep the node from starting."""
+    """Builds the node. If damaged store indexes prevent that, repairs them and tries again."""
 
     def make() -> Node:
         node = Node(home, settings, keyring, store, log)
@@ -437,7 +438,7 @@ async def up(
     control: Callable[..., Awaitable[None]],
     ready: Callable[[Node], None],
 ) -> None:
-    """The daemon: runs until SIGTERM, SIGINT or the `stop` verb. SIGHUP reloads."""
+    """The daemon: runs until SIGTERM, SIGINT or the `stop` operation. SIGHUP reloads."""
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT, signal.SIGHUP) as signals:
         while True:

@@ -21,7 +21,7 @@ from hive.wire.ids import digest
 
 ZONE: Final = "zone-1"
 CELL: Final = "cell-1"
-"""The default: a cluster of this name, with one cell until that is full."""
+"""The default cell. It is also the name of its cluster, which gets more cells once it is full."""
 NEWCOMERS_MAX: Final = 384
 """The size at which a cell gets no more nodes automatically. The rest of its 512 places is for
 nodes that name the cell, and for organisations' first nodes, which are not invited."""

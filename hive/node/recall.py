@@ -22,7 +22,7 @@ from hive.wire.ids import DeltaId
 
 
 class Recaller:
-    """Answers recalls over namespaces that the caller has already been checked for."""
+    """Answers recalls. The caller must have checked that the agent may read the namespaces."""
 
     def __init__(self, driver: Driver, indexer: Indexer) -> None:
         self._driver, self._indexer = driver, indexer
@@ -34,7 +34,7 @@ class Recaller:
         return recall.readable_namespaces(self._driver.peer.core, agent, prefix, now_ms, count_max)
 
     async def recall(self, asked: Recall, namespaces: tuple[str, ...]) -> Recalled:
-        """The best hits in `namespaces`. A named prefix is also replicated here from now on."""
+        """The best hits in `namespaces`. The node also starts to replicate the prefix asked for."""
         if asked.prefix and asked.agent:
             self._driver.tell(Subscribe(asked.agent, asked.prefix))
         if not namespaces or not asked.text.strip():

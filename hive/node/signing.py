@@ -32,7 +32,7 @@ _LIMITER: Final = trio.lowlevel.RunVar[trio.CapacityLimiter | None]("signing")
 
 
 class _SignatureNeeded(Exception):
-    """Carries the signer and the message."""
+    """Interrupts a run that needs a device's signature. Its arguments are signer and message."""
 
 
 def now_ms() -> int:

@@ -1,7 +1,7 @@
 """A private SQLite file in the home, read on the event loop and written in a worker thread.
 
-The file is in WAL mode with one connection for each side, so a read never waits for an fsync.
-It is created by the first write. A read-only home is served from a copy in memory.
+The file is in WAL mode with one connection for reads and one for writes, so a read never waits for
+an fsync. It is created by the first write. A read-only home is served from a copy in memory.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class SqliteFile:
         weakref.finalize(self, _close_all, self._connections)
 
     def close(self) -> None:
-        """The next use opens the file again."""
+        """Closes the connections. The next use opens the file again."""
         _close_all(self._connections)
 
     def query(self, sql: str, *parameters: object) -> list[Any]:
@@ -55,7 +55,7 @@ class SqliteFile:
         await trio.to_thread.run_sync(self.write_now, *statements, limiter=self._one_thread)
 
     def write_now(self, *statements: Statement) -> None:
-        """The same in the calling thread. In a read-only home it changes only the copy."""
+        """Like `write`, in the calling thread. In a read-only home it changes only the copy."""
         with self._errors(), self._open()[0] as writer:
             for sql, rows in statements:
                 writer.executemany(sql, rows)

@@ -11,17 +11,17 @@ from hive.wire.ids import DeltaId
 
 
 class Preparation:
-    """An operation that runs with one stores nothing, but sees its deltas as if they were."""
+    """The unsigned writes of one operation. It can read them, though they are not stored."""
 
     def __init__(self) -> None:
         self.batches: list[Unsigned] = []
         self.deltas: dict[DeltaId, Held] = {}
-        """With a signature of zeros."""
+        """The prepared deltas, each with a placeholder signature of zeros."""
         self.heads: dict[str, Head] = {}
-        """By namespace."""
+        """For each namespace, the head of the agent's log after the prepared deltas."""
 
     def add(self, batches: Sequence[Unsigned]) -> tuple[DeltaId, ...]:
-        """Returns the ids of their deltas."""
+        """Records the batches, and returns the ids of their deltas."""
         for batch in batches:
             self.batches.append(batch)
             self.heads[batch.head.namespace] = batch.head

@@ -12,12 +12,12 @@ from hive.trust.issuing import names_of
 
 ALWAYS_PERMITTED: Final = ("capabilities", "destination", "wait_durable")
 NEVER_PERMITTED: Final = ("aggregate", "aggregate_budget")
-"""They use the whole organisation's privacy budget."""
+"""These operations use the whole organisation's privacy budget, so no task may call them."""
 
 
 @dataclass(frozen=True, slots=True)
 class TaskScope:
-    """It only narrows: the agent's own capabilities and the policies still apply."""
+    """The limits of one task token. The agent's own capabilities and the policies still apply."""
 
     name: str
     prefix: str
@@ -30,7 +30,10 @@ class TaskScope:
         return self.allows(RECALL, namespace)
 
     def may_call(self, operation: str, needs: int) -> bool:
-        """An operation that needs no action, such as a vote or a new token, is refused."""
+        """True if the task may call an operation that requires one of the actions in `needs`.
+
+        An operation that requires no action, such as voting, must be in `ALWAYS_PERMITTED`.
+        """
         if operation in NEVER_PERMITTED:
             return False
         return operation in ALWAYS_PERMITTED or bool(self.actions & needs)
@@ -44,7 +47,7 @@ class TaskScope:
         return prefix
 
     def narrow(self, chain: Chain) -> Chain:
-        """The agent's chain with only the capabilities that the task may use."""
+        """The agent's trust chain with only the capabilities that the task may use."""
         capabilities = (
             replace(
                 each,

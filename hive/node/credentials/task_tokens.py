@@ -1,7 +1,7 @@
 """The format of task tokens. The node stores nothing about them.
 
-A token is its claims, encrypted and authenticated under a key derived from the node's own. It works
-on that node only, and never outlives the credential that created it.
+A token is its claims, encrypted and authenticated under a key derived from the node's key. The
+token works on that node only, and never outlives the credential that created it.
 """
 
 from __future__ import annotations
@@ -24,7 +24,11 @@ TASK_TOKEN_HINT: Final = "its agent creates one on this node with `task_token`"
 
 
 class TaskClaims(NamedTuple):
-    """`parent_hash` names the stored token that created it, and `rule` the workload rule."""
+    """The contents of a task token.
+
+    `parent_hash` identifies the stored token that created it. `rule` is the id of the workload rule
+    if a workload created it.
+    """
 
     agent: str
     parent_hash: str
@@ -36,7 +40,7 @@ class TaskClaims(NamedTuple):
 
 
 class TaskTokens:
-    """Seals and opens the task tokens of one node."""
+    """Encrypts and decrypts the task tokens of one node."""
 
     def __init__(self, keyring: FileKeyring) -> None:
         self._keyring = keyring
@@ -46,13 +50,13 @@ class TaskTokens:
         return digest("hive/task-token/1", software_key(self._keyring.signer(NODE)).seed)
 
     def seal(self, claims: TaskClaims) -> str:
-        """Letters, digits and underscores only, like a stored token."""
+        """Encrypts the claims as a token that has only letters, digits and underscores."""
         nonce = clocks.entropy(NONCE_BYTES)
         sealed = nonce + seal_secret(self._key, nonce, json.dumps(claims).encode())
         return TASK_TOKEN_PREFIX + base64.b32encode(sealed).decode().rstrip("=").lower()
 
     def open(self, untrusted: str) -> TaskClaims:
-        """Raises `Unauthenticated`. The caller checks the expiry and the parent."""
+        """Decrypts a token, or raises `Unauthenticated`. The caller checks expiry and parent."""
         text = untrusted[len(TASK_TOKEN_PREFIX) : TASK_TOKEN_LENGTH_MAX]
         try:
             sealed = base64.b32decode(text + "=" * (-len(text) % 8), casefold=True)

@@ -26,11 +26,11 @@ class Approvals:
         return policy_proposal(self._core, source, clocks.read())
 
     def check_proposal(self, proposal: Proposal) -> Action:
-        """The action that the proposal would create. Raises if the log would refuse it."""
+        """The action that a proposal creates. Raises if the governance log would refuse it."""
         return self._service.approvals.check_proposal(proposal, proposal.at_ms)
 
     def check_vote(self, vote: Vote, now_ms: int) -> None:
-        """Raises if the log would refuse the vote."""
+        """Raises if the governance log would refuse the vote."""
         self._service.approvals.check_vote(vote, now_ms)
 
     def awaited(self, action: Action) -> list[Member]:

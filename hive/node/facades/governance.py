@@ -1,4 +1,4 @@
-"""The governance log as this node has it."""
+"""Queries about this node's copy of the governance log."""
 
 from __future__ import annotations
 
@@ -105,7 +105,7 @@ class Governance:
         return list(self._log.members.nodes.values())
 
     def known_nodes(self) -> list[Member]:
-        """The log's members, and the nodes that are known only from their trust records."""
+        """The nodes registered in the log, and those known only from their trust records."""
         return known_nodes(self._core, self._log.members)
 
     def entry(self, index: int) -> Certified | None:
@@ -120,7 +120,7 @@ class Governance:
         return self._anchoring.finality.past(prefix, as_of_ms, may_read)
 
     async def close_past(self, as_of_ms: int) -> None:
-        """Asks an idle log to close the history up to a time, and waits briefly for that."""
+        """Asks the leader to make the history up to `as_of_ms` final, and waits briefly."""
         if self.is_enabled and self._anchoring.is_closable(as_of_ms, clocks.read()):
             with trio.move_on_after(CLOSE_WAIT_S):
                 while self._anchoring.index.cursor.frontier_ms < as_of_ms:

@@ -69,7 +69,8 @@ class History:
     def restored_copies(self, origin: DeltaId, like: Header | None = None) -> list[Held]:
         """The restored copies of a cut-off delta, oldest first.
 
-        Only copies by the original's organisation count. `like` stands in for its header.
+        Only copies by the original's organisation count. If the header `like` is given, the copies
+        are compared with it instead of the original's header.
         """
         return cut_off.restored_copies(self._core, origin, like)
 
@@ -78,5 +79,5 @@ class History:
         return cut_off.current_id(self._core, id, like)
 
     def foreign_data(self) -> dict[str, int]:
-        """The number of deltas in each namespace that must leave this node. It reads the store."""
+        """The number of deltas in each namespace that this node may not hold. Reads the store."""
         return foreign_data(self._core)

@@ -13,16 +13,16 @@ class PrivacyBudgets:
         self._aggregates = peer.aggregates
 
     def grants(self) -> list[tuple[Inception, str, Grant]]:
-        """Each active grant, with the organisation that may ask and the namespace."""
+        """Each active grant, with the organisation that may query and the namespace."""
         return self._aggregates.budgets.grants()
 
     def spent(self, org: Inception, namespace: str) -> Loss:
         return self._aggregates.budgets.spent(org, namespace)
 
     def is_charged(self, voucher: Voucher) -> bool:
-        """True once the log has charged the query of this voucher."""
+        """True once the governance log has charged this voucher's query to the privacy budget."""
         return self._aggregates.budgets.is_used(voucher)
 
     def is_held_here(self, prefix: str) -> bool:
-        """True if this node holds the data that queries under the prefix count."""
+        """True if this node stores the namespaces that an aggregate over this prefix reads."""
         return self._aggregates.keeps(prefix)

@@ -25,7 +25,7 @@ class Records:
         self._core = core
 
     def live_chain(self, record: RecordId, now: Now | None = None) -> Chain | None:
-        """The chain of a record that is valid and not revoked."""
+        """The trust chain of a record that is valid and not revoked."""
         return self._core.live_chain(record, now or clocks.read())
 
     def is_revoked(self, record: RecordId) -> bool:
@@ -33,7 +33,7 @@ class Records:
         return self._core.is_known_revoked(record)
 
     def agent_chain(self, record: RecordId | None, now: Now, *, reads: bool) -> Chain | Refusal:
-        """The chain under which a local agent acts. Reads get a grace period after its expiry."""
+        """A local agent's trust chain, or a refusal. Reads get a grace period after it expires."""
         core = self._core
         if record is None:
             return core.lack_of_leaf([])

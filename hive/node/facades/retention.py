@@ -1,4 +1,4 @@
-"""What has expired. Reads must hide such deltas before the sweep has removed their bodies."""
+"""Says which deltas have expired. Reads must hide them even before their bodies are removed."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class Retention:
         return views.has_ended(self._expiry, header)
 
     def as_of_now(self, held: Held) -> Held:
-        """The same object, or a copy without the body if it has expired."""
+        """Returns `held` itself, or a copy without the body if the delta has expired."""
         return views.as_of_now(self._expiry, held)
 
     def expired_up_to_ms(self, namespace: str) -> int:
@@ -31,5 +31,5 @@ class Retention:
         return self._expiry.deadlines.may_hold_expired(now_ms)
 
     def may_expire(self, agent: Chain, earlier: Header, now_ms: int) -> bool:
-        """True if the agent may cause an earlier version to be erased when its update expires."""
+        """True if the agent may forget `earlier`, a version that its update erases on expiry."""
         return may_expire(self._core, agent, self._core.own.region, now_ms, earlier)

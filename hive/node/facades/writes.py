@@ -1,4 +1,4 @@
-"""What applies to a write before it is made."""
+"""Queries about a write before it is submitted: its durability, and what must be signed."""
 
 from __future__ import annotations
 
@@ -25,7 +25,8 @@ class Writes:
         return bool(classes or lag_bound_s(self._core, namespace))
 
     def as_signed(self, draft: Draft, namespace: str) -> Draft:
-        """The draft with blinded ids for the parents that this namespace may not name."""
+        """The draft as it is signed. A parent's id is blinded if some holder of `namespace` may not
+        hold that parent."""
         return self._authoring.citing(draft, namespace)
 
     def prepare(self, command: Author, head: Head | None) -> list[Unsigned] | Refusal:

@@ -106,7 +106,7 @@ class AdvertisedAddresses:
         return tuple(found)[:ADDRESSES_MAX] or self.announced or self._loopback()
 
     async def _resolve(self) -> None:
-        """Follows the advertised name. A failed lookup keeps the last address."""
+        """Resolves the advertised DNS name when due. A failed lookup keeps the last address."""
         if not self._name or trio.current_time() < self._resolve_at_s:
             return
         self._resolve_at_s = trio.current_time() + RESOLVE_INTERVAL_S
@@ -160,7 +160,7 @@ class AdvertisedAddresses:
         return tuple(dict.fromkeys(map(format_address, (*named, *tls, *udp))))[:ADDRESS_COUNT_MAX]
 
     async def announce_changes(self, ask: Callable[[Command], Awaitable[Answer]]) -> bool:
-        """Announces the addresses if they or the key changed. Returns True if they changed."""
+        """Announces the addresses if they or the key changed. True if the addresses changed."""
         await self._resolve()
         found, key = self.find(), self._key()
         is_elsewhere = found != self.announced

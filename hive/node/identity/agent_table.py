@@ -52,7 +52,7 @@ class AgentRow(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AgentFilter:
-    """Selects agents. One that was never used counts as last used at time 0."""
+    """Selects agents. An agent that was never used counts as last used at time 0."""
 
     after: str = ""
     prefix: str = ""
@@ -61,7 +61,7 @@ class AgentFilter:
     used_until_ms: int = NEVER_MS
 
     def matches(self, name: str, record: AgentRecord, used_ms: int) -> bool:
-        """The test that `AgentTable.page` applies to its rows."""
+        """True if the agent passes the filter. `AgentTable.page` applies the same test in SQL."""
         return (
             name > self.after
             and name.startswith(self.prefix)
@@ -71,12 +71,12 @@ class AgentFilter:
 
 
 def assertions_of(record: AgentRecord) -> list[str]:
-    """The assertions of all its capabilities, sorted."""
+    """The assertions of all the record's capabilities, sorted."""
     return sorted({each for capability in record.capabilities for each in capability.assertions})
 
 
 class AgentTable:
-    """Only the process that holds the store's lock uses it."""
+    """The agent table in SQLite. Only the process that holds the store's lock may use it."""
 
     def __init__(self, home: Path) -> None:
         self.file = SqliteFile(home / AGENTS_FILE, _SCHEMA, _HINT)
@@ -114,7 +114,7 @@ class AgentTable:
         await self.file.write(("DELETE FROM agents WHERE name = ?", [(name,)]))
 
     def last_use_ms(self, inception: bytes) -> int:
-        """0 if no use was recorded."""
+        """When the agent was last used; 0 if no use was recorded."""
         rows = self.file.query("SELECT at_ms FROM uses WHERE inception = ?", inception)
         return rows[0][0] if rows else 0
 
@@ -122,7 +122,7 @@ class AgentTable:
         await self.file.write(("INSERT OR REPLACE INTO uses VALUES (?, ?)", list(uses.items())))
 
     def note(self, name: str) -> bytes:
-        """A marker of background work that is complete; empty if there is none."""
+        """The saved progress of the background task `name`; empty if there is none."""
         rows = self.file.query("SELECT value FROM notes WHERE name = ?", name)
         return rows[0][0] if rows else b""
 

@@ -53,7 +53,7 @@ RETRY_MS: Final = 10_000
 """The pause after a failed renewal, so that an unreachable issuer does not delay every call."""
 USE_RESOLUTION_MS: Final = 60_000
 COMMIT_COUNT: Final = 100
-"""Agents that are handled between two turns of the event loop."""
+"""How many agents a bulk operation handles before it yields to the event loop."""
 MOVED_PER_PASS: Final = 256
 _SCANNED: Final = "scanned"
 _MOVED: Final = "moved"
@@ -61,7 +61,8 @@ _MOVED: Final = "moved"
 
 @dataclass(frozen=True, slots=True)
 class NewAgent:
-    """An agent to create. With `key` it keeps its own key; otherwise the node derives one."""
+    """An agent to create. If `key` is given, the agent signs for itself; otherwise the node derives
+    a key."""
 
     name: str
     capabilities: Sequence[Capability]
@@ -71,7 +72,7 @@ class NewAgent:
     next_key_digest: bytes = b""
     custody_class: str = ""
     is_shared: bool = False
-    """Derive from the seed that the organisation's nodes share."""
+    """True to derive the key from the seed that the organisation's nodes share."""
 
 
 class Listed(NamedTuple):
@@ -90,7 +91,7 @@ class _Active:
 
 
 class Agents:
-    """All agents of one node, whatever holds their keys."""
+    """All agents of one node, wherever their keys are kept."""
 
     def __init__(
         self,
@@ -104,16 +105,16 @@ class Agents:
         renew: Callable[[RenewalLetter], Awaitable[None]],
         log: Log,
     ) -> None:
-        """`current` is the peer's map of the agents that can write, to their newest records."""
+        """`current` is shared with the peer. It has the newest record of each loaded agent."""
         self.table = table
         self._core, self._current, self._signers = core, current, signers
         self._issuer, self._renewal, self._log = issuer, renewal, log
         self._admit, self._renew = admit, renew
         self._active: OrderedDict[Inception, _Active] = OrderedDict()
-        """Least recently used first."""
+        """The active agents, least recently used first."""
         self._unsaved_uses: dict[Inception, int] = {}
         self.creating = trio.Lock()
-        """Held from the check that a name is free until the agent has it."""
+        """Held from checking that a name is free until the agent with that name is stored."""
 
     @property
     def active_count(self) -> int:
@@ -171,7 +172,10 @@ class Agents:
         return self._unsaved_uses.get(agent) or self.table.last_use_ms(agent)
 
     async def page(self, wanted: AgentFilter, count: int) -> tuple[list[Listed], str]:
-        """Matching agents by name, and the `after` of the next page or "". None becomes active."""
+        """One page of matching agents in name order, and the next page's `after` ("" at the end).
+
+        Listing an agent does not make it active.
+        """
         await self.save_uses()
         rows = {row.name: row for row in self.table.page(wanted, count + 1)}
         with_files = self._renewal.agents()
@@ -247,7 +251,7 @@ class Agents:
         self.record_of(agent)
 
     async def move_to_key_file(self, signed: Signed[AgentRecord]) -> None:
-        """Copies a derived key and its successor to a key file, from where they can rotate away."""
+        """Copies a derived key and its successor to a key file, so that later keys need no seed."""
         record, agent = signed.record, Inception(signed.record.inception)
         digests = record.key.digest, record.next_key_digest
         secrets = self._signers.derived.secrets(record.name, record.generation, digests)
@@ -270,7 +274,8 @@ class Agents:
             )
 
     async def create(self, wanted: Sequence[NewAgent]) -> list[Signed[AgentRecord]]:
-        """Issues idle agents, durably. If one name or capability is invalid, none is issued."""
+        """Issues and stores new agents, which start idle. If one name or capability is invalid,
+        none is issued."""
         async with self.creating:
             await self._validate(wanted)
             if not self._signers.derived.seeds and not all(e.key or e.is_shared for e in wanted):
@@ -287,12 +292,12 @@ class Agents:
             return made
 
     async def issue_again(self, new: NewAgent) -> None:
-        """Signs another first record for an agent that exists, which becomes its newest."""
+        """Signs a new generation-0 record for an existing agent, superseding its current one."""
         async with self.creating:
             await self._create([new])
 
     async def add_seed(self) -> None:
-        """Adds the seed for future keys. No stored agent uses it, so the table needs no rebuild."""
+        """Adds a seed for new derived keys. No agent uses it yet, so the table stays complete."""
         is_scanned = not self._signers.derived or self.table.note(_SCANNED) == self._seeds_digest()
         if not self._signers.derived:
             await self.table.set_note(_MOVED, self._authority())
@@ -359,7 +364,7 @@ class Agents:
         await self.renew_if_expiring(agent, now_ms)
 
     async def renew_if_expiring(self, agent: Inception, now_ms: int) -> None:
-        """A failure is logged; the caller then finds the record expired."""
+        """Renews an active agent's record if it is about to expire. A failure is only logged."""
         if agent in self._active and self._core.is_known_revoked(self._current[agent]):
             self.deactivate(agent)  # another node may have rotated its key
         record, active = self.record_of(agent), self._active.get(agent)
@@ -369,7 +374,7 @@ class Agents:
                 await self._renew_active(active)
 
     async def _renew_active(self, active: _Active) -> None:
-        """Concurrent calls share one attempt."""
+        """Renews an active agent's record. Concurrent calls share one attempt."""
         if active.renewing is not None:
             await active.renewing.wait()
             return
@@ -388,9 +393,10 @@ class Agents:
             active.renewing = None
 
     async def follow_node_rotation(self) -> None:
-        """Signs the agents that this node's former key issued again, with its current key.
+        """After this node's key rotates, re-signs the agent records that the old key issued.
 
-        Revoking the former key would otherwise end them. Raises `StateError` if one is refused.
+        Revoking the old key would otherwise revoke those agents too. Raises `StateError` if a new
+        record is refused.
         """
         if (parent := self._issuer.node_as_issuer()) is None:
             return
@@ -453,12 +459,12 @@ class Agents:
         self.table.file.close()
 
     def _seeds_digest(self) -> bytes:
-        """Changes when seeds are recovered, and when a restored store gets a new identity."""
+        """A digest of the seeds and this node's identity. A change triggers `_rebuild_rows`."""
         seeds = *self._signers.derived.seeds, *self._signers.derived.shared
         return digest("hive/agent-seeds", self._core.own.inception + b"".join(seeds))
 
     async def _rebuild_rows(self) -> None:
-        """Adds the rows of all stored agents whose keys the seeds give, once for each new table."""
+        """Adds a row for each stored agent with a derived key, if the table may be incomplete."""
         stored, marker = self._core.trust.stored, self._seeds_digest()
         if stored is None or self.table.note(_SCANNED) == marker:
             return
@@ -494,9 +500,9 @@ class Agents:
         return has_rows and self.table.note(_MOVED) != self._authority()
 
     async def _leave_former_issuer(self) -> None:
-        """After such a rotation, renews every idle agent once, a page in each pass.
+        """After an organisation or issuer key rotates, renews every idle agent, one page per call.
 
-        Otherwise revoking the former key would revoke the agents that made no call since.
+        Otherwise revoking the old key would also revoke the agents that have been idle since.
         """
         authority, note = self._authority(), self.table.note(_MOVED)
         if note == authority:
@@ -519,7 +525,7 @@ class Agents:
 
 
 def shared_origin(name: str) -> str:
-    """The origin in the rebuilt row of a workload's agent. Its record names no rule or subject."""
+    """The `origin` for a workload agent's rebuilt row, when its rule and subject are unknown."""
     return f"workload agent {name}, found in the store"
 
 

@@ -1,4 +1,4 @@
-"""Watches the devices that hold this node's keys, and catches up when one comes back."""
+"""Monitors the devices that hold this node's keys, and retries signing when one recovers."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ STATEMENT_WAIT_S: Final = 10.0
 
 
 class DeviceMonitor:
-    """`renew` repeats the renewals that may have failed while a device was away."""
+    """Checks each device. `renew` retries the renewals that may have failed during an outage."""
 
     def __init__(
         self, signers: Signers, driver: Driver, log: Log, renew: Callable[[], Awaitable[None]]
@@ -36,7 +36,7 @@ class DeviceMonitor:
         """Held by operations that generate or rotate keys."""
 
     def _devices(self) -> dict[str, DeviceSigner]:
-        """One key for each URI. Those of one device can differ in their PIN or token file."""
+        """One signer for each device URI. URIs of one device can differ in PIN or token file."""
         return {each.location.uri: each for each in self._signers.in_devices.values()}
 
     def failure_of(self, name: str) -> CustodyUnavailable | None:
@@ -56,7 +56,7 @@ class DeviceMonitor:
                 await trio.sleep(0.005)
 
     async def resume(self) -> None:
-        """Signs everything that waited for a key."""
+        """Retries the renewals and the freshness statement that needed an unavailable key."""
         self._signers.refresh()
         await self._renew()
         self._driver.peer.freshness_gossip.retry()
@@ -76,7 +76,7 @@ class DeviceMonitor:
     async def _check(self, uri: str, signer: DeviceSigner, *, has_failed: bool) -> None:
         device = device_at(signer.location)
         try:
-            if device.is_renewal_due(signer.location):  # first: a bad key must not stop this
+            if device.is_renewal_due(signer.location):  # even if the key check would fail
                 await signing.in_thread(device.renew, signer.location, signer.directory)
             await signing.in_thread(signer.check)
             if has_failed:

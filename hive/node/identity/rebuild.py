@@ -58,13 +58,13 @@ class Rebuilt:
 
 
 class Rebuilder:
-    """Works on a home whose node is stopped. `peers` are asked before the ones it remembers."""
+    """Repairs a stopped node's home. It asks `peers` first, then the addresses saved there."""
 
     def __init__(self, home: Home, keyring: FileKeyring, peers: Sequence[str]) -> None:
         self._home, self._keyring, self._peers = home, keyring, tuple(peers)
 
     def recover_settings(self, listen: str) -> None:
-        """Writes the settings of an issuer's node that has only its keys left."""
+        """Recreates the settings of a node with the issuer key that has lost all but its keys."""
         if not self._peers:
             raise ConfigError(
                 f"{self._home.path} contains keys but no settings",
@@ -82,7 +82,8 @@ class Rebuilder:
         config.write(self._home.config_file, settings)
 
     def repair_in_place(self, backup: Path | None = None) -> int | None:
-        """Returns how many index entries it corrected, or None if the store must be rebuilt."""
+        """Repairs indexes and trust records. Returns the number of corrected index entries, or None
+        if the store must be rebuilt."""
         home, data = self._home, self._home.store / DATA_FILE
         if not data.exists():
             return None
@@ -140,7 +141,7 @@ class Rebuilder:
             hint = "copy `federation` from config.toml of another node"
             raise ConfigError("the federation id is not hexadecimal", hint=hint) from None
         damaged, own = damaged_records(store, federation), self._keyring.signer(NODE).public
-        if backup is not None:  # they are verified whenever they are loaded
+        if backup is not None:  # its records are verified whenever they are loaded
             with blaming_backup(), opened_backup(backup) as source:
                 copies = [(id, source.record(id)) for id in damaged]
             store.apply([PutRecord(id, each, is_repair=True) for id, each in copies if each])
@@ -158,8 +159,8 @@ class Rebuilder:
     def _own_records(
         self, federation: FederationId | None, addresses: Sequence[str]
     ) -> tuple[bytes, ...]:
-        """The verified chain of this node. Without a federation id, only a chain whose node record
-        was signed by an issuer key of this keyring is believed."""
+        """Fetches and verifies this node's trust chain. Without a federation id, the node record
+        must be signed by an issuer key that is in this keyring."""
 
         async def verifies(untrusted: Sequence[bytes]) -> bool:
             try:
@@ -186,7 +187,8 @@ class Rebuilder:
     def _fits(self, issuer: object) -> bool:
         """Whether the issuer has rights in this node's default namespace.
 
-        Any organisation can sign a record for this node's key, so this identifies its own.
+        Any organisation can sign a record for this node's key. This check tells the node's real
+        organisation from the others.
         """
         namespace = self._home.settings().namespace
         return isinstance(issuer, IssuerRecord) and (

@@ -1,7 +1,7 @@
 """Loads and renews this node's identity: the newest node record whose key it holds.
 
 Renewal keeps the signing key and changes the dates and datagram key. A restored store needs a new
-identity (see `restore`). A node without the issuer key asks the issuer for either.
+identity (see `restore`). A node without the issuer key asks the issuer in both cases.
 """
 
 from __future__ import annotations
@@ -155,7 +155,7 @@ def _former_record(reader: StoreReader, committed: Digest) -> Signed[NodeRecord]
 
 
 def own_node(signed: Signed[NodeRecord], boot: int) -> OwnNode:
-    """The peer's view of this node."""
+    """This node's identity in the form that the protocol layer uses."""
     record = signed.record
     inception, org = Inception(record.inception), Inception(record.org)
     return OwnNode(
@@ -180,15 +180,15 @@ def is_copied(home: Home, reader: StoreReader) -> bool:
 
 
 def clear_copy_mark(home: Home) -> tuple[Write, ...]:
-    """The writes that clear the mark of a copy once the store has its own identity."""
+    """The writes that stop treating the store as a copy, once it has its own identity."""
     return PutMeta(PLACE_META, home.place()), PutMeta(RESTORED, b"")
 
 
 def compact(home: Home, without: tuple[str, ...] = ()) -> tuple[int, int]:
-    """Rewrites the store without erased data and the given namespaces. Returns both sizes.
+    """Rewrites the store without erased data and the namespaces in `without`.
 
-    The node must be stopped. Raises `StateError` for a copy, which would then pass for the
-    original.
+    Returns the file's size before and after. The node must be stopped. Raises `StateError` for a
+    copied store, because the rewrite would make it look like the original.
     """
     with home.open_store(home.settings()) as store:
         if is_copied(home, store):
@@ -283,7 +283,8 @@ class FreshKeys:
 def new_identity_request(keyring: FileKeyring, record: RecordId, fresh: FreshKeys) -> RenewalLetter:
     """A request for a new identity under a fresh key, signed by the current key.
 
-    The pre-committed key would not do: the original has it too, and would adopt the record.
+    The pre-committed next key cannot be used: the original node has it too, and would adopt the new
+    record.
     """
     public, following = fresh.node.public, fresh.next_node.public.digest
     datagram = DatagramKey(fresh.datagram).public

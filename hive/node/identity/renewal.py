@@ -54,7 +54,8 @@ from hive.wire.ids import Inception, RecordId
 from hive.wire.schema import Record
 
 RIVAL_COUNT_MAX: Final = 4_096
-"""Start times to try, a millisecond apart. Each earlier clock error doubles the tries needed."""
+"""How many start times `_rival_of` tries. Each earlier replacement of the same root doubles the
+expected number of tries."""
 
 T = TypeVar("T", OrgRecord, IssuerRecord)
 
@@ -148,7 +149,7 @@ class SoloRenewal:
         return None
 
     def _stage_present(self) -> PublicKey:
-        """Keeps the current root key to follow the next one, so that the two alternate."""
+        """Stages the current root key as the next key's successor, so that the two alternate."""
         return self._keyring.stage(ROOT, self._keyring.material(ROOT)[0])
 
     def _is_ours(self, root: RootRecord) -> bool:
@@ -213,7 +214,10 @@ class RecordRenewal:
         self._warned_on = 0
 
     async def due_letters(self, *, is_leaf_missing: bool = False) -> list[RenewalLetter]:
-        """Requests for what is due, the node first. A lost TLS certificate also makes it due."""
+        """Renewal requests for the records that are due, this node's first.
+
+        The node's record is also due if its TLS certificate is missing.
+        """
         now_ms = clocks.read().wall_us // 1_000
         letters = []
         own = self._core.trust.signed(self._core.own.record)
@@ -268,7 +272,7 @@ class RecordRenewal:
         return {name: signed for name, signed in found if signed}
 
     def agent(self, name: str) -> Signed[AgentRecord] | None:
-        """The same for one name."""
+        """The newest record of the agent with this name, if it has a key file."""
         key = self._signers.public(AGENT_PREFIX + name)
         return self._newest_agent(key) if key else None
 

@@ -40,14 +40,14 @@ class Renewing(Rotating, Protocol):
 
     @property
     def address(self) -> tuple[str, int] | None:
-        """None while the node is offline."""
+        """The advertised UDP address; None while the node is offline."""
 
 
 class Renewer:
     """Requests renewals and adopts their results."""
 
     def __init__(self, node: Renewing, present_identity: Callable[[], None]) -> None:
-        """`present_identity` makes the ports use a new record or certificate."""
+        """`present_identity` makes the listener use a new record or certificate."""
         self._node, self._present_identity = node, present_identity
 
     async def renew_what_is_due(self) -> None:
@@ -77,7 +77,10 @@ class Renewer:
             await end_former_generations(node)
 
     async def renew_for_reading(self) -> None:
-        """Lets the agents of a read-only home recall, if it has the keys. No record is stored."""
+        """Renews agent records in memory, so that they can recall from a read-only home.
+
+        It works only if the home has the keys to sign them.
+        """
         node = self._node
         try:
             await node.admit(await signing.run(node.renewal.renew_parent_records))
@@ -121,7 +124,7 @@ class Renewer:
         return granted, refusals + errors
 
     async def admits_successor(self, letter: RenewalLetter, envelopes: Sequence[bytes]) -> bool:
-        """Admits a chain. True if it ends in a newer record than the letter's, not in a replay."""
+        """Admits a trust chain. True if its last record is newer than the one being renewed."""
         if not await self._node.admits(envelopes):
             return False
         trust, now_ms = self._node.trust, clocks.read().wall_us // 1_000
@@ -149,7 +152,10 @@ class Renewer:
         self._present_identity()
 
     def _unused_records(self) -> list[bytes]:
-        """Valid own records that are not in use, because a clock that ran ahead chose others."""
+        """Current records of this node and its agents that the peer does not use yet.
+
+        This happens when a clock that ran ahead made the peer prefer future-dated records.
+        """
         node, own = self._node, self._node.own
         used = {own.record, *node.peer.record_sync.agents.values()}
         newest = node.issuer_service.newest_of(own.key, own.org) or own.record

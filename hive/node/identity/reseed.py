@@ -30,7 +30,7 @@ def reseed(home: Home, untrusted_records: Iterable[bytes]) -> None:
     except ValueError:
         raise StateError("the federation id is not hexadecimal", hint=hint) from None
     now_ms = clocks.read().wall_us // 1_000
-    verified = MemoryStore()  # so that agents beyond the trust state's bounds are kept too
+    verified = MemoryStore()  # holds the agents that exceed the trust state's size limits
     trust = TrustState(federation, TrustConfig(), verified.record)
     trust.use_store(RecordArchive(verified), lambda key: False)
     writes = []

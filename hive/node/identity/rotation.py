@@ -38,7 +38,8 @@ from hive.wire.ids import Inception, RecordId
 
 ROTATED_META: Final = "rotated"
 NOTHING_BEGUN: Final = PutMeta(ROTATED_META, b"")
-"""Clears the pending rotations of a copy, whose seal could cut off logs that it lacks."""
+"""Clears the pending rotations of a copied store. The copy must not finish them, because its seal
+would cut off the writes that only the original has."""
 
 Member: TypeAlias = NodeRecord | AgentRecord
 
@@ -96,8 +97,10 @@ async def signed_by_issuer(
 
 
 async def _admits(node: Rotating, ended: Member | None, envelopes: Sequence[bytes]) -> bool:
-    """Whether the records are valid and, if `ended` is given, revoke its previous generation. An
-    impostor could answer with any other revocation."""
+    """Whether the records are valid and, if `ended` is given, revoke its previous generation.
+
+    Without the second check, an impostor could answer with an unrelated revocation.
+    """
     is_good = await node.admits(envelopes)
     return is_good and (ended is None or end_of(node.peer.core.trust, ended) is not None)
 
@@ -127,7 +130,7 @@ def member(node: Rotating, key_name: str) -> Signed[Member] | None:
 
 
 def begun(reader: StoreReader, name: str, generation: int) -> PutMeta:
-    """The write that notes that this node must still revoke a key's previous generation.
+    """The write that records a pending task: revoke the previous generation of a rotated key.
 
     No other node may do it, because its store could lack logs that the seal must list.
     """
@@ -151,9 +154,9 @@ def _parse_begun(note: bytes) -> dict[str, int]:
 async def end_former_generations(
     node: Rotating, collected: dict[str, CollectedHeads] | None = None
 ) -> tuple[str, ...]:
-    """Revokes the keys that were rotated out here. Returns the names for which that failed.
+    """Revokes the old keys of this node's rotations. Returns the key names still pending.
 
-    `collected` receives what the holders answered, by key name.
+    `collected` is filled with the log heads that other holders reported, by key name.
     """
     answers = {} if collected is None else collected
     ended = [each for each in _begun(node.store).items() if await _is_ended(node, *each, answers)]

@@ -2,7 +2,7 @@
 
 The agent's key signs only the session record. A session is renewed at half its lifetime under a new
 key, and the old one signs until the new one is admitted. If renewal fails, the session is used
-until it expires, and then the agent's key is asked for each delta.
+until it expires, and then the agent's key signs each delta itself.
 """
 
 from __future__ import annotations

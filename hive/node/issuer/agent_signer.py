@@ -17,7 +17,8 @@ from hive.trust.state import TrustState
 from hive.wire.ids import Inception, RecordId
 
 LEAVING_MS: Final = 3_600_000
-"""A running node is renewed long before this, so one with less time left counts as departed."""
+"""A node whose record expires within this time counts as gone, because a running node renews its
+record much earlier."""
 
 
 def require_same_parent(

@@ -74,7 +74,7 @@ async def ask_for_renewal(
 
     A reply counts only if it matches the request and `admits` verifies it, so an impostor cannot
     block the issuer. `on_evidence` receives the untrusted records that come with a refusal. `chain`
-    is sent to an issuer that lacks it.
+    is the requester's trust chain, which is sent if the issuer lacks it.
     """
     heard: list[HiveError] = []
     for address in addresses:

@@ -1,7 +1,8 @@
-"""Logs identities that enrol from a copy, and revokes those whose source is revoked.
+"""Logs nodes that enrol from a copy of another node's home, and revokes them with that node.
 
-`hive revoke` ends the copies that its node knows. This covers the rest: a copy that enrolled at
-another issuer node, and a source that the keepers revoked in a ceremony.
+`hive revoke` revokes the copies that its node knows of. This module covers the rest: a copy that
+enrolled at another issuer node, and an original that was revoked with the organisation's offline
+keys.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ RETRY_S: Final = 30
 
 
 class CopyWatch:
-    """Runs on every node; only one with the issuer key revokes."""
+    """Watches for copied nodes. It runs on every node, but revokes only with the issuer key."""
 
     def __init__(
         self,
@@ -49,7 +50,7 @@ class CopyWatch:
         """Held while copies are revoked, so that none is revoked twice."""
 
     def admitted(self, label: str) -> None:
-        """A new trust record of this kind is stored."""
+        """Called after a trust record of the kind `label` was stored."""
         if label in (NodeRecord.LABEL, RevocationRecord.LABEL):
             self._changed.set()
 

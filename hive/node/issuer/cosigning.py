@@ -1,6 +1,6 @@
 """Countersigns key rotations for the organisation's other nodes.
 
-The requester must hold the pre-committed key and stay within the renewal rate limit. Revoked
+The requester must hold the pre-committed next key and stay within the renewal rate limit. Revoked
 identities cannot rotate, because a stolen keyring contains that key too. The signature is checked
 before the seal is decoded.
 """
@@ -101,8 +101,8 @@ def _next_generation(service: IssuerService, letter: RotationLetter) -> tuple[Re
     former = service.trust.chain_of(old.id)
     is_expired = former is None or former.not_after_ms < now_ms
     if is_node and is_expired and service.vouching and service.vouching.has_policy(now_ms):
-        # Policies take effect without waiting for expired nodes. A renewed record names the policy
-        # epoch that the node must learn before it writes, but this self-made record does not.
+        # Policies take effect without waiting for expired nodes. A renewal adds the policy
+        # epoch that the node must learn before it writes. A rotation record lacks that epoch.
         raise NotPermitted("the node's record has expired", hint="run `hive up` to renew it first")
     service.allowance.require(record, now_ms, is_rebirth=False)
     issuer, held = _issuer_of(service, record)
@@ -171,7 +171,10 @@ def _extend_seal(
     seal: Sequence[SealEntry],
     collected: CollectedHeads,
 ) -> list[SealEntry]:
-    """Adds the writes that this node and the holders have, so a key thief cannot drop them."""
+    """Extends a seal to the writes that this node and other holders have.
+
+    Otherwise whoever stole the key could cut those writes off by sending a shorter seal.
+    """
     found = {entry.chain: entry for entry in seal}
     for entry in seal_of(service.reader, heads_signed_by(service.reader, new), collected):
         if entry.chain not in found or found[entry.chain].last_sequence < entry.last_sequence:

@@ -84,8 +84,9 @@ def join(
 ) -> Made:
     """Creates a home and enrols its node with the invite.
 
-    The invite's name overrides `name`. If neither side names a cell, the inviter chooses one that
-    has room. With a writer's invite or an `agent_name`, the node issues its first agent.
+    The invite's name overrides `name`. If neither the invite nor `cell` names a cell, the inviter
+    chooses one that has room. With an invite made by `--writer`, or an `agent_name`, the node
+    issues its first agent.
     """
     invite = read_node_invite(invite_text)
     name = invite.name or name

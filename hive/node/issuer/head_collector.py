@@ -22,11 +22,11 @@ from hive.wire.ids import Inception
 WAIT_S: Final = 5
 POLL_S: Final = 0.05
 NAMED_COUNT_MAX: Final = 16
-"""Holders named in a warning; the JSON lists all."""
+"""The most holders that a warning names. The JSON result lists all of them."""
 
 
 class HeadCollector:
-    """Every route that signs or proposes a seal calls `collect` first."""
+    """Collects log heads from holders. Call `collect` before signing or proposing any seal."""
 
     def __init__(self, driver: Driver, is_online: Callable[[], bool], peers: PeerCache) -> None:
         self._driver, self._is_online, self._peers = driver, is_online, peers
@@ -38,7 +38,10 @@ class HeadCollector:
         wait_s: int = WAIT_S,
         kept: Sequence[bytes] = (),
     ) -> CollectedHeads:
-        """Returns when all have answered, or after `wait_s`. An offline node asks nobody."""
+        """Asks the holders for the subject's log heads, and waits up to `wait_s` for all answers.
+
+        An offline node asks nobody.
+        """
         ends_at = trio.current_time() + wait_s
         if self._is_online() and not self._has_joined() and self._peers.greeted:
             with trio.move_on_after(wait_s / 2):  # a node that has just started knows few holders
@@ -72,7 +75,7 @@ class HeadCollector:
         return bool(peer.core.connected) and not peer.discovery.is_joining()
 
     def report(self, collected: CollectedHeads) -> View:
-        """The result keys that all sealing operations share."""
+        """The result fields that every operation that makes a seal returns."""
         labels = NodeLabels(self._driver.peer.core.trust)
         return {
             "holders_answered": len(collected.answered),
@@ -85,7 +88,7 @@ class HeadCollector:
         }
 
     def warnings(self, collected: CollectedHeads) -> list[str]:
-        """What the seal may lack, in words."""
+        """Warnings for the operator about writes that the seal may be missing."""
         found, labels = list[str](), NodeLabels(self._driver.peer.core.trust)
         if missing := collected.unanswered:
             names = [

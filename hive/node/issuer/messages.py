@@ -1,7 +1,7 @@
 """Messages between a node and its issuer, sent over anonymous streams.
 
 Enrolment is encrypted with the invite's secret. Renewal and restore are signed by the current key,
-and rotation by the revealed key. Replies carry records and the public TLS certificate.
+and rotation by the new key. Replies carry records and the public TLS certificate.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ class RenewalWithChain(Record):
 @record("rotation", 1, bytes_max=SEAL_BYTES_MAX + 1_024)
 @dataclass(frozen=True, slots=True)
 class RotationLetter(Record):
-    """Asks the issuer to countersign a rotation record that the revealed key has signed.
+    """Asks the issuer to countersign a rotation record that the new key has signed.
 
     It is sent twice: for the new generation, and then for the revocation of the previous one. The
     signature covers the id of the record in `body`, under that record's label.

@@ -29,7 +29,8 @@ class IssuanceLimitConfig:
     """New identities per day for copies of one node. A higher value lets a thief fill the node
     quota sooner. 1–64."""
     org_count_max: int = 16_384
-    """Of all together, for every 4,096 nodes and agents or part thereof. 100–10^6."""
+    """Records per day for the whole organisation. The limit grows by this amount with every 4,096
+    nodes and agents. 100–10^6."""
 
     def __post_init__(self) -> None:
         if min(self.identity_count_max, self.rebirth_count_max, self.org_count_max) < 1:
@@ -37,7 +38,7 @@ class IssuanceLimitConfig:
 
 
 class IssuanceLimit:
-    """What one issuer service may still re-sign today."""
+    """Enforces the daily limits on the records that one issuer service signs."""
 
     def __init__(self, trust: TrustState, config: IssuanceLimitConfig) -> None:
         self._trust = trust
@@ -80,7 +81,8 @@ class IssuanceLimit:
             )
 
     def _org_counts(self, org: bytes, since_ms: int) -> tuple[int, int]:
-        """The node and agent records that began since a time, and the stored members."""
+        """How many node and agent records began since `since_ms`, and how many nodes and agents the
+        organisation has in the store."""
         trust = self._trust
         if trust.stored is not None:
             return trust.stored.issued_since(org, since_ms), trust.stored.usage(org).member_count

@@ -26,7 +26,8 @@ from hive.wire.ids import ZERO_DIGEST, Digest, Inception
 
 NOT_COLLECTED: Final = CollectedHeads()
 SPARE_COUNT: Final = 64
-"""Entries that unverified lengths leave free, so that they cannot prevent a revocation."""
+"""Seal entries that are never used for log lengths reported by peers. Those reports cannot be
+verified, and must not prevent a revocation by filling the seal."""
 
 
 def seal_of(
@@ -34,8 +35,9 @@ def seal_of(
 ) -> list[SealEntry]:
     """The longest known head of each log. Raises `StateError` if there are too many logs.
 
-    Everybody receives a seal, so it names no id that is bound to regions (P7) or organisations
-    (P15). Such a log is sealed one position after its last, with a head that no delta has.
+    Every node receives the seal, so it must not reveal the id of a delta that is restricted to some
+    regions (P7) or organisations (P15). The entry for such a log has the position after its last
+    delta, and a zero id.
     """
     lengths = {head.chain: head.sequence for head in heads}
     ahead = {h.chain: h for h in collected.heads if h.sequence >= lengths.get(h.chain, 0)}
@@ -64,7 +66,7 @@ def _with_lengths(seal: list[SealEntry], lengths: Sequence[tuple[Digest, int]]) 
 
 
 def _public(reader: StoreReader, namespaces: set[str]) -> set[str]:
-    """The namespaces that every organisation holds, including those that will be admitted."""
+    """The namespaces that every organisation holds, including organisations that join later."""
     owned: set[tuple[str, ...]] = {(COMMONS,)}
     for signed in RecordArchive(reader).authorities():
         if isinstance(signed.record, OrgRecord):

@@ -28,7 +28,7 @@ from hive.trust.revocation import ROTATED
 from hive.wire.schema import label_of_untrusted
 
 COLLECT_S: Final = 2
-"""How long a rotation's requester is kept waiting for the holders."""
+"""How long a rotation request waits for the holders to report their log heads."""
 
 
 class IssuerServer:
@@ -86,14 +86,15 @@ class IssuerServer:
         return True
 
     async def _countersign(self, letter: RotationLetter) -> tuple[RenewalReply, bytes]:
-        """The requester's seal is not trusted to be complete: its keyring may be stolen."""
+        """Countersigns a rotation. For a revocation it first collects log heads itself, because a
+        requester with a stolen keyring could send an incomplete seal."""
         collected = NOT_COLLECTED
         if self._heads and (subject := member_to_seal(self._issuer_service, letter)):
             collected = await self._heads.collect(subject, ROTATED, COLLECT_S)
         return await signing.run(countersigned, self._issuer_service, letter, collected)
 
     async def _admit_chain(self, untrusted: Sequence[bytes]) -> None:
-        """Stops at the first record that fails, which bounds the work that a stranger can cause."""
+        """Admits records up to the first invalid one, to bound the work a stranger can cause."""
         for envelope in untrusted:
             id = parse_untrusted(envelope).id
             if self._issuer_service.trust.recalled(id) is None:

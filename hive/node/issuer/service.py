@@ -81,7 +81,7 @@ NO_INVITES: Final = PutMeta(LEDGER_META, encode(()))
 """Clears the invites of a copied store, which cannot know which have been used since."""
 
 _device_leaf: Final = lru_cache(maxsize=256)(issue_leaf)
-"""Anyone can replay a renewal request, and must not keep the device busy that way."""
+"""Caches certificates that a device signed, so that replayed requests cannot keep it busy."""
 
 
 class IssuerService:
@@ -112,7 +112,7 @@ class IssuerService:
 
     @property
     def org(self) -> Inception:
-        """The organisation that this issuer service speaks for."""
+        """The organisation whose records this service issues."""
         return self._own.org
 
     # Signers.
@@ -195,7 +195,7 @@ class IssuerService:
     def signer_for(
         self, subject: AgentRecord | NodeRecord
     ) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], StoredKey] | None:
-        """The signer that may revoke or rotate a member: the issuer, or the node that issued it."""
+        """The signer that may revoke or rotate `subject`: the issuer, or its issuing node."""
         issuer, node_as_issuer = self.issuer(), self.node_as_issuer()
         if issuer is not None or node_as_issuer is None or not isinstance(subject, AgentRecord):
             return issuer
@@ -286,7 +286,7 @@ class IssuerService:
             return EnrolmentReply(b"", b""), None, b""
         if not isinstance(judged, Honoured):
             self.refusals.append(f"invite {judged.reason.value}: {judged.detail}")
-            is_counted = judged.reason is InviteReason.USED  # or any stranger could cause a write
+            is_counted = judged.reason is InviteReason.USED  # strangers must not cause writes
             return EnrolmentReply(b"", b""), self._kept() if is_counted else None, b""
         try:
             return self._enrol(judged)
@@ -450,7 +450,11 @@ class IssuerService:
         return reply, made
 
     def _revocation_of(self, letter: RenewalLetter) -> tuple[bytes, ...]:
-        """Proof that the sender was revoked, to end its read grace: expired nodes get no gossip."""
+        """The records that prove that the sender was revoked, if it was.
+
+        An expired node gets no gossip, so it would otherwise serve reads for its whole grace
+        period.
+        """
         chain = self.trust.chain_of(RecordId(letter.record_id))
         ended = self.trust.ended_by(chain) if chain else None
         signed = self.trust.signed(ended.revocation) if ended else None
@@ -514,7 +518,7 @@ class IssuerService:
         return self.require_agent_parent() if kind == RENEW_AGENT else self._require_issuer()
 
     def _found_node(self, letter: RenewalLetter) -> RenewalReply:
-        """The chain of a node of any organisation that has lost its store. Any node answers."""
+        """The trust chain of a node that lost its store. Any node of any organisation answers."""
         _require_own_signature(letter)
         now_ms = clocks.read().wall_us // 1_000
         self.trust.load_key(letter.key, now_ms)
@@ -579,5 +583,5 @@ def _require_own_signature(letter: RenewalLetter) -> None:
 
 
 def _for_requester(error: HiveError, text: str) -> str:
-    """The refusal to send. A device's errors name local files and hosts, so they stay here."""
+    """The refusal text to send. A device's error is replaced: it names local files and hosts."""
     return DEVICE_UNAVAILABLE if isinstance(error, CustodyUnavailable) else text[:200]

@@ -13,7 +13,8 @@ from hive.wire.ids import Inception
 
 
 def findings(core: Core) -> list[View]:
-    """One for each copy in this organisation, until it or its source is revoked."""
+    """One finding for each copied node in this organisation, until it or its original is
+    revoked."""
     found = []
     for copy in copies_in(core.trust, core.own.org):
         inception = Inception(sources_of(copy)[-1].inception)
@@ -44,7 +45,10 @@ def findings(core: Core) -> list[View]:
 
 
 def _is_revoked(core: Core, source: Inception) -> bool:
-    """A node has no chain if its root was replaced, as after a wrong clock."""
+    """True if the node is revoked, even if its trust chain no longer verifies.
+
+    The chain breaks when a root record is replaced, as after a clock error.
+    """
     if (chain := core.trust.node_chain(source)) is not None:
         return core.trust.is_revoked(chain)
     records = (signed.record for signed in core.trust.records_of(RevocationRecord))

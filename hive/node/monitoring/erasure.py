@@ -7,7 +7,8 @@ from hive.node.views import View
 
 
 def status(node: Node) -> View:
-    """The erased deltas that may still be in the files, their deadline, and what is kept hidden."""
+    """How many erased deltas may still be on disk, the erasure deadline, and the size of the
+    cut-off deltas."""
     return {
         "pending": node.eraser.pending_count,
         "within_s": node.settings.erase_within_s,
@@ -16,7 +17,7 @@ def status(node: Node) -> View:
 
 
 def findings(node: Node) -> list[View]:
-    """A warning while automatic passes fail."""
+    """A warning while automatic erasure passes fail."""
     if (failure := node.eraser.failure) is None:
         return []
     return [

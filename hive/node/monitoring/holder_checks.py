@@ -1,4 +1,7 @@
-"""Doctor's checks of what protocol 4 left: foreign data, outdated nodes and disputed forgets."""
+"""Doctor checks for a forked governance log, and for problems caused by nodes of wire protocol 4.
+
+Those are data that this organisation may not hold, outdated nodes and disputed forgets.
+"""
 
 from __future__ import annotations
 

@@ -9,7 +9,7 @@ from hive.store.postgres.progress import is_attached
 
 
 def status(node: Node) -> View | None:
-    """How far the database has followed the store; None if the node has none."""
+    """How much of the store has been copied to Postgres; None if the node has no database."""
     if (follower := node.postgres) is None:
         return None
     return {

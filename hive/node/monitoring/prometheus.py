@@ -97,7 +97,7 @@ def is_ready(node: Node) -> bool:
 
 
 def _health(node: Node) -> Iterator[MetricFamily]:
-    is_up = node.driver.datagrams is not None  # not where a command opened the store itself
+    is_up = node.driver.datagrams is not None  # False if a command opened the store itself
     yield one("hive_up", "gauge", "1 if the node is running and listens for peers.", int(is_up))
     ready = int(is_up and is_ready(node))
     yield one("hive_ready", "gauge", "1 if the node is up and /readyz succeeds.", ready)

@@ -226,7 +226,8 @@ def metrics(node: Node) -> View:
 
 
 def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
-    """Every finding, worst first. In a worker thread, pass the result of `write_findings`."""
+    """Every finding, worst first. A caller in a worker thread must first run `write_findings` on
+    the event loop, and pass the result as `on_writes`."""
     findings = [
         *ending_findings(node.peer.core, clocks.read().wall_us // 1_000),
         *(write_findings(node) if on_writes is None else on_writes),
@@ -258,7 +259,11 @@ def _finding(severity: str, reason: Reason, detail: str) -> View:
 
 
 def write_findings(node: Node) -> list[View]:
-    """An error stops the default agent in the default namespace; a warning stops other writes."""
+    """The findings about refused writes.
+
+    A finding is an error if the default agent cannot write to the default namespace, and a warning
+    if only other writes are refused.
+    """
     core, now = node.peer.core, clocks.read()
     found = _clock_findings(core, now.wall_us // 1_000)
     if found:

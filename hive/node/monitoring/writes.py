@@ -89,7 +89,7 @@ def writes_status(node: Node) -> View:
 
 
 async def await_first_lease(node: Node) -> None:
-    """A command that opens a sole voter's store waits for its lease, as a write would."""
+    """Waits for the first lease, as a write would, if this node is offline and the only voter."""
     core, voters = node.peer.core, node.peer.governance.log.ledger.voters
     if node.address or node.is_copy or voters.configuration.electorate != (core.own.peer,):
         return
@@ -111,7 +111,7 @@ def logs_ahead(node: Node) -> list[Head]:
 
 
 def with_nodes(node: Node, refusal: Refusal, namespace: str = "") -> Refusal:
-    """Adds this node's name and those of the nodes that it waits for, where there are any."""
+    """Adds to a refusal the names of this node and of the nodes that it is waiting for."""
     core = node.peer.core
     match refusal.reason:
         case refusals.NOT_FRESH:
@@ -128,7 +128,7 @@ def with_nodes(node: Node, refusal: Refusal, namespace: str = "") -> Refusal:
 
 
 def describe_voters(node: Node) -> str:
-    """The voters without a connection to this node, or else all of them."""
+    """Names the voters that are not connected to this node, or all voters if all are."""
     core, voters = node.peer.core, node.peer.governance.log.ledger.voters
     electorate = [each for each in voters.members if each.peer in voters.configuration.electorate]
     absent = [each for each in electorate if each.peer not in (core.own.peer, *core.connected)]
@@ -152,7 +152,10 @@ def describe_holders(node: Node, namespace: str) -> str:
 
 
 def _silent_issuers(node: Node) -> str:
-    """No record says which node holds an issuer's key, so it lists the organisation's nodes."""
+    """Names the organisations whose freshness statements are missing.
+
+    No record says which node holds an issuer's key, so all their known nodes are listed.
+    """
     core, trust = node.peer.core, node.peer.core.trust
     silent = core.freshness.silent_issuers(clocks.read())
     issuers = [*filter(None, (trust.chain_of(each.id) for each in trust.records_of(IssuerRecord)))]

@@ -147,7 +147,8 @@ class Datagrams:
         interfaces: Interfaces,
         attend: Callable[[Callable[[], None]], None],
     ) -> None:
-        """Reads one socket until it closes. `attend` runs the handling of each batch."""
+        """Reads one socket until it closes. `attend` is given a function that handles one batch,
+        and must call it."""
         while True:
             try:
                 batch = await carrier.receive()

@@ -1,14 +1,14 @@
 """One link per peer, with a bounded outbox over a stream that closes when idle.
 
-The smaller peer id dials, and the other side if that takes too long. The organisations whose deltas
-wait in an outbox take turns. On overflow the one with the most loses frames, which are counted;
-reconciliation recovers them. A second stream replaces the first, because the peer may have
-restarted.
+The node with the smaller peer id dials; the other node dials if that takes too long. An outbox
+sends round-robin between *origins*, the organisations that wrote the queued deltas. On overflow it
+drops and counts frames of the origin with the largest share; reconciliation recovers them. A second
+stream from a peer replaces the first, because the peer may have restarted.
 
 A stream costs about 60 kB, so both ends of an idle link send an empty frame and close it without
-telling the protocol. The last dialler reopens it for the next frame. A stream's first frame says
-whether the sender still has the link; unless both do, the peers greet again. Later the same frame
-serves as a keepalive.
+telling the protocol. The link then *rests*, and the end that dialled last reopens the stream for
+the next frame. A stream's first frame says whether the sender still has the link. Unless both ends
+do, the protocol sees a new connection. The same frame later serves as a keepalive.
 """
 
 from __future__ import annotations
@@ -33,9 +33,10 @@ OUTBOX_FRAMES_MAX: Final = 512
 WRITE_BYTES: Final = 8_192
 """Small frames share a write up to this size, because a TLS write costs more than most frames."""
 DIALS_MAX: Final = 64
-"""Dials in progress. TLS handshakes share the CPU, so too many would all miss their deadlines."""
+"""The most dials in progress. TLS handshakes share the CPU, so too many would all miss their
+deadlines."""
 DIAL_WAIT_S: Final = 5
-"""How long a further dial waits for its turn before it fails."""
+"""How long a dial waits for one of the `DIALS_MAX` slots before it fails."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -155,7 +156,7 @@ class Link:
         return sum(map(len, self._frames.values())) >= OUTBOX_FRAMES_MAX
 
     def shed(self, origin: bytes, size: int) -> int | None:
-        """Makes room for a frame by dropping the newest of an origin with a larger share.
+        """Makes room for a frame by dropping the newest frame of an origin with a larger share.
 
         Returns the bytes freed, or None if there is no such origin.
         """
@@ -175,7 +176,7 @@ class Link:
         return freed
 
     def put(self, payload: bytes, origin: bytes = DIRECT) -> bool:
-        """Behind the other frames of its origin; False where the outbox takes no more."""
+        """Queues a frame behind the others of its origin. False if the outbox is full or shut."""
         if self.is_shut or self.is_full:
             return False
         if not self._frames or not ends_reply(payload):
@@ -294,7 +295,7 @@ class Links:
         return link is not None and link.stream is not None
 
     async def _connect(self, wanted: ev.OpenStream) -> FrameStream | None:
-        """Dials when its turn comes. None if the peer connected meanwhile."""
+        """Dials once a dial slot is free. None if the peer connected meanwhile."""
         with trio.fail_after(DIAL_WAIT_S):
             await self._dials.acquire()
         try:
@@ -457,7 +458,7 @@ class Links:
             if untrusted == _HELD and trio.current_time() >= free_at:
                 free_at = trio.current_time() + seconds(self._config.wake_interval_us)
                 continue
-            if not link.is_closing:  # or a peer that keeps sending could delay the close for ever
+            if not link.is_closing:  # a peer that keeps sending must not delay the close
                 link.touch()
             if not await self._answer(stream, untrusted):
                 self._post(ev.FrameReceived(peer, untrusted))

@@ -46,5 +46,5 @@ def origin_of(core: Core, untrusted: bytes, sender_org: bytes) -> bytes:
 
 
 def ends_reply(untrusted: bytes) -> bool:
-    """Whether a frame closes a reconciliation reply, and so must stay behind the frame before."""
+    """Whether a frame closes a reconciliation reply, and so must not overtake the last frame."""
     return label_of_untrusted(untrusted) == Served.LABEL

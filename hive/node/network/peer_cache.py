@@ -155,9 +155,10 @@ class OrgPeers:
         return list(dict.fromkeys((*self._known(), *self._unconfirmed(), *self._confirmed(own))))
 
     def _unconfirmed(self) -> list[str]:
-        """Guesses for nodes that greeted us; an expired node cannot finish the handshake.
+        """Guessed TLS addresses of this organisation's nodes whose handshake is incomplete.
 
-        The TLS port is either the UDP port or one used before. A wrong guess is harmless, because
+        A node with an expired record cannot finish a handshake, and still has to reach its issuer.
+        The TLS port is probably the UDP port or one used before. A wrong guess is harmless, because
         replies are verified, and guesses are never stored.
         """
         ports = [port for _, port in parsed(self._lines(KIN_META))]
@@ -177,7 +178,8 @@ class OrgPeers:
         return [address for address in found if address != left_out]
 
     def remembered(self, own: tuple[str, int] | None) -> list[Write]:
-        """Saves the contacts' addresses, and returns the write that stores this organisation's."""
+        """Saves all contacts' addresses in the `peers` file. Returns the store write that saves the
+        addresses of this organisation's nodes."""
         met = (each.endpoint for each in self._contacts())
         former = self._peer.bootstrap.former
         self._peer_cache.remember((at.host, at.port) for at in (*met, *former))

@@ -4,8 +4,8 @@ Each frame costs its receiver a wake-up, a pass through ingress and an fsync, ho
 holds. Occasional writes are sent at once. In a burst, pushes wait for the end of the current window
 and travel as one frame per peer. Forwarded pushes never wait, so the delay does not grow with hops.
 
-Any other frame first releases what is held. Each stream so keeps its order, and no peer is sent an
-announcement or a receipt request for a delta that is still here.
+Any other frame first flushes the held pushes. This keeps each stream in order, so no peer gets an
+announcement or a receipt request for a delta whose push is still held.
 """
 
 from __future__ import annotations
@@ -24,9 +24,10 @@ from hive.wire.schema import label_of_untrusted
 
 WINDOW_US: Final = 25 * MILLISECOND_US
 BURST_COUNT: Final = 3
-"""So many pushes to one peer in a window are a burst, which lasts until a window has fewer."""
+"""A burst starts with more pushes than this to one peer in a window, and ends after a window with
+fewer."""
 HELD_BYTES_MAX: Final = 4_096
-"""Larger pushes are worth a frame of their own."""
+"""A push larger than this is sent at once, in its own frame."""
 
 
 class PushBatcher:

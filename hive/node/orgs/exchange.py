@@ -1,6 +1,6 @@
-"""Carries requests and votes between the node that collects them and the holders' nodes.
+"""Carries requests and votes between the node that collects the votes and the root holders.
 
-Nothing is gossiped: a holder's node asks its contacts when its operator runs a command.
+Nothing is gossiped: a root holder's node asks its contacts when its operator runs a command.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class Located:
 
 
 class RequestExchange:
-    """Both ends of the exchange. `key` looks up the node's present signing key."""
+    """Sends and answers messages about requests. `key` returns the node's current signing key."""
 
     def __init__(
         self, peer: Peer, ledger: RequestLedger, key: Callable[[], Signer], log: Log
@@ -88,7 +88,7 @@ class RequestExchange:
         )
 
     async def _sender(self, message: MemberMessage, question: bytes = b"") -> str:
-        """The organisation whose valid node signed the message just now."""
+        """The sender's organisation. Raises unless a valid node signed the message recently."""
         core, id = self._peer.core, None
         for envelope in message.chain:
             id = parse_untrusted(envelope).id

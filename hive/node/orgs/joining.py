@@ -1,6 +1,7 @@
 """Joins a federation as a new organisation.
 
-The card depends only on the invite and the keys, so the keys are all that a retry needs.
+The organisation's *card* (its name, public keys and requested rights) depends only on the invite
+and the keys, so a retry needs no other saved state.
 """
 
 from __future__ import annotations
@@ -74,8 +75,8 @@ class OrgJoin:
     async def ask(self) -> JoinAnswer:
         """Sends the request. Raises `NotPermitted` unless it is pending or approved.
 
-        Raises `StateError` if the clocks differ. This machine dates the organisation's issuer and
-        first node, and peers would refuse those records until their date.
+        Raises `StateError` if the clocks differ. This machine's clock sets the start time of the
+        issuer's and first node's records, and peers would refuse records from the future.
         """
         secret, nonce = self._invite.secret, clocks.entropy(NONCE_BYTES)
         message = JoinMessage(seal_message(secret, TO_INVITER, self.request.to_body(), nonce))

@@ -1,7 +1,7 @@
 """The organisation invites that this node issued, and the requests whose votes it collects.
 
-Every change is on disk before it is answered. A request counts as approved once its record is in
-the trust state, however it got there, so a crash between the two writes loses nothing.
+Every change is on disk before the reply is sent. A request counts as approved once its record is in
+the trust state, so a crash between storing the record and updating this ledger loses nothing.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ from hive.wire.codec import Array, Fields, Octets, decode_untrusted, encode
 
 META: Final = "org-requests"
 NO_REQUESTS: Final = PutMeta(META, encode(()))
-"""For a restored store, which cannot know what was decided after the backup."""
+"""Clears the ledger of a restored store, which cannot know what was decided after the backup."""
 ENTRY_COUNT_MAX: Final = 128
 _STORED: Final = Array(Fields((Octets(0, REQUEST_BYTES_MAX),) * 2), ENTRY_COUNT_MAX)
 
@@ -88,7 +88,7 @@ def _encoded(entries: Sequence[Entry]) -> bytes:
 
 
 class RequestLedger:
-    """`admit` passes records through the node's usual checks, and gossips them."""
+    """Stores invites and requests, and counts votes. `admit` checks and gossips trust records."""
 
     def __init__(
         self,
@@ -154,12 +154,12 @@ class RequestLedger:
         return Request(kind=kind, name=name, root=root, at_ms=at_ms, expires_ms=ends_ms)
 
     async def entries(self) -> list[Entry]:
-        """Oldest first."""
+        """All invites and requests, oldest first."""
         async with self._transaction() as entries:
             return entries
 
     async def invite(self, invite: OrgInvite) -> None:
-        """Keeps an invite in place of an unused one for the same name."""
+        """Stores an invite. It replaces an unused invite for the same name."""
         async with self._transaction() as entries:
             if any(e.is_open and e.request and e.request.name == invite.name for e in entries):
                 raise StateError(
@@ -217,7 +217,7 @@ class RequestLedger:
         return replace(request, signatures=kept, state=REJECTED if tally.is_blocked else PENDING)
 
     async def answer_joiner(self, untrusted: bytes) -> bytes:
-        """The sealed `JoinAnswer` to a sealed `JoinRequest`; empty if the invite is unknown."""
+        """The encrypted `JoinAnswer` to an encrypted `JoinRequest`; empty for an unknown invite."""
         named = named_invite(untrusted)
         invites = (entry.invite for entry in noted(self._store, META, _decoded) or ())
         invite = next((each for each in invites if each and invite_id(each.secret) == named), None)

@@ -17,14 +17,14 @@ from hive.wire.ids import Digest, digest
 from hive.wire.schema import Record, record
 
 OPEN_COUNT_MAX: Final = 16
-"""Unused invites and pending requests at one node."""
+"""The most unused invites and pending requests that one node keeps."""
 TO_INVITER, TO_JOINER = b"join-request", b"join-answer"
 
 
 @record("org-join", 1, bytes_max=2 * RECORD_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class JoinMessage(Record):
-    """A sealed `JoinRequest`. The reply is an `EnrolmentReply` with a sealed `JoinAnswer`."""
+    """An encrypted `JoinRequest`. The reply is an `EnrolmentReply` that carries a `JoinAnswer`."""
 
     sealed: Annotated[bytes, Octets(1, RECORD_BYTES_MAX + 512)]
 
@@ -32,7 +32,11 @@ class JoinMessage(Record):
 @record("member-message", 1, bytes_max=SEAL_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class MemberMessage(Record):
-    """Signed by the last node in `chain`: a `Vote` or nothing; in reply, a `Listing`."""
+    """A message signed by the node whose record ends `chain`.
+
+    In a request, `body` is a `Vote`, or empty to list the pending requests. In a reply, it is a
+    `Listing`.
+    """
 
     chain: Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), 64)]
     at_ms: Annotated[int, Integer()]

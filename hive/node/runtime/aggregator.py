@@ -66,7 +66,7 @@ class Aggregator(StoreFollower):
             await self._driver.ask(Computed(job.ticket, result))
 
     async def compute(self, job: Compute) -> Figures:
-        """One noise draw over the present contents of the store."""
+        """Computes an aggregate over the current store, and adds freshly drawn noise."""
         async with self._lock:
             table = await self._table(job.prefix, job.grant.unit)
             await self.catch_up()
@@ -85,7 +85,7 @@ class Aggregator(StoreFollower):
             return await trio.to_thread.run_sync(draw)
 
     async def _table(self, prefix: str, unit: str) -> RecordTable:
-        """Starts a new table if there is none, or if most of its rows are erased."""
+        """The table for a prefix and unit. It starts empty if it is new or was mostly erased."""
         followed = self._tables.get((prefix, unit))
         if followed is None or 2 * followed.table.erased_count > len(followed.table):
             await trio.to_thread.run_sync(import_module, "hive.privacy.noise")
@@ -106,7 +106,7 @@ class Aggregator(StoreFollower):
         return True
 
     async def _open(self) -> None:
-        """The tables are in memory."""
+        """Does nothing, because the tables are in memory."""
 
     def _is_needed(self) -> bool:
         return bool(self._tables or self._granted())

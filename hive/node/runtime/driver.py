@@ -4,8 +4,8 @@ A `Store` goes to the writer thread, and the effects after it run once it is dur
 they are dropped and the peer gets `StoreFailed`. Large signature batches go to worker threads. The
 loop waits only for an event or a deadline, never for a peer, disk or thread.
 
-A full inbox or a busy writer applies backpressure to streams, so local writes queue behind little
-of a flood.
+A full inbox or a busy writer applies backpressure to streams, so that local writes stay fast while
+peers flood the node.
 """
 
 from __future__ import annotations
@@ -59,18 +59,19 @@ QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
 """Limits of the inbox, above which streams are not read. One frame may have megabytes."""
 YIELD_EVERY: Final = 32
 YIELD_AFTER_US: Final = 2_000
-"""The events and the time after which the loop yields to other tasks. A command or a commit
-notification waits at most this long plus one event, however many frames are queued."""
+"""One time slice: the loop yields to other tasks after this many events or this much time. A
+command or a commit notification waits at most this long plus one event, however many frames are
+queued."""
 UNSTORED_DELTAS_MAX: Final = 192
-"""Uncommitted deltas at which the loop stops taking frames: three full receipts. A higher limit
-gives more throughput, but each delta delays local writes by about 10 µs."""
+"""The number of uncommitted deltas at which the loop stops taking frames: three runs of 64. A
+higher limit gives more throughput, but each delta delays local writes by about 10 µs."""
 VERIFYING_CHECKS_MAX: Final = 1_024
-"""Unverified signatures at which the loop stops taking frames. Ingress is first in, first out, so a
-backlog must stay in the inbox, where organisations take turns."""
+"""The number of unverified signatures at which the loop stops taking frames. Ingress is first in,
+first out, so a backlog must stay in the inbox, where organisations take turns."""
 WAITED_US_PER_SLICE: Final = 8_000
 SLICE_COUNT_MAX: Final = 16
 """The peer gets one more time slice for each 8 ms that other tasks took, unless a local caller is
-active. Otherwise a busy event loop starves it, and its queue outgrows every timeout."""
+active. Otherwise a busy event loop starves the peer, and its queue outgrows every timeout."""
 YIELD_TICKS: Final = 3
 """Scheduler turns in one yield. One receives the commit notification, and the next sends the
 reply."""
@@ -148,7 +149,7 @@ class Driver:
             post_events()
             now = self._work()
             self._resume_readers()
-        except Exception as error:  # noqa: BLE001 (the loop raises it; a caller might carry on)
+        except Exception as error:  # noqa: BLE001 (`run` raises it; a caller might swallow it)
             self._fatal_error = error
             self._alarm.ring()
             return
@@ -218,7 +219,7 @@ class Driver:
             self._scheduler.end(began_us, clocks.read().monotonic_us)
 
     def report(self, news: ev.News) -> None:
-        """Counts and logs a report, and passes it on to the node."""
+        """Counts and logs a `News` effect, and passes it on to the node."""
         self.metrics.note(news)
         self.log.note(news)
         self.on_news(news)
@@ -333,11 +334,10 @@ class Driver:
         self._perform(effects)
 
     def _survives(self, event: ev.Event, error: Exception) -> bool:
-        """Logs an unexpected exception, and returns True if the node can continue without the
-        event.
+        """Logs an unexpected exception. True if the node can continue without the event.
 
-        It can drop a peer's message (P13) or a command. It cannot drop a result from its disk, keys
-        or clock, because the state machines wait for those.
+        The node can drop a peer's message (P13) or a command. It cannot drop a result from its
+        disk, keys or clock, because the state machines wait for those.
         """
         if isinstance(event, ev.Asked):
             waiting = self._requests.pop(event.request, None)

@@ -37,7 +37,8 @@ POLL_S_MAX: Final = 60
 SHUTDOWN_S: Final = 5
 """How long a stopping daemon tries to erase; service managers kill one that takes much longer."""
 SWEEP_S_MAX: Final = 60
-"""How long a command waits for a sweep. A steady stream of forgets keeps requesting new ones."""
+"""How long a command waits for a sweep. Without a limit, a steady stream of forgets would keep it
+waiting."""
 FRESHNESS_WAIT_S: Final = 0.5
 SWEPT_META: Final = "retention-swept"
 
@@ -95,7 +96,7 @@ class Eraser:
         self._wake.set()
 
     async def finish(self, *, is_daemon: bool) -> None:
-        """Erases before the node closes, because nothing may run again before the deadline."""
+        """Erases before the node closes, because it may not run again before the deadline."""
         with trio.move_on_after(SHUTDOWN_S if is_daemon else math.inf) as scope:
             await self._erase_pending(sweeps=not is_daemon)
         if scope.cancelled_caught:
@@ -143,7 +144,7 @@ class Eraser:
         return before, after
 
     async def _scrub_postgres(self) -> None:
-        """Comes after the store's rewrite, which an outage must not delay."""
+        """Erases in Postgres. It runs last, so that an outage cannot delay the local rewrite."""
         if self._postgres and self._postgres.unscrubbed_count:
             await self._postgres.scrub()
             self.failure = None
@@ -163,12 +164,19 @@ class Eraser:
         )
 
     def _place(self, data: Path) -> list[Write]:
-        """A new file must neither look like a copy of the store nor make a copy look original."""
+        """The write that updates `Home.place` for the rewritten file.
+
+        An original store must still count as the original afterwards, and a copy as a copy.
+        """
         is_copy = self._store.meta(PLACE_META) not in (None, self._home.place())
         return [PutMeta(PLACE_META, b"copy" if is_copy else self._home.place(data))]
 
     async def _sweep_cut_off_offline(self) -> None:
-        """The keep period ends only by a clock that a freshness statement confirms."""
+        """Sweeps cut-off deltas at the end of a command.
+
+        They expire only once a freshness statement confirms the clock, so this waits briefly for
+        one.
+        """
         oldest, peer = self._store.cut_offs(1), self._driver.peer
         if (
             oldest

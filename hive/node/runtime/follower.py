@@ -87,11 +87,11 @@ class StoreFollower(ABC):
         """Logs the failure of a background pass. Returns the seconds until the next attempt."""
 
     async def _still_held(self, rows: Sequence[int]) -> Sequence[int]:
-        """Narrows a page of erased rows to those that need `_erase`, if that can be done faster."""
+        """Filters a page of erased rows to those that still need `_erase`. An optional speed-up."""
         return rows
 
     async def _scrub(self) -> None:  # noqa: B027 (data in memory has nothing to scrub)
-        """Removes what `_erase` left of the rows from the files."""
+        """Removes from the files any bytes of erased rows that `_erase` left behind."""
 
     async def _interrupted(self, error: BaseException) -> None:  # noqa: B027 (optional)
         """Called when a step raises or is cancelled."""
@@ -116,7 +116,7 @@ class StoreFollower(ABC):
         self._restart_count += 1
 
     async def follow(self, is_awaited: Callable[[], bool]) -> None:
-        """Catches up after commits until cancelled. `is_awaited()` says that a client waits."""
+        """Catches up after commits until cancelled. `is_awaited()` is true while a client waits."""
         self._is_awaited = is_awaited
         while True:
             with trio.move_on_after(self.idle_s):
@@ -205,7 +205,7 @@ class Followers:
         return iter(self._followers)
 
     def add(self, follower: StoreFollower) -> None:
-        """Must be called before the driver runs."""
+        """Adds a follower. Must be called before the driver runs."""
         self._followers.append(follower)
 
     def store_changed(self, erased_rows: Sequence[int]) -> None:

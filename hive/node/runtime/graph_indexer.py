@@ -34,7 +34,7 @@ BATCH_COUNT_MAX: Final = 4_096
 BATCH_BYTES: Final = 4 * 1_024 * 1_024
 READ_COUNT: Final = 512
 CHECKED_COUNT_MAX: Final = 16
-"""New rows that `has_no_entries_for` reads on the event loop."""
+"""The most new rows that `has_no_entries_for` reads on the event loop."""
 GATHER_S: Final = 1.0
 """How long the background task lets new rows accumulate."""
 RETRY_S: Final = 60
@@ -50,14 +50,14 @@ class GraphIndexer(StoreFollower):
     ) -> None:
         super().__init__(store)
         self._folder = folder
-        """None keeps the index in memory."""
+        """The index's folder; None keeps the index in memory."""
         self.deltas = StoredDeltas(store)
         self._trust = trust
         self._log = log
         self._index: GraphIndex | None = None
         self._pager = Pager()
         self._plain_row = 0
-        """The rows after `row` and up to this one add neither links nor marks."""
+        """The unindexed rows up to this one are known to add nothing to the graph."""
 
     async def page(self, scope: Scope, query: Query[T], count: int, cursor: str | None) -> Page[T]:
         return await self.read(lambda index: self._pager.page(index, scope, query, count, cursor))
@@ -82,7 +82,7 @@ class GraphIndexer(StoreFollower):
                 ) from error
 
     async def has_no_entries_for(self, ids: Iterable[str]) -> bool:
-        """True if it is certain that the graph has no links, and no marks on these hex ids.
+        """True if the graph certainly has no links, and no evidence marks on these hex ids.
 
         It needs no worker thread, and no indexing while the new rows are only plain memories.
         """
@@ -185,7 +185,8 @@ class GraphIndexer(StoreFollower):
         return batch
 
     def _with_origins(self, batch: Sequence[Held]) -> list[tuple[Held, Origin | None]]:
-        """Runs on the event loop, because the trust state is not thread-safe."""
+        """Pairs deltas with their authors. Runs on the event loop, because the trust state is not
+        thread-safe."""
         origins: dict[tuple[str, bytes, bytes], Origin | None] = {}
 
         def origin_of(delta: Delta) -> Origin | None:
@@ -213,14 +214,14 @@ class GraphIndexer(StoreFollower):
 
 
 def delta_origin(trust: TrustState, delta: Delta) -> Origin | None:
-    """None where the author's chain no longer verifies."""
+    """The delta's organisation, author and writer node; None if the author's chain is invalid."""
     header = delta.header
     leaf = trust.chain_of(RecordId(header.leaf))
     if leaf is None:
         return None
     try:
         node = trust.chain_of(RecordId(parse_receipt_untrusted(delta.receipt).receipt.node_record))
-    except MalformedFrame:  # a receipt damaged on disk costs only the writer's name
+    except MalformedFrame:  # with a damaged receipt, only the writer's name is unknown
         node = None
     return Origin(
         header.namespace,
@@ -234,5 +235,5 @@ def delta_origin(trust: TrustState, delta: Delta) -> Origin | None:
 
 
 def _is_damage(error: sqlite3.DatabaseError) -> bool:
-    """SQLite reports corruption as the base class, and a full or failing disk as a subclass."""
+    """True for corruption: SQLite raises the base class for it, subclasses for disk errors."""
     return type(error) is sqlite3.DatabaseError

@@ -1,12 +1,14 @@
 """The peer's event queue: local events first, then round-robin between organisations.
 
-Local events have priority for a bounded number in a row. An organisation's turn goes round its
-lanes. Each peer has one lane for datagrams, so that large frames do not delay membership, one for
-its stream, and one for each other organisation whose deltas it relays. Each lane keeps its order.
+Only a bounded number of local events are taken in a row. Events from peers wait in *lanes*, and
+each organisation's lanes are served round-robin too. Each peer has one lane for datagrams, so that
+large frames do not delay membership, one for its stream, and one for each other organisation whose
+deltas it relays. Each lane keeps its order.
 
-A stream that fills the queue is not read further. That would also stop what an honest relay sends
-behind a flood, so relayed frames are dropped instead, from the longest lane; reconciliation fetches
-them later. Stale discovery requests are dropped so that an overloaded node can catch up.
+A stream that fills the queue is not read further. For relayed frames that would be unfair: an
+honest relay of one organisation's flood would be blocked with all its other frames. So relayed
+frames are dropped instead, from the longest lane, and reconciliation fetches them later. Stale
+discovery requests are dropped so that an overloaded node can catch up.
 """
 
 from __future__ import annotations
@@ -34,15 +36,16 @@ from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import PeerId
 
 OWN_IN_A_ROW: Final = 16
-"""Local events handled before a peer's gets a turn. More would delay peers during bulk writes."""
+"""The most local events handled in a row while a peer's event waits. More would delay peers during
+bulk writes."""
 DATAGRAMS_OF_PEER_MAX: Final = 1_024
-"""Queued datagrams of one peer, or greetings of all unknown senders. Above it the oldest is
-dropped."""
+"""The most queued datagrams of one peer, or greetings of all unknown senders together. Above it the
+oldest is dropped."""
 QUESTION_LIFE_US: Final = 2 * SECOND_US
 """How long a discovery request stays useful: its sender waits no longer for one attempt."""
 RELAYED_BYTES_MAX: Final = 32 * 1024 * 1024
 RELAYED_FRAME_BYTES_MIN: Final = 16 * 1024
-"""A relayed frame counts as at least this size, which limits them to 2,048."""
+"""A relayed frame counts as at least this size, so at most 2,048 are queued."""
 
 _Queued: TypeAlias = tuple[Event, int | None]
 """An event and the monotonic time at which it becomes stale, if any."""
@@ -57,7 +60,8 @@ class _Lane:
     org: bytes
     events: deque[_Queued] = field(default_factory=deque)
     barrier_count: int = 0
-    """Queued openings and closings of the stream, which no frame may overtake."""
+    """The number of queued `StreamOpened` and `StreamClosed` events, which no frame may
+    overtake."""
 
     @property
     def group(self) -> tuple[bytes, bool]:
@@ -69,8 +73,8 @@ class _Lane:
 
 
 class Inbox:
-    """`bytes_count` is the size of the queued frames; `last_flow` is the flow of the last one
-    taken."""
+    """The event queue. `bytes_count` is the size of the queued frames, and `last_flow` is the flow
+    of the last frame taken."""
 
     def __init__(
         self,
@@ -88,7 +92,7 @@ class Inbox:
         self._lanes: dict[_Key, _Lane] = {}
         self._turns: OrderedDict[tuple[bytes, bool], deque[_Lane]] = OrderedDict()
         self._relayed: dict[_Lane, int] = {}
-        """The weight of each lane of relayed frames, the one last added to at the end."""
+        """The counted bytes in each lane of relayed frames, ordered by the lane's latest frame."""
         self._lane_count = 0
         self.bytes_count = 0
         self.dropped_count = 0
@@ -136,7 +140,7 @@ class Inbox:
             self._shed()
 
     def _shed(self) -> None:
-        """Drops from the tail, so that the frames that stay have no gaps."""
+        """Drops relayed frames above the limit, newest first, so that the rest have no gaps."""
         while sum(self._relayed.values()) > RELAYED_BYTES_MAX:
             of_org: Counter[bytes] = Counter()
             for lane, weight in self._relayed.items():

@@ -5,7 +5,8 @@ index is loaded on first use.
 
 Work on the index runs in a worker thread, except a recall that is known to be quick. A thread that
 runs beside a busy event loop passes the GIL back and forth many times, which costs more than such a
-recall. Quick recalls take turns too, so every other task runs between any two of them.
+recall. Each quick recall first yields to the event loop, so that a series of them cannot starve
+other tasks.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ FEED_ROWS: Final = 256
 FEW_ROWS: Final = 16
 """Background batch size while a client is waiting for an answer."""
 GIVE_WAY_S: Final = 0.02
-"""The pause between such batches."""
+"""The pause between background batches while a client is waiting."""
 TAIL_COUNT: Final = 8_192
 """With a longer backlog the pause shrinks, so that the index cannot fall far behind."""
 BEHIND_COUNT: Final = 256
@@ -47,7 +48,7 @@ BEHIND_COUNT: Final = 256
 GRAPHED_ROWS: Final = 32
 """Rows added to an HNSW graph per step. A search waits for at most one step."""
 FEW_GRAPHED_ROWS: Final = 4
-"""The same while a client is waiting."""
+"""Rows added to an HNSW graph per step while a client is waiting."""
 FORGOTTEN_ROWS: Final = 128
 """Rows removed per step. A search waits for at most one step."""
 GATHER_S: Final = 0.1
@@ -59,11 +60,12 @@ SAVE_AFTER_ROWS: Final = 5_000
 SAVE_SHARE: Final = 50
 """The pause between snapshots, as a multiple of the time that the last one took."""
 QUICK_FEED_BYTES: Final = 8_192
-"""The size of the new bodies that a recall may index on the event loop, in at most `FEW_ROWS`."""
+"""The most bytes of new bodies that a recall indexes on the event loop, in up to `FEW_ROWS`
+rows."""
 QUICK_US_MAX: Final = 50_000
 SLOW_PAUSE_MULTIPLE: Final = 40
-"""After a recall took more CPU time than that on the event loop, threads are used for this many
-times as long. One slow recall, such as the first, then does not slow down thousands of others."""
+"""After a recall took over `QUICK_US_MAX` of CPU on the event loop, recalls use threads for this
+multiple of its duration. One slow recall, such as the first, then does not delay thousands."""
 
 Result = TypeVar("Result")
 
@@ -88,8 +90,8 @@ class Indexer(StoreFollower):
         self.memories = MemoryCache()
         self._reranker = reranker
         self._turn = trio.CapacityLimiter(1) if is_local and not reranker else None
-        """Admits one thread at a time to the embedded index, which therefore never waits for the
-        index's lock. More threads would only compete with the event loop for the GIL."""
+        """Admits one thread at a time to the embedded index, so that no query waits for the index's
+        lock. More threads would only compete with the event loop for the GIL."""
         self._quick_from_us = 0
         self._org_of = lru_cache(maxsize=1_024)(partial(org_in, reader.record))
         self._version_scan = VersionScan(reader, self._org_of)
@@ -99,8 +101,8 @@ class Indexer(StoreFollower):
         self._opening = threading.Lock()
         self._is_started = False
         self._is_skipping = False
-        """The last step found nothing to index, as in an import of links. Small steps would then
-        only decode each stored batch many times over."""
+        """True if the last step found nothing to index, as in an import of links. Small steps would
+        then only decode each stored batch many times over."""
         self.is_behind = False
         """True if the last background step left more than `BEHIND_COUNT` rows to index."""
         self._save_at_us = 0
@@ -128,7 +130,7 @@ class Indexer(StoreFollower):
             self._changed.set()
 
     async def reopen(self) -> None:
-        """Resumes where a remote index really is, and removes the erased rows that it still has."""
+        """Reopens a remote index at its own last row, and removes erased rows that it still has."""
         async with self._locked():
             if self._projection is not None:
                 self._projection = await trio.to_thread.run_sync(self._make)
@@ -207,7 +209,7 @@ class Indexer(StoreFollower):
                 return
 
     async def _grow_graphs(self, projection: SearchBackend) -> bool:
-        """Returns whether there was any work."""
+        """Adds a few rows to the HNSW graphs. Returns whether there were any to add."""
         count = GRAPHED_ROWS
         if self._is_awaited():
             await trio.sleep(GATHER_S)
@@ -280,7 +282,7 @@ class Indexer(StoreFollower):
     def rank_in(
         self, index: SearchBackend, query: Query, text_of: Callable[[bytes], str] | None = None
     ) -> tuple[list[Candidate], bool]:
-        """The blocking part of `rank`, for use inside `read`. `text_of` replaces store reads."""
+        """The blocking part of `rank`, for use inside `read`. `text_of` gives a hit's text."""
         from hive.search.page import rank_page
 
         reranker = None if query.is_keyword or query.is_exact else self._reranker
@@ -302,7 +304,7 @@ class Indexer(StoreFollower):
         return entry.text if entry else ""
 
     async def matches(self, query: str, texts: Sequence[str]) -> list[bool]:
-        """Whether each text would be a strong hit for the query. It need not be stored."""
+        """Whether each text would be a strong hit for the query. The texts need not be stored."""
         return await trio.to_thread.run_sync(lambda: self.projection.matches(query, texts))
 
     async def select(
@@ -406,7 +408,10 @@ class Indexer(StoreFollower):
         return self.row >= last
 
     def _on_event_loop(self, read: Callable[[SearchBackend], Result]) -> Result:
-        """What is stored can make a query slow unexpectedly, as a flood of near-copies does."""
+        """Runs a query on the event loop. If it is slow, later queries use threads for a while.
+
+        The stored data can make a query unexpectedly slow, as many near-duplicates do.
+        """
         began_us = clocks.thread_cpu_us()
         result = read(self.projection)
         if (used_us := clocks.thread_cpu_us() - began_us) > QUICK_US_MAX:

@@ -45,7 +45,7 @@ POLL_S: Final = 1
 """The pause between retries, and between health checks of an idle connection."""
 SHUTDOWN_S: Final = 3
 DISCONNECT_S: Final = 9
-"""When a stopping daemon closes its connections: after its last writes and its last erasure."""
+"""How long a stopping daemon stays connected, to copy its last writes and erase once more."""
 
 
 class PostgresFollower(StoreFollower):
@@ -86,7 +86,7 @@ class PostgresFollower(StoreFollower):
         self._attached_at: int | None = None
         """The database's `loss_count` when it was last compared with the store."""
         self._checked_at: int | None = None
-        """The same for the comparison of its files with those of the last erasure pass."""
+        """The database's `loss_count` when `_check_server` last looked for the erasure pass."""
         self._connected = trio.CancelScope()
         self._index: PostgresIndex | None = None
         if self.searches and home.recall.exists():
@@ -99,11 +99,11 @@ class PostgresFollower(StoreFollower):
 
     @property
     def has_last_pass(self) -> bool:
-        """Whether the server that answers now is known to have the last erasure pass."""
+        """Whether the connected server is known to have applied the last erasure pass."""
         return self._checked_at == self.database.loss_count and not self._store.meta(STALE_META)
 
     def open_index(self, embedder: Embedder, config: SearchIndexConfig) -> SearchBackend:
-        """Opens the search backend, or resumes it with what it has in memory. Blocks."""
+        """Opens the search backend, or reopens it and keeps its in-memory data. Blocks."""
         from hive.search.postgres.index import PostgresIndex
 
         if self._index is None:
@@ -119,9 +119,10 @@ class PostgresFollower(StoreFollower):
         super().store_changed(erased_rows)
 
     async def run(self, is_daemon: bool = False, *, task_status: trio.TaskStatus[None]) -> None:
-        """Starts copying, and disconnects when cancelled. Only a short command waits for Postgres.
+        """Starts copying, and disconnects when cancelled.
 
-        Cancellation does not reach a thread that waits for the server, but disconnecting does.
+        A short-lived command waits for the first connection, and a daemon does not. Disconnecting
+        unblocks threads that wait for the server, which cancellation alone cannot do.
         """
         await self._report(0)
         async with trio.open_nursery() as nursery:
@@ -140,7 +141,7 @@ class PostgresFollower(StoreFollower):
             self.database.close()
 
     async def finish(self, *, is_daemon: bool = False) -> None:
-        """Copies the last writes before the node closes. The next start copies any rest."""
+        """Copies the last writes before the node closes. The next start copies what remains."""
         if is_daemon:
             self._connected.deadline = trio.current_time() + DISCONNECT_S
         with trio.move_on_after(SHUTDOWN_S):
@@ -224,7 +225,7 @@ class PostgresFollower(StoreFollower):
         return POLL_S
 
     async def _open(self) -> None:
-        """Finds out what the database has."""
+        """Compares the database with the store, to find where copying must resume."""
         self._attached_at, self._has_changes = self.database.loss_count, True
         if (row := await trio.to_thread.run_sync(self.mirror.verify)) < self._reported_row:
             await self._report(row)
@@ -258,7 +259,10 @@ class PostgresFollower(StoreFollower):
             await self._driver.ask(BackendCommitted(BACKEND, self._zone, 0))
 
     def _governance_page(self, charter: bytes, last: int) -> list[tuple[int, bytes]] | None:
-        """Reads the running log: a delta can reach the store before the entry that allowed it."""
+        """The next page of governance entries to copy, read from the peer's log.
+
+        The store may not have them yet: a delta can be stored before the entry that allowed it.
+        """
         return trio.from_thread.run_sync(next_page, self._driver.peer.governance.log, charter, last)
 
     async def _check_server(self, loss_count: int) -> None:

@@ -1,4 +1,4 @@
-"""Evaluates federation-wide questions over this node's indexes. The peer has authorised them."""
+"""Answers other nodes' queries from this node's indexes, after the peer has authorised them."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ from hive.wire.ids import DeltaId
 
 EVALUATION_S_MAX: Final = 60
 ORG_CONCURRENCY: Final = 2
-"""Questions of one organisation that are evaluated at once, so that it cannot starve another."""
+"""The most concurrent questions of one organisation, so that it cannot starve the others."""
 
 
 class Questions:
-    """`evaluators` has a function for each kind of question."""
+    """Evaluates other nodes' questions. `evaluators` has a function for each kind."""
 
     def __init__(self, driver: Driver, graph: GraphIndexer) -> None:
         self._driver, self._graph, self._peer = driver, graph, driver.peer

@@ -17,7 +17,7 @@ ROWS_PER_TURN: Final = 32
 
 
 async def sample_lag(driver: Driver) -> None:
-    """Keeps the measurement recent, because holders cannot be asked once an outage has begun."""
+    """Measures the lag periodically, because holders cannot be asked once an outage has begun."""
     while True:
         await trio.sleep(SAMPLE_INTERVAL_S)
         if driver.peer.core.connected:

@@ -1,8 +1,9 @@
 """Gives local requests priority over gossip and indexing.
 
 While a local caller waits, and briefly afterwards, each frame from a peer is followed by a bounded
-pause that grows with its size. The pause holds only the frame's flow, so a flood waits for itself.
-Flows that send bulk at the same time share the time that is left to peers.
+pause that grows with its size. The pause applies only to that frame's `Flow`, so a flood delays
+only its own frames. Flows that send bulk data at the same time share the time that is left for
+peers.
 """
 
 from __future__ import annotations
@@ -30,8 +31,8 @@ BETWEEN_US: Final = 2 * MILLISECOND_US
 """Pauses continue this long after a reply, because the caller may send its next request."""
 BETWEEN_MULTIPLE: Final = 3
 BETWEEN_US_MAX: Final = 20 * MILLISECOND_US
-"""That time grows to `BETWEEN_MULTIPLE` times the last request's duration, up to this limit. On a
-slow or busy machine the caller is slow too, and frames would delay it further."""
+"""`BETWEEN_US` is extended to `BETWEEN_MULTIPLE` times the last request's duration, up to this
+limit. On a slow or busy machine the caller is slow too, and frames would delay it further."""
 LATELY_US: Final = 100 * MILLISECOND_US
 """Indexing yields for this long after a reply, because its steps cannot be interrupted."""
 
@@ -57,7 +58,7 @@ class Scheduler:
         self._kept_until_us = now_us + max(BETWEEN_US, between_us)
 
     def release(self) -> None:
-        """The last caller now waits for frames from peers, so pausing them would delay it."""
+        """Ends all pauses, because a local caller now waits for frames from peers."""
         self._pauses.clear()
         self._kept_until_us = 0
 

@@ -1,4 +1,4 @@
-"""Checks the store in the background, and hands what is damaged to the peer's repair.
+"""Checks the store in the background, and asks the peer to repair what is damaged.
 
 A scan runs shortly after the start, once a day, and when a read has met damage. It uses about a
 tenth of one core.
@@ -75,7 +75,7 @@ class Scrubber:
             unread_count = self._store.damaged_count
 
     async def scan(self, *, is_background: bool = False, is_dry_run: bool = False) -> Scan:
-        """Reads the whole store, repairs its indexes and starts to fetch the rest.
+        """Reads the whole store, repairs its indexes and starts to fetch damaged data from peers.
 
         In the background, bodies that have yet to arrive are left to reconciliation.
         """
@@ -104,7 +104,10 @@ class Scrubber:
             return found
 
     async def _unindex_lost(self, damage: Damage) -> None:
-        """Otherwise a lost entry would be indexed twice, and a forget would remove only one."""
+        """Removes lost entries from the indexes before they are fetched again.
+
+        Otherwise each would be indexed twice, and a forget would remove only one of the two.
+        """
         lost = (id for id, at in damage.entries.items() if at.sequence)
         if any(id not in self._known.entries for id in lost):
             rows = await trio.to_thread.run_sync(self._store.erase_unlisted_rows)

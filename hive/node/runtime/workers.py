@@ -1,6 +1,6 @@
 """Verifies signature batches in threads; libsodium releases the GIL.
 
-Two threads nearly double the rate and processes add nothing. A thread hop costs about two
+Two threads nearly double the rate, and processes are no faster. A thread hop costs about two
 verifications, so small batches are verified inline.
 """
 

@@ -1,10 +1,10 @@
 """Finds or creates the agent of a verified subject.
 
-The issuer's node creates every agent, also for the other nodes, so its count is the rule's total.
-Only while it is unreachable does a node with `issue_agent` create one itself. Such a record can be
-renewed on that node alone and ends with that node's key, so the issuer replaces it when it can.
-
-Other known agents take no limit or lock here, so a flood of new subjects does not delay them.
+A *subject* is the `sub` claim of a JWT. The issuer's node creates every agent, also on behalf of
+the other nodes, so it can enforce each rule's limit on agents. Only while it is unreachable does a
+node with `issue_agent` create an agent itself. Such a record can be renewed on that node alone and
+is revoked with that node's key, so the issuer replaces it when it can. Other existing agents bypass
+the rate limit and the lock, so a flood of new subjects does not delay them.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ NEW_BURST_COUNT: Final = 500
 WAITING_COUNT_MAX: Final = 64
 ASK_S: Final = 10
 PAUSE_US: Final = 5 * SECOND_US
-"""How long a full rule, or an unreachable issuer, is remembered instead of asked again."""
+"""How long the issuer is not asked again after a temporary failure or a rule's agent limit."""
 _FULL: Final = "has reached its cap"
 
 
@@ -54,7 +54,7 @@ class WorkloadEnrolment:
         self._rates = TokenBuckets[str](NEW_BURST_COUNT, SECOND_US // NEW_PER_S, RULE_COUNT_MAX)
         self._creating = trio.Lock()
         self._last_failures: dict[str, tuple[int, HiveError]] = {}
-        """By rule name: until when to repeat an answer of the issuer."""
+        """By rule name: until when the issuer's last error is reused, and that error."""
 
     def count(self, rule: Rule) -> int:
         """The rule's agents that this node knows, including revoked ones."""
@@ -62,7 +62,7 @@ class WorkloadEnrolment:
         return self._agents.table.count(rule.origin) + self._agents.table.count(rebuilt)
 
     def require_unrevoked(self, agent: Inception) -> None:
-        """Any revocation counts, also one from a node that signed another of its records."""
+        """Raises `NotPermitted` if any signer has ever revoked a record of this agent."""
         if self._issuer.trust.is_ever_revoked(self._issuer.org, agent):
             raise NotPermitted(
                 "this workload's agent was revoked",
@@ -70,7 +70,10 @@ class WorkloadEnrolment:
             )
 
     async def agent_of(self, rule: Rule, subject: str) -> Inception:
-        """Raises `NotPermitted`, or `ResourceError` if trying again may help."""
+        """The subject's agent, which is created if necessary.
+
+        Raises `NotPermitted`, or `ResourceError` if trying again may help.
+        """
         name = rule.agent_name(subject)
         assert name is not None
         for each in self._rules.all:  # under another rule, the subject had another name
@@ -85,7 +88,7 @@ class WorkloadEnrolment:
         return agent
 
     async def record_of(self, rule: Rule, subject: str) -> RecordId:
-        """`agent_of` for another node of the organisation."""
+        """The record of the subject's agent, for another node of the organisation that asks."""
         agent = await self.agent_of(rule, subject)
         await self._agents.renew_if_expiring(agent, signing.now_ms())
         record = self._agents.record_of(agent)
@@ -93,7 +96,11 @@ class WorkloadEnrolment:
         return record
 
     def _needs_issuer_record(self, agent: Inception) -> bool:
-        """True if a node signed its record, and this is the issuer or cannot go on with it."""
+        """True if a node signed the agent's record, and the issuer should now replace it.
+
+        That is so if this node has the issuer key, if the record is revoked, or if it is about to
+        expire and this node cannot renew it.
+        """
         trust, record = self._issuer.trust, self._agents.record_of(agent)
         chain = trust.chain_of(record) if record else None
         if chain is None or chain.subjects[-1].generation:  # only a first record can be replaced
@@ -107,7 +114,8 @@ class WorkloadEnrolment:
         return not (can_renew or chain.is_valid_at(signing.now_ms() + URGENT_MS))
 
     async def _move_to_issuer(self, rule: Rule, subject: str, name: str, agent: Inception) -> None:
-        """A failure is logged, and the call goes on with the present record."""
+        """Replaces a record that a node signed with one from the issuer. A failure is only
+        logged."""
         try:
             async with self._creating:
                 self._agents.follow_rotation(agent)  # a newer record may be stored
@@ -122,7 +130,7 @@ class WorkloadEnrolment:
             self._log.write("warning", "workload_not_renewed", agent=name, reason=str(error))
 
     async def _add_row(self, agent: Inception, name: str, origin: str) -> None:
-        """For a record that another node signed, or that came with replicated memories."""
+        """Adds a missing row, as for an agent that another node issued or that was replicated."""
         row, record = self._agents.table.get(name), self._agents.record_of(agent)
         signed = self._issuer.trust.signed(record) if record else None
         if signed and isinstance(signed.record, AgentRecord) and row is None:

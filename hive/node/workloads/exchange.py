@@ -1,4 +1,4 @@
-"""Both sides of the request for an organisation's workload rules, or for a workload's agent."""
+"""Sends and answers requests for an organisation's workload rules, or for a workload's agent."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ from hive.trust.sealing import KEY_BYTES, NONCE_BYTES, DatagramKey, open_box, se
 from hive.wire.ids import Digest, RecordId
 
 DEADLINE_S: Final = 3
-"""For each node that is asked."""
+"""The timeout for each node that is asked."""
 _UNSIGNED: Final = bytes(SIGNATURE_BYTES)
 
 
 class WorkloadExchange:
-    """Any node of the organisation passes the rules on; only one with the issuer's key creates."""
+    """Exchanges rules with any node of the organisation. Only an issuer node creates agents."""
 
     def __init__(
         self,
@@ -46,15 +46,15 @@ class WorkloadExchange:
         addresses: Callable[[], Sequence[str]],
         issue: Callable[[Rule, str], Awaitable[RecordId]],
     ) -> None:
-        """`issue` gives the record of a subject's agent, and creates that if necessary."""
+        """`issue` gives the record of a subject's agent, and creates the agent if necessary."""
         self._rules, self._own, self._signers, self._issuer = rules, own, signers, issuer
         self._records, self._addresses, self._issue = records, addresses, issue
         self._issuer_address = ""
 
     async def sync(self) -> None:
-        """Adopts newer rules from each node up to the first that has the issuer's key.
+        """Asks the organisation's nodes for newer rules, until one with the issuer's key answers.
 
-        Raises `TransportError` if there is none.
+        Raises `TransportError` if no such node answers.
         """
         failures = []
         for address in sorted(self._addresses(), key=lambda each: each != self._issuer_address):
@@ -108,7 +108,8 @@ class WorkloadExchange:
         )
 
     async def answer(self, untrusted: bytes) -> bytes:
-        """Empty unless a valid node of this organisation asks. Raises `MalformedFrame`."""
+        """The reply; empty unless a valid node of this organisation asks. Raises
+        `MalformedFrame`."""
         request = WorkloadRequest.from_body_untrusted(untrusted)
         if not self._is_from_own_org(request, request.subject()):
             return b""

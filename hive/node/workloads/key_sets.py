@@ -1,4 +1,4 @@
-"""The public keys of one issuer, from a JWKS file, a JWKS URL or an OIDC discovery document.
+"""The public keys of one JWT issuer, from a JWKS file, a JWKS URL or an OIDC discovery document.
 
 Keys are read again every five minutes, and sooner when a token names an unknown key. While their
 source fails, the last keys stay in use for a day, also across a restart. Only a token with an
@@ -38,7 +38,7 @@ _KEY_FIELDS: Final = frozenset(("kty", "crv", "x", "y", "n", "e"))
 
 
 class Key(NamedTuple):
-    """`id` and `algorithm` are None where the JWK leaves them out."""
+    """A public key from a JWKS. `id` and `algorithm` are None if the JWK omits them."""
 
     id: object
     algorithm: object
@@ -70,7 +70,10 @@ class KeySet:
         return self._keys if _age_ms(self._read_at_ms) < STALE_MS_MAX else []
 
     async def find(self, id: object) -> list[Key]:
-        """The keys with this id, or all for None. Raises `ResourceError` if it cannot know."""
+        """The keys with this id, or all keys if `id` is None.
+
+        Raises `ResourceError` if none matches and the source of the keys is unavailable.
+        """
 
         def known() -> list[Key]:
             return [each for each in self.keys if id is None or each.id == id]
@@ -154,7 +157,7 @@ def _read_file(path: Path) -> bytes:
 
 
 async def _get(http: httpx2.AsyncClient, url: str) -> bytes:
-    """Follows no redirect, and stops reading above the size limit."""
+    """Fetches a URL without following redirects, and stops reading above the size limit."""
     body = bytearray()
     async with http.stream("GET", url, headers={"Accept-Encoding": "identity"}) as response:
         if response.status_code != 200:
@@ -191,7 +194,7 @@ def parse_keys(untrusted: bytes) -> list[Key]:
 
 
 def _signing_key(jwk: dict[str, Any]) -> Key | None:
-    """RFC 7517 section 5 asks to ignore keys that cannot be used."""
+    """The JWK as a signature key; None if it is unusable, which RFC 7517 §5 says to ignore."""
     is_public = jwk.get("kty") in ("RSA", "EC", "OKP") and "d" not in jwk
     if not is_public or jwk.get("use", "sig") not in ("sig", "jwt-svid"):
         return None
@@ -208,5 +211,6 @@ def _now_ms() -> int:
 
 
 def _age_ms(since_ms: int) -> int:
-    """A clock that was set back must not stop the refreshes."""
+    """The time since `since_ms`, never negative, so that a clock set back does not stop
+    refreshes."""
     return abs(_now_ms() - since_ms)

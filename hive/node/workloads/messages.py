@@ -1,8 +1,9 @@
 """How an organisation's nodes share workload rules and ask the issuer for a workload's agent.
 
-Like renewals, these travel on anonymous streams, so each part proves itself. Request and reply are
-signed by their nodes' keys and the rules by an issuer's. The seed is encrypted to a key in the
-request, and checked against its digest in the rules. An older node closes the stream.
+Like renewals, these travel on anonymous streams, so each part carries its own authentication.
+Request and reply are signed by their nodes' keys and the rules by an issuer's. The seed is
+encrypted to a key in the request, and checked against its digest in the rules. An older node closes
+the stream.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ class RuleSet(Record):
 class WorkloadRequest(Record):
     """Asks for rules newer than `version` and, with a `rule` id, for the agent of a subject.
 
-    The JWT stays on the node that verified it: whoever received it could use it.
+    The JWT is not sent, because the receiver could use it to impersonate the workload.
     """
 
     node_record: _Id
@@ -67,7 +68,10 @@ class WorkloadRequest(Record):
 @record("workload-reply", 1, bytes_max=2 * RULES_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class WorkloadReply(Record):
-    """`sealed` is empty, or an exchange key, a nonce and the encrypted seed and rule set."""
+    """The reply to a `WorkloadRequest`.
+
+    `sealed` is empty, or holds an exchange key, a nonce, and the encrypted seed and rule set.
+    """
 
     is_issuer: Annotated[bool, Flag()]
     sealed: Annotated[bytes, Octets(0, RULES_BYTES_MAX + 256)]

@@ -36,7 +36,7 @@ Rules = tuple[Rule, ...]
 
 
 class RuleStore:
-    """Only a node with the issuer's key changes the rules; the others adopt what it signed."""
+    """Stores the rules. Only a node with the issuer's key changes them; the others adopt them."""
 
     def __init__(
         self, store: LmdbStore, keyring: FileKeyring, signers: Signers, issuer: IssuerService
@@ -50,12 +50,12 @@ class RuleStore:
 
     @property
     def seed(self) -> bytes:
-        """Empty if this node has none."""
+        """The shared seed of the workload agents' keys; empty if this node has none."""
         return next(iter(self._signers.derived.shared), b"")
 
     @property
     def all(self) -> Rules:
-        """Including removed rules."""
+        """All rules, including removed ones."""
         return self.signed.rules if self.signed else ()
 
     @cached_property
@@ -64,13 +64,14 @@ class RuleStore:
 
     @property
     def active(self) -> dict[str, Rule]:
-        """By id. No rule is active without the seed, or once the key that signed it is revoked."""
+        """The rules in force, by id. Empty without the seed, or if their signer was revoked for a
+        reason other than rotation."""
         is_usable = self.signed and self.seed and self._ended(self.signed) in (None, ROTATED)
         return self._by_id if is_usable else {}
 
     @property
     def version(self) -> int:
-        """0 if any valid set should replace this node's."""
+        """The version of the stored rules; 0 if any valid rule set should replace them."""
         return (
             self.signed.version if self.signed and self.seed and not self._ended(self.signed) else 0
         )
@@ -109,12 +110,12 @@ class RuleStore:
             await self._save(replace(made, signature=signature), seed)
 
     async def sign_again_after_rotation(self) -> None:
-        """Nodes adopt no rules from a key that was rotated away."""
+        """Re-signs the rules after the issuer key rotates, because nodes refuse the old key."""
         if self.signed and self._ended(self.signed) == ROTATED and self._issuer.is_open:
             await self.change(lambda rules: rules)
 
     async def adopt(self, untrusted: RuleSet, seed: bytes) -> None:
-        """Keeps a newer set from this organisation's issuer; raises `NotPermitted` for another."""
+        """Stores a rule set if it is newer. Raises `NotPermitted` unless our issuer signed it."""
         chain = self._issuer.trust.chain_of(RecordId(untrusted.issuer_record))
         if not (
             chain
@@ -134,7 +135,7 @@ class RuleStore:
                 await self._save(untrusted, seed)
 
     def _ended(self, rules: RuleSet) -> str | None:
-        """Why the issuer key that signed them was revoked, if it was."""
+        """Why the issuer key that signed the rules was revoked, if it was."""
         trust = self._issuer.trust
         chain = trust.chain_of(RecordId(rules.issuer_record))
         ended = trust.ended_by(chain) if chain else None

@@ -28,7 +28,7 @@ ALGORITHMS: Final = (
 SPIFFE: Final = "spiffe://"
 AGENT_PLACEHOLDER: Final = "{agent}"
 RULE_COUNT_MAX: Final = 128
-"""Including removed rules."""
+"""The most rules of an organisation, including removed ones."""
 AUDIENCE_COUNT_MAX: Final = 16
 AGENT_COUNT_MAX: Final = 1_000_000
 TEXT_BYTES_MAX: Final = 512
@@ -46,7 +46,10 @@ _Text = Annotated[str, Text(TEXT_BYTES_MAX)]
 @part
 @dataclass(frozen=True, slots=True)
 class Rule(Part):
-    """`subject` has at most one `*`; if so, `agent` ends in a `*` that stands for the same text.
+    """Maps the JWT subjects that match `subject` to agents.
+
+    `subject` may contain one `*`. Then `agent` ends in a `*`, which is replaced by the matched
+    text.
 
     `issuer` is an OIDC issuer or `spiffe://DOMAIN`. `keys` is a JWKS file or URL; if it is empty,
     the issuer's discovery document names the URL.
@@ -74,15 +77,15 @@ class Rule(Part):
 
     @property
     def origin(self) -> str:
-        """How the origins of its agents start, in the agent table."""
+        """The prefix of `AgentRow.origin` for the agents that this rule creates."""
         return f"workload {self.name}: "
 
     def trusts(self, issuer: object, subject: str) -> bool:
-        """A JWT-SVID need not name an issuer: its subject names the trust domain."""
+        """True if a token is from this rule's issuer. For SPIFFE, the subject's domain decides."""
         return subject.startswith(self.issuer + "/") if self.is_spiffe else issuer == self.issuer
 
     def agent_name(self, subject: str) -> str | None:
-        """None if the subject does not match."""
+        """The name of the subject's agent; None if the subject does not match this rule."""
         before, star, after = self.subject.partition("*")
         if not star:
             return self.agent if subject == self.subject else None
@@ -108,7 +111,7 @@ class Rule(Part):
 
 
 def is_protected_url(url: str, *, allow_loopback: bool = True) -> bool:
-    """HTTPS, or plain HTTP to this machine."""
+    """True for an HTTPS URL, or for plain HTTP to this machine if `allow_loopback` is set."""
     try:
         parts = urlsplit(url)
         if not parts.hostname or parts.username is not None or parts.port == 0:
@@ -121,7 +124,7 @@ def is_protected_url(url: str, *, allow_loopback: bool = True) -> bool:
 
 
 def require_valid(rule: Rule) -> None:
-    """Raises `ConfigError`."""
+    """Raises `ConfigError` if any field of the rule is invalid."""
     for text in (rule.name, rule.issuer, rule.subject, rule.keys, rule.ca_file, *rule.audiences):
         if not text.isprintable() or len(text.encode()) > TEXT_BYTES_MAX:
             hint = f"use up to {TEXT_BYTES_MAX} bytes of printable text"

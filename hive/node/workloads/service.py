@@ -1,6 +1,7 @@
 """Turns a JWT into an agent, and keeps this node's rules and issuer keys current.
 
-PyJWT and the HTTP client are imported with the first rule, so that other nodes start without them.
+PyJWT and the HTTP client are imported with the first rule, so that nodes without rules never load
+them.
 """
 
 from __future__ import annotations
@@ -34,10 +35,10 @@ if TYPE_CHECKING:
 
 SYNC_INTERVAL_S: Final = 60
 SYNC_PAUSE_MS: Final = 5_000
-"""Between the requests for rules that tokens without a rule cause."""
+"""The shortest interval between the rule syncs that are triggered by tokens matching no rule."""
 CACHED_COUNT_MAX: Final = 16_384
 CACHED_MS_MAX: Final = 60_000
-"""A token is verified again after this long, so that withdrawing its key ends it."""
+"""A token is verified again after this long, so that it stops working once its key is withdrawn."""
 
 
 class Workload(NamedTuple):
@@ -83,7 +84,7 @@ class Workloads:
         """Why the last request for rules reached no issuer."""
 
     async def authenticate(self, untrusted: str) -> Workload:
-        """Raises `Unauthenticated`, `NotPermitted` or `ResourceError`."""
+        """The workload of a JWT. Raises `Unauthenticated`, `NotPermitted` or `ResourceError`."""
         key, now_ms = hashlib.sha256(untrusted.encode(errors="replace")).digest(), signing.now_ms()
         at_ms, found = self._verified.get(key) or (0, None)
         is_recent = 0 <= now_ms - at_ms < CACHED_MS_MAX
@@ -121,12 +122,12 @@ class Workloads:
 
     @property
     def oidc_issuers(self) -> list[str]:
-        """Where an OAuth client can sign in."""
+        """The URLs of the active rules' OIDC issuers, at which an OAuth client can sign in."""
         issuers = (each.issuer for each in self.rules.active.values())
         return list(dict.fromkeys(each for each in issuers if each.startswith("http")))
 
     async def sync_if_due(self) -> None:
-        """`sync` for unauthenticated callers: at most once every few seconds."""
+        """Like `sync`, but rate-limited, because unauthenticated callers trigger it."""
         is_due = abs(signing.now_ms() - self._synced_at_ms) >= SYNC_PAUSE_MS
         if is_due or self._syncing is not None:
             await self.sync()
@@ -153,7 +154,7 @@ class Workloads:
             done.set()
 
     async def run(self, serves_http: bool) -> None:
-        """Fetches rules and keys before they are needed, as after a failover.
+        """Keeps rules and keys current in the background, to be ready for a failover.
 
         A node that serves no HTTP sees no JWT, so it does not ask for the rules and their seed.
         """

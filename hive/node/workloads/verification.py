@@ -1,8 +1,8 @@
 """Verifies a JWT against an organisation's rules.
 
 Everything that needs no key is checked first, so that a wrong token costs no signature check and no
-request to a key server. Nothing in a token says where keys come from: `jku`, `jwk` and `x5u` are
-ignored. Dates are checked here and not by PyJWT, because the node has one clock.
+request to a key server. A token cannot choose where its keys come from: `jku`, `jwk` and `x5u` are
+ignored. Dates are checked here and not by PyJWT, because all time must come from `clocks`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _YEAR_9999_S: Final = 253_370_764_800
 
 
 class NoRule(Unauthenticated):
-    """Another node may have a newer rule that accepts the token."""
+    """No rule here accepts the token. Another node may have a newer rule that does."""
 
 
 class Verified(NamedTuple):
@@ -37,7 +37,10 @@ class Verified(NamedTuple):
 async def verify(
     untrusted: str, rules: Sequence[Rule], key_set: Callable[[Rule], KeySet], now_ms: int
 ) -> Verified:
-    """Raises `Unauthenticated`, or `ResourceError` if the issuer's keys are unavailable."""
+    """Verifies a JWT, and returns its rule, subject and expiry.
+
+    Raises `Unauthenticated`, or `ResourceError` if the issuer's keys are unavailable.
+    """
     if len(untrusted) > TOKEN_BYTES_MAX:
         raise _refusal(f"is longer than {TOKEN_BYTES_MAX} bytes", "ask for one with fewer claims")
     try:
