@@ -171,10 +171,10 @@ class Delta:
 
     @property
     def is_its_own(self) -> bool:
-        """Whether this header is the one that the id is of.
+        """Whether the header hashes to the delta's id.
 
-        Stores keep runs as they travel, where what a header says of a body follows from the body:
-        both are others once a disk changed the body, and fit each other.
+        A stored run derives each header's commitment from the body. After disk damage to a body,
+        header and body still match each other, so only this check finds the damage.
         """
         return DeltaId(Header.id_of(self.header_bytes)) == self.id
 

@@ -217,7 +217,7 @@ def test_a_new_identity_with_an_invalid_key_is_refused(tmp_path: Path) -> None:
 def test_an_impostor_that_answers_with_junk_does_not_block_the_issuer(
     tmp_path: Path, junk: tuple[bytes, ...] | None
 ) -> None:
-    """None stands for the requested record with an unauthorised signature."""
+    """If `junk` is None, the impostor sends the requested record with an unauthorised signature."""
     home = laptop(tmp_path)
 
     async def main() -> None:
@@ -336,7 +336,7 @@ def test_a_replayed_enrolment_request_gets_no_new_record(tmp_path: Path) -> None
     run(main)
 
 
-def test_a_stream_closes_when_the_peers_record_ends(tmp_path: Path, skew: Skew) -> None:
+def test_a_stream_closes_when_the_peers_record_expires(tmp_path: Path, skew: Skew) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     homes = [realm.member(org) for org in ("acme", "bell")]
 

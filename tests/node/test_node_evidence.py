@@ -174,7 +174,7 @@ async def bad_disputes_are_refused(acme, bell, corp):
         await acme.confirm(id=await acme.write("kg_invalidate", id=secret))
 
 
-def test_states_disputes_and_corrections(tmp_path):
+def test_recall_shows_invalidations_disputes_and_corrections(tmp_path):
     check(
         tmp_path,
         a_correction_comes_with_the_fact,
@@ -250,7 +250,7 @@ async def a_flood_of_children_leaves_room_for_others(acme, bell, corp):
     assert honest in column((await acme.get(id=root))["cited_by"], "id")
 
 
-def test_retractions_reach_what_was_built_on_them(tmp_path):
+def test_a_retraction_flags_the_memories_that_depend_on_it(tmp_path):
     check(
         tmp_path,
         a_retraction_reaches_a_decision,
@@ -382,7 +382,7 @@ async def reads_outlast_the_graph_index(acme, bell, corp):
     assert "disk full" in (await corp.get(id=id))["evidence_incomplete"]
 
 
-def test_watching(tmp_path):
+def test_watches_report_only_relevant_events_and_reads_survive_a_graph_index_failure(tmp_path):
     check(tmp_path, a_watch_hears_only_what_is_relevant, reads_outlast_the_graph_index)
 
 
@@ -444,7 +444,7 @@ async def private_ids_stay_with_their_holders(acme, bell, corp):
     assert secret.encode() not in b"".join(seen)
 
 
-def test_evidence_with_reach_federation(tmp_path, monkeypatch):
+def test_federated_queries_gather_evidence_without_leaking_private_ids(tmp_path, monkeypatch):
     # A holder loads its model for its first answer, which takes seconds on a busy machine.
     monkeypatch.setattr("hive.api.graph.watching.REMOTE_TIMEOUT_S", FAR["timeout_s"])
     cases = evidence_is_gathered_from_other_holders, private_ids_stay_with_their_holders

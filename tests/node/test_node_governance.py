@@ -13,7 +13,7 @@ ORGS = ("acme", "bell", "corp")
 
 
 @pytest.mark.slow
-def test_a_released_federation_enables_governance_and_restarts_each_voter(
+def test_a_federation_from_an_earlier_release_enables_governance_and_restarts_each_voter(
     release, tmp_path, monkeypatch
 ):
     def call(org, operation, **arguments):
@@ -39,7 +39,7 @@ def test_a_released_federation_enables_governance_and_restarts_each_voter(
         nodes.start("bell")
         nodes.start("corp", release)
 
-        # Two of three holders enable the log while corp still runs the release.
+        # Two of three root holders enable the log while corp runs the earlier release.
         enable = "governance enable --home acme --voter"
         eventually(lambda: "upgrade it" in typed(f"{enable} corp-1").stderr)
         done(f"{enable} acme-1 -o draft")

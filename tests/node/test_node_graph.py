@@ -28,7 +28,7 @@ def objects(answer):
     return [each["object"] for each in answer["links"]]
 
 
-def test_two_organisations_agree_and_cannot_rewrite_each_other(tmp_path):
+def test_two_organisations_see_the_same_graph_and_cannot_change_each_others_links(tmp_path):
     realm = found(tmp_path, ("acme", "bell"))
 
     async def main():
@@ -72,7 +72,7 @@ def test_two_organisations_agree_and_cannot_rewrite_each_other(tmp_path):
     run(main)
 
 
-def test_an_agent_never_crosses_what_it_may_not_read(tmp_path):
+def test_graph_traversal_never_passes_through_links_that_the_agent_may_not_read(tmp_path):
     home = found(tmp_path, ("acme",)).member("acme")
     residency = ("acme/board=eu-west",)
 

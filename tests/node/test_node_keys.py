@@ -103,7 +103,7 @@ def test_a_late_joiner_asks_for_no_expired_body(tmp_path):
     run(main)
 
 
-def test_deadlines_survive_a_restart_and_follow_the_current_version(tmp_path, skew, monkeypatch):
+def test_expiry_times_survive_a_restart_and_follow_the_current_version(tmp_path, skew, monkeypatch):
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     home, ids = Home(tmp_path / "home"), {}
 
@@ -113,7 +113,7 @@ def test_deadlines_survive_a_restart_and_follow_the_current_version(tmp_path, sk
             ids["brief"] = await put(node, "brief secret", "a", ttl_s=3_600)
             ids["early"] = await put(node, "early", "b", ttl_s=3_600)
             ids["renewed"] = await put(node, "renewed", "b", ttl_s=86_400)
-            # An agent that may not forget gets past the API's check; the holder's check remains.
+            # Bypass the API's check of the right to forget, to test the check at expiry.
             grants = [{"prefix": "commons", "actions": ["remember", "recall", "supersede"]}]
             await node.call("agent_issue", name="editor", capabilities=grants)
             ids["kept"] = await put(node, "kept", "c")

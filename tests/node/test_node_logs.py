@@ -1,4 +1,4 @@
-"""The node's log folds repeated lines and nothing else."""
+"""The node's log suppresses repeated lines, and only those."""
 
 from __future__ import annotations
 

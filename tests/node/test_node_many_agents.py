@@ -112,7 +112,9 @@ def test_a_stored_record_is_verified_before_it_is_loaded(tmp_path):
     on_node(populated(tmp_path, 1, 1), act)
 
 
-def test_the_daily_limit_counts_stored_records_and_grows_with_members(tmp_path, monkeypatch):
+def test_the_daily_issuance_limit_counts_stored_records_and_grows_with_members(
+    tmp_path, monkeypatch
+):
     async def act(one):
         config = rate_limit.IssuanceLimitConfig(org_count_max=16)
         limit = rate_limit.IssuanceLimit(one.node.peer.core.trust, config)
@@ -127,7 +129,9 @@ def test_the_daily_limit_counts_stored_records_and_grows_with_members(tmp_path, 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("fixture", ["release", "previous_release"])
-def test_records_that_a_release_adds_to_an_indexed_store_are_found(tmp_path, request, fixture):
+def test_records_that_an_earlier_release_adds_to_an_indexed_store_are_found(
+    tmp_path, request, fixture
+):
     home = populated(tmp_path, 2, 1)
     request.getfixturevalue(fixture).hive(f"agent issue later --home {home.path}")
 

@@ -1,4 +1,4 @@
-"""The cache of recalled memories never outlives an erasure, and never hides what is new."""
+"""The cache of recalled memories drops erased memories and never hides new evidence."""
 
 import pytest
 from node_world import living, run

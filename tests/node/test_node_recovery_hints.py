@@ -148,7 +148,9 @@ def test_the_founder_recovers_from_a_lost_disk(
 
 
 @pytest.mark.slow
-def test_a_rebuild_names_the_agents_that_no_peer_knew(laptop: Home, start: Start) -> None:
+def test_a_store_rebuild_lists_the_agents_that_it_could_not_recover_from_peers(
+    laptop: Home, start: Start
+) -> None:
     founder = start(laptop)
     b = joined(laptop, "b")
     peer = start(b)
@@ -181,7 +183,7 @@ def test_another_node_recovers_from_a_lost_disk(laptop: Home, start: Start) -> N
     assert ask(b, "status")["node"]["label"][2:] in ask(laptop, "revoke", "b", "--yes")["subject"]
 
 
-# Alone.
+# Without peers.
 
 
 def test_an_emptied_store_without_peers_is_restored_from_a_backup(laptop: Home) -> None:
@@ -192,7 +194,7 @@ def test_an_emptied_store_without_peers_is_restored_from_a_backup(laptop: Home) 
     require_working(laptop)
 
 
-def test_a_damaged_entry_without_peers_is_taken_from_a_backup_or_given_up(laptop: Home) -> None:
+def test_without_peers_a_damaged_entry_is_restored_from_a_backup_or_forgotten(laptop: Home) -> None:
     ask(laptop, "backup", backup := laptop.path.with_name("backup"))
     lost = remember(laptop, "only here")
     with disk_of(laptop) as disk:
@@ -306,7 +308,7 @@ def test_a_damaged_ssh_agent_key_file_is_written_again(
 
 
 @pytest.mark.usefixtures("ssh_keys")
-def test_renamed_and_copied_key_files_are_put_right(laptop: Home) -> None:
+def test_errors_say_how_to_fix_renamed_and_duplicated_key_files(laptop: Home) -> None:
     for name in ("node.key", "agent-me.key", "agent-scribe.outside"):
         file = laptop.keys / name
         wrong = file.rename(file.with_stem("old"))

@@ -167,7 +167,7 @@ def test_repair_replaces_what_is_damaged(pair: Pair, damage: Callable[..., Any])
     run(main)
 
 
-def test_a_node_repairs_damage_unasked(pair: Pair) -> None:
+def test_a_node_repairs_damage_automatically(pair: Pair) -> None:
     with disk_of(pair.b) as disk:
         _entries(disk, pair.ids)
 

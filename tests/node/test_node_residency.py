@@ -86,7 +86,7 @@ def test_neither_bytes_nor_ids_reach_a_node_of_another_region(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
-def test_a_memory_that_may_travel_further_than_its_parent_cites_a_blinded_id(
+def test_a_memory_cites_a_blinded_id_if_its_parent_is_restricted_to_fewer_regions(
     is_twin: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_twin:

@@ -1,4 +1,4 @@
-"""Reports agree with the write path, and a write under a wrong clock does not block a node."""
+"""Status reports predict write refusals, and a write under a wrong clock does not block a node."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def adopt(laptop: Laptop, namespace: str, rules: str) -> None:
 
 
 async def agreed_refusal(node: Living) -> Refused:
-    """The refusal of a write, which every report must have predicted."""
+    """Returns the refusal of a write, after checking that every status report predicted it."""
     doctor, status = await node.call("doctor"), await node.call("status")
     assert not (await node.call("capabilities"))["can_write"]
     with pytest.raises(Refused) as caught:
@@ -47,7 +47,7 @@ async def agreed_refusal(node: Living) -> Refused:
 
 
 @pytest.mark.parametrize(("days", "has_policy"), [(60, False), (60, True), (500, False)])
-def test_a_laptop_resumes_after_a_write_in_the_future(
+def test_a_laptop_can_resume_writing_after_a_write_dated_in_the_future(
     laptop: Laptop, skew: Skew, days: int, has_policy: bool
 ) -> None:
     before = laptop.ask("remember", "otters before")
@@ -120,7 +120,7 @@ def test_peers_get_new_writes_now_and_future_ones_at_their_date(laptop: Laptop, 
     assert Laptop(homes[1].path).ask("import", bundle)["admitted"] == 1
 
 
-def test_a_home_made_in_the_future_can_be_exported(tmp_path: Path, skew: Skew) -> None:
+def test_a_home_created_with_its_clock_ahead_can_be_exported(tmp_path: Path, skew: Skew) -> None:
     old, new, file = Laptop(tmp_path / "old"), Laptop(tmp_path / "new"), str(tmp_path / "all.jsonl")
     skew.ms = 60 * DAY_MS
     old.ask("init")
@@ -153,7 +153,7 @@ def test_reports_predict_the_refusal_of_a_policy(laptop: Laptop, rules: str, rea
     run(main)
 
 
-def test_not_fresh_names_the_nodes(tmp_path: Path) -> None:
+def test_a_freshness_refusal_names_the_unreachable_issuer_nodes(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     acme, bell = realm.member("acme"), realm.member("bell")
 

@@ -9,7 +9,7 @@ def test_frequent_refills_lose_no_fraction_of_a_token():
     assert sum(bucket.take(now_us) for now_us in range(0, 10 * SECOND_US + 1, 1_000)) == 2 + 30
 
 
-def test_a_refused_take_spends_nothing_and_succeeds_at_ready_at():
+def test_a_refused_take_spends_nothing_and_succeeds_at_the_predicted_time():
     bucket = TokenBucket(Rate.of(3, burst=5))
     assert bucket.take(0, 4)
     at = bucket.ready_at(2)

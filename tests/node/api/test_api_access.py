@@ -184,7 +184,7 @@ def test_a_cursor_survives_a_restart_but_serves_only_its_caller(home):
         hive.changes(cursor=cursor)
 
 
-def test_another_organisation_reads_versions_but_cannot_amend_them(tmp_path):
+def test_another_organisation_can_read_a_memory_but_cannot_update_or_forget_it(tmp_path):
     realm = found(tmp_path, ("acme", "bell"))
 
     async def main():

@@ -94,7 +94,7 @@ def test_a_hung_node_is_an_error(node, monkeypatch, patience_s):
         node.signal(signal.SIGCONT)
 
 
-def test_async_client_opens_the_store_or_follows_a_restarting_node(tmp_path, start):
+def test_the_async_client_works_embedded_and_reconnects_after_a_node_restart(tmp_path, start):
     home = Home(tmp_path / "home")
     initialise(home.path, listen="127.0.0.1:0")
 
@@ -164,7 +164,7 @@ def test_bad_url_settings_raise_a_hive_error(url, options, error):
 
 
 @pytest.mark.slow
-def test_a_released_node_rejects_a_restricted_client(released_federation, release):
+def test_a_node_of_an_earlier_release_rejects_a_restricted_client(released_federation, release):
     released_federation.start("acme", release)
     home = released_federation.home("acme")
     with connect(home, opens_store=False) as hive:

@@ -1,4 +1,4 @@
-"""Cut-off deltas through the operations: what is kept, restored and erased (P17)."""
+"""The operations on deltas that a revocation cut off: listing, restoring and erasing (P17)."""
 
 from contextlib import asynccontextmanager
 
@@ -30,7 +30,7 @@ def home(tmp_path):
 
 
 class Scene:
-    """A node with the agent `scribe`, whose writes since `mark` a revocation cuts off."""
+    """A node with the agent `scribe`. `cut` revokes it, and hides its writes since `mark`."""
 
     def __init__(self, one):
         self.one, self.node, self.call, self.seal = one, one.node, one.call, []
@@ -81,7 +81,7 @@ async def scene_in(home):
         yield Scene(one)
 
 
-def test_a_restore_keeps_content_dates_versions_and_links_and_happens_once(home):
+def test_a_restore_is_idempotent_and_keeps_content_dates_versions_and_links(home):
     async def main():
         async with scene_in(home) as scene:
             sealed = await scene.write(text="ferry at six")
@@ -131,7 +131,7 @@ def test_a_restore_keeps_content_dates_versions_and_links_and_happens_once(home)
     run(main)
 
 
-def test_a_cut_off_source_flags_a_decision_until_it_is_restored(home):
+def test_a_decision_is_flagged_while_its_source_is_cut_off(home):
     async def main():
         async with scene_in(home) as scene:
             author, source = scene.scribe.inception.hex(), await scene.write(text="ice is thick")
@@ -171,7 +171,7 @@ def test_a_restore_does_not_replace_a_newer_version(home):
     run(main)
 
 
-def test_every_kind_of_forget_reaches_what_was_cut_off(home):
+def test_every_kind_of_forget_erases_cut_off_deltas_too(home):
     async def main():
         async with scene_in(home) as scene:
             sealed = await scene.write(text="amber first")
@@ -205,8 +205,8 @@ def test_every_kind_of_forget_reaches_what_was_cut_off(home):
     run(main)
 
 
-def test_a_forget_that_names_only_one_of_original_and_copy_erases_both(home):
-    """As from a node that has not seen the restore, or never held the original."""
+def test_forgetting_either_an_original_or_its_restored_copy_erases_both(home):
+    """A forget names only one of them if its node has not seen the restore or the original."""
 
     async def main():
         async with scene_in(home) as scene:
@@ -224,7 +224,7 @@ def test_a_forget_that_names_only_one_of_original_and_copy_erases_both(home):
     run(main)
 
 
-def test_a_drop_spares_other_versions_and_restored_copies(home):
+def test_dropping_a_cut_off_delta_keeps_other_versions_and_restored_copies(home):
     async def main():
         async with scene_in(home) as scene:
             sealed = await scene.write(text="amber first")
@@ -255,7 +255,7 @@ def test_a_drop_spares_other_versions_and_restored_copies(home):
     run(main)
 
 
-def test_retention_counts_from_the_original_and_the_keep_period_ends(home, skew):
+def test_a_restore_does_not_extend_retention_and_cut_off_deltas_expire(home, skew):
     space = home.settings().namespace
     configure(home, f'retention = ["{space}/short=1"]\ncut_off_keep_s = {2 * 86_400}')
 

@@ -1,4 +1,4 @@
-"""Declarations, their schemas, the clients' types and the encodings agree with each other."""
+"""Operation declarations, their schemas, the clients' types and the encodings agree."""
 
 import json
 from typing import get_args, get_type_hints
@@ -56,7 +56,7 @@ def test_errors_survive_encoding(encode):
         assert (type(copy), str(copy), vars(copy)) == (type(error), str(error), vars(error))
 
 
-def test_released_clients_get_an_error_type_that_they_know():
+def test_clients_of_earlier_releases_get_an_error_type_that_they_know():
     assert to_plain(NotFound("m"))["type"] == "StateError"
 
 

@@ -105,7 +105,7 @@ def test_forget_by_key_is_an_atomic_pop(hive, at):
     assert hive.remember("three", key="k", if_absent=True, **at)["supersedes"] is None
 
 
-def test_keys_outlast_the_search_index(hive, at, monkeypatch):
+def test_keyed_writes_and_forgets_work_while_the_search_index_is_broken(hive, at, monkeypatch):
     async def broken(*arguments, **options):
         raise StoreError("the index is full")
 
@@ -136,7 +136,7 @@ def test_a_bad_write_stores_nothing(hive, at, wrong):
     assert hive.list(**at)["memories"] == []
 
 
-def test_a_batch_is_checked_whole_and_can_be_repeated(hive, at):
+def test_a_batch_is_rejected_as_a_whole_and_is_idempotent_with_once(hive, at):
     items = [
         {"text": "plain"},
         {"text": "plain"},
@@ -154,7 +154,7 @@ def test_a_batch_is_checked_whole_and_can_be_repeated(hive, at):
     assert len(hive.list(include_superseded=True, **at)["memories"]) == 4
 
 
-def test_once_stores_again_what_an_update_replaced(hive, at):
+def test_deduplication_ignores_a_text_that_an_update_replaced(hive, at):
     hive.update(hive.remember("A", once=True, **at)["id"], text="B")
     hive.remember("A", once=True, **at)
     assert texts(hive.list(**at)) == ["A", "B"]
@@ -178,7 +178,7 @@ def test_where_filters_reads_and_forgets_by_the_current_version(hive, at):
         hive.forget_matching(where={})
 
 
-def test_unindexed_and_verbatim_memories(hive, at):
+def test_unindexed_memories_are_not_searched_and_verbatim_text_is_kept_exactly(hive, at):
     hive.remember("otter", indexed=False, tags=["otter"], key="hidden", **at)
     for text in ("", " \n", "cafe\u0301"):
         id = hive.remember(text, verbatim=True, key="file", **at)["id"]
@@ -189,7 +189,7 @@ def test_unindexed_and_verbatim_memories(hive, at):
     assert texts(hive.search("otter", **at)) == ["otter"]
 
 
-def test_any_id_scopes_memories(hive, at):
+def test_any_string_works_as_a_scope_id(hive, at):
     users = ["alice", "Alice", "ann@example.org", "auth0|123", "alice/x", "x" * 500, "x" * 501]
     ids = [hive.remember(user, key="name", scope_id=user, **at)["id"] for user in users]
     for user in users:
@@ -214,7 +214,7 @@ def test_times_may_be_datetimes_or_iso_text(hive, at):
     assert texts(hive.list(since=moment, until=datetime(2020, 1, 2, tzinfo=UTC), **at)) == ["x"]
 
 
-def test_only_a_new_text_moves_the_creation_date(hive, at):
+def test_an_update_changes_the_creation_date_only_if_it_changes_the_text(hive, at):
     first = hive.get(hive.remember("x", **at)["id"])
     for tag in "ab":
         hive.update(first["id"], tags=[tag])
@@ -223,7 +223,7 @@ def test_only_a_new_text_moves_the_creation_date(hive, at):
     assert hive.get(first["id"])["created_at_ms"] == rewritten["hlc_ms"]
 
 
-def test_an_expiry_needs_the_right_to_forget_earlier_versions(hive, at):
+def test_setting_an_expiry_needs_the_right_to_forget_earlier_versions(hive, at):
     grants = [{"prefix": "home", "actions": ["remember", "recall", "supersede"]}]
     hive.agent_issue(name="editor", capabilities=grants)
     id = hive.remember("keep", key="k", **at)["id"]

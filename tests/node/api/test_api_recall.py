@@ -32,7 +32,7 @@ def texts(memories):
     return [each["text"] for each in memories]
 
 
-def test_copies_fold_and_agents_of_one_organisation_count_once(hive, space):
+def test_identical_memories_give_one_hit_and_one_organisation_corroborates_once(hive, space):
     hive.agent_issue(name="second")
     fact, other = "The printer is on floor two", "The printer needs new toner every month"
     ids = hive.remember_many([{"text": fact}] * 11, namespace=space)
@@ -53,7 +53,7 @@ def test_copies_fold_and_agents_of_one_organisation_count_once(hive, space):
     assert (hit["id"], hit["copy_count"]) == (ids[1], 10)
 
 
-def test_ended_and_invalidated_memories_follow_the_current_one(hive, space):
+def test_ended_and_invalidated_memories_rank_below_the_current_one(hive, space):
     hive.remember(new := "After the repair the yard gate opens with code 9022", namespace=space)
     hive.remember("The gate code is 4711", namespace=space, valid_until_ms=ms("2023-06-01"))
     hive.call("kg_invalidate", id=hive.remember("The gate code is 1234", namespace=space)["id"])
@@ -72,7 +72,7 @@ def test_the_result_says_when_nothing_matches_strongly(hive, space):
         assert answer["match"] == answer["hits"][0]["match"] == match
 
 
-def test_dates_are_reported_and_counted_from_as_of(hive, space):
+def test_dates_in_a_query_are_reported_and_relative_ones_are_based_on_as_of(hive, space):
     hive.remember(may := "We shipped the scanner", namespace=space, created_at_ms=ms("2023-05-20"))
     answer = hive.recall(
         "What happened in May 2023?", prefix=space, since="2023-05", until="2023-05"
@@ -84,7 +84,7 @@ def test_dates_are_reported_and_counted_from_as_of(hive, space):
     assert read["since_ms"] == ms("2024-02-29")
 
 
-def test_a_period_is_whole_on_reads_and_a_forget_never_widens(hive, space):
+def test_until_includes_the_whole_named_day_for_reads_but_not_for_forgets(hive, space):
     times = ("2023-05-19T23:59:59", "2023-05-20T00:00:00", "2023-05-20T23:59:59", "2023-06-01")
     hive.remember_many([{"text": x, "created_at_ms": ms(x)} for x in times], namespace=space)
 

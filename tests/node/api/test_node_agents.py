@@ -192,7 +192,7 @@ def test_a_node_with_issue_agent_manages_agents_within_its_own_rights(
 def test_a_revoked_agent_key_is_not_renewed_by_another_signer(
     tmp_path: Path,
 ) -> None:
-    """A node may revoke only its own agents, so only that node may renew them."""
+    """Only the node that issued an agent may renew it, or the agent could escape revocation."""
     realm = found(tmp_path, ("acme",))
 
     async def main() -> None:

@@ -36,7 +36,7 @@ async def unspeakable(call: object) -> dict[str, Any]:
     return {"value": object()}
 
 
-def test_a_defect_in_a_verb_is_told_and_logged_and_the_node_goes_on(
+def test_a_bug_in_an_operation_is_reported_and_logged_and_the_node_keeps_running(
     tmp_path: Path, monkeypatch
 ) -> None:
     for handler in (defective, unspeakable):
@@ -74,7 +74,7 @@ def test_an_internal_error_is_reported_as_the_nodes_fault(
     assert (type(told), str(told), told.hint) == (heard, "it did not serve", "wait")
 
 
-def test_a_refusal_in_a_worker_process_reaches_its_parent() -> None:
+def test_a_refusal_survives_pickling() -> None:
     refused = Refused("not_covered", 5, detail="acme/pumps", hint="ask acme")
     told = pickle.loads(pickle.dumps(refused))
     assert (type(told), str(told), vars(told)) == (Refused, str(refused), vars(refused))

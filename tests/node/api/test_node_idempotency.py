@@ -1,4 +1,4 @@
-"""A write that is repeated after a lost answer gives one memory if it asks for `once`."""
+"""With `once`, a write that is repeated after a lost answer creates only one memory."""
 
 from __future__ import annotations
 

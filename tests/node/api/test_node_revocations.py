@@ -110,7 +110,7 @@ def test_doctor_explains_every_refusal_except_duplicates(tmp_path: Path) -> None
 
 
 def test_the_issuer_refuses_keys_of_another_organisation(tmp_path: Path) -> None:
-    """Attack: who has valid keys of bell asks acme's service to sign for them."""
+    """An attacker with valid keys of bell asks acme's issuer to renew them."""
     realm = found(tmp_path, ("acme", "bell"))
 
     async def main() -> None:
@@ -145,7 +145,7 @@ def test_the_issuer_refuses_keys_of_another_organisation(tmp_path: Path) -> None
 def test_foreign_revocations_of_a_local_agent_do_not_crash_the_node(
     tmp_path: Path,
 ) -> None:
-    """Each is compared with the agent's logs, also with writes whose receipt is being signed."""
+    """The node checks each revocation against the agent's logs, including writes in progress."""
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
 
     async def main() -> None:

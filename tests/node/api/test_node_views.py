@@ -28,7 +28,7 @@ class Counted(MemoryStore):
 def test_a_namespace_too_large_for_one_bundle_is_exported_in_parts(
     bound: str, most: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Loading it whole could exhaust the node's memory."""
+    """Loading the whole namespace could exhaust the node's memory."""
     store = Counted()
     logs = [chain_of(60, pen(author), together=60) for author in ("ann", "bob", "carl", "dora")]
     store.apply([write for log in logs for write in put(log)])

@@ -33,7 +33,7 @@ from hive.trust.records import DAY_MS, ROOT_LIFE_MS
 
 SECRET = b"the backup's own passphrase"
 HALF_A_ROOT_MS = ROOT_LIFE_MS // 2 + DAY_MS
-"""The age at which a personal home renews its root."""
+"""The age at which a personal home renews its root record."""
 
 
 def move_to_free_port(home: Home) -> None:
@@ -44,7 +44,7 @@ def move_to_free_port(home: Home) -> None:
 
 
 def clone(home: Home, name: str) -> Home:
-    """`cp -r`, and another port."""
+    """Copies a home like `cp -r`, and gives the copy another port."""
     copy = Home(home.path.with_name(name))
     shutil.copytree(home.path, copy.path, ignore=shutil.ignore_patterns("*.sock"))
     move_to_free_port(copy)
@@ -106,7 +106,7 @@ def _take_agent(original: Home, other: Home) -> None:
     other.open_keyring(None).recover(file, SECRET)
 
 
-def test_a_clone_of_the_issuers_home_gets_its_own_identity_and_the_original_goes_on(
+def test_a_clone_of_the_issuers_home_gets_a_new_identity_and_the_original_keeps_its_own(
     tmp_path: Path,
 ) -> None:
     realm = found(tmp_path, ("acme", "bell"))
@@ -172,7 +172,7 @@ def test_a_clone_of_a_member_stays_offline_until_the_issuer_enrols_it(
     run(main)
 
 
-def test_an_original_that_restarts_does_not_take_its_clones_record_for_its_own(
+def test_an_original_and_its_clones_have_distinct_identities(
     tmp_path: Path,
 ) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
@@ -189,7 +189,7 @@ def test_an_original_that_restarts_does_not_take_its_clones_record_for_its_own(
         assert hive.status()["node"]["peer"] in seen
 
 
-def test_a_restored_backup_starts_new_logs_where_the_original_wrote_more(tmp_path: Path) -> None:
+def test_a_node_restored_from_an_outdated_backup_starts_new_logs(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     acme, bell = realm.member("acme"), realm.member("bell")
 

@@ -1,4 +1,4 @@
-"""Revoking a node ends the identities that enrolled from copies of its disk."""
+"""Revoking a node also revokes the identities that enrolled from copies of its disk."""
 
 from __future__ import annotations
 
@@ -60,7 +60,9 @@ def test_copies_of_a_revoked_node_get_no_later_memories(
     assert "enrolled_from_copy" not in findings(a)
 
 
-def test_a_kept_copy_stays_and_one_that_the_revoker_missed_is_ended(tmp_path: Path) -> None:
+def test_a_copy_listed_in_keep_stays_valid_and_a_copy_found_later_is_revoked(
+    tmp_path: Path,
+) -> None:
     home = founded(tmp_path)
 
     async def main() -> None:
@@ -107,7 +109,9 @@ def test_a_restored_node_survives_revoking_its_former_identity(tmp_path: Path) -
     assert shows(copy, remember(copy, "still writable"), "still writable")
 
 
-def test_a_reach_report_labels_a_holder_that_shares_its_name(tmp_path: Path) -> None:
+def test_a_federated_recall_labels_a_holder_that_has_the_same_name_as_the_asking_node(
+    tmp_path: Path,
+) -> None:
     home = founded(tmp_path)
     copy = copied(home, "copy")
 

@@ -146,7 +146,7 @@ def test_only_the_agent_that_calls_is_renewed(home, skew):
     on_node(home, use)
 
 
-def test_a_derived_key_rotates_moves_to_a_file_and_is_revoked(home):
+def test_an_agent_with_a_derived_key_can_be_rotated_moved_to_a_key_file_and_revoked(home):
     async def rotate(one):
         await one.call("agent_issue_many", items=items(3))
         first = await writes(one, "u000")
@@ -191,7 +191,7 @@ def test_idle_agents_are_renewed_after_the_issuer_key_rotates(home):
     on_node(home, rotate)
 
 
-def test_a_lost_table_is_rebuilt_and_a_damaged_one_stops_only_its_agents(home):
+def test_a_lost_agent_table_is_rebuilt_and_a_damaged_one_stops_only_derived_key_agents(home):
     on_node(home, lambda one: one.call("agent_issue_many", items=items(3)))
     (home.path / "agents.sqlite").write_bytes(b"garbage" * 999)
 

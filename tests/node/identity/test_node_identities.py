@@ -126,7 +126,7 @@ def test_a_running_node_can_write_after_its_clock_was_ahead_and_is_corrected(
 def test_a_laptop_created_with_its_clock_ahead_works_once_that_time_is_reached(
     tmp_path: Path, skew: Skew
 ) -> None:
-    """All its records start in the future, so no successor root may end them earlier."""
+    """All its records start in the future, so it must not replace its root with an earlier one."""
     skew.ms = 400 * 24 * HOUR_MS
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     skew.ms = 0
@@ -138,10 +138,10 @@ def test_a_laptop_created_with_its_clock_ahead_works_once_that_time_is_reached(
         assert hive.remember("in time")["sequence"] == 1
 
 
-def test_a_laptop_keeps_writing_when_real_time_reaches_its_former_wrong_time(
+def test_a_laptop_keeps_writing_when_it_reaches_the_date_that_its_wrong_clock_showed(
     tmp_path: Path, skew: Skew
 ) -> None:
-    """The records renewed then descend from a superseded root, so they never become valid."""
+    """Records renewed under the wrong clock descend from a replaced root and never become valid."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     skew.ms = 365 * 24 * HOUR_MS
     with connect(tmp_path / "home") as hive:
@@ -156,7 +156,7 @@ def test_a_laptop_keeps_writing_when_real_time_reaches_its_former_wrong_time(
 def test_a_peer_that_never_saw_the_future_root_verifies_a_laptop_with_a_corrected_clock(
     tmp_path: Path, skew: Skew
 ) -> None:
-    """This matters most for its other nodes, which admit no record that is not valid yet."""
+    """The laptop's other nodes depend on this, because they reject records dated in the future."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     for days in (365, 1, 100, 700, 300, 301):
         skew.ms = days * 24 * HOUR_MS
@@ -308,7 +308,7 @@ def test_the_issuer_renews_a_member_even_after_its_record_expired(
     run(after)
 
 
-def test_a_rotated_node_key_keeps_streams_and_logs_going(tmp_path: Path) -> None:
+def test_streams_and_logs_continue_after_a_node_key_rotation(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     homes = [realm.member(org) for org in ("acme", "bell")]
 

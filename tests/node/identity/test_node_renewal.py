@@ -61,7 +61,7 @@ async def renew(node: Living, realm: Realm) -> None:
     assert answer == {"outcomes": ["admitted"], "new": 1}
 
 
-def test_doctor_warns_and_a_renewed_issuer_revives_its_node_at_once(
+def test_doctor_warns_of_an_expiring_issuer_and_renewing_it_takes_effect_at_once(
     tmp_path: Path, skew: Skew
 ) -> None:
     realm = found(tmp_path, ("acme",))
@@ -148,7 +148,7 @@ def test_an_issuer_renewed_with_a_future_date_is_renewed_again(tmp_path: Path, s
         run(main)
 
 
-def test_records_are_renewed_with_an_issuer_that_expires_before_them(
+def test_renewing_an_expiring_issuer_also_extends_the_validity_of_its_node(
     tmp_path: Path, skew: Skew
 ) -> None:
     realm = found(tmp_path, ("acme",))
@@ -281,7 +281,7 @@ def _streams(node: Living) -> list[RecordId]:
 def test_a_laptop_that_slept_for_a_day_writes_again_within_seconds(
     tmp_path: Path, skew: Skew
 ) -> None:
-    """Its records ended meanwhile, and renewal looks at them once a minute."""
+    """Its records expired meanwhile, and the regular renewal check runs only once a minute."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
 
     async def main() -> None:
@@ -303,7 +303,7 @@ def test_a_laptop_that_slept_for_a_day_writes_again_within_seconds(
 
 
 def test_renewal_does_not_scan_the_records_of_other_nodes(tmp_path: Path) -> None:
-    """They grow by two per agent and day, and renewal runs every minute."""
+    """There are two more records per agent every day, and renewal runs every minute."""
     realm = found(tmp_path, ("acme", "bell"))
     home, other = realm.member("acme"), realm.member("bell")
     seen: list[str] = []

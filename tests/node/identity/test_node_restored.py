@@ -122,7 +122,7 @@ def test_an_invite_used_after_the_backup_stays_used(tmp_path: Path) -> None:
 def test_a_restored_node_does_not_seal_logs_whose_end_it_may_lack(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A former key was due to be revoked at the time of the backup, and has been since."""
+    """The backup has a pending revocation of a rotated key, which was completed afterwards."""
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
     acme, bell = realm.member("acme"), realm.member("bell")
 

@@ -284,7 +284,7 @@ def test_a_remote_rotation_changes_only_the_keys(tmp_path: Path) -> None:
     run(main)
 
 
-def test_the_revealed_key_revokes_only_the_previous_generation_and_only_once(
+def test_a_newly_rotated_key_can_revoke_only_its_predecessor_and_only_once(
     tmp_path: Path,
 ) -> None:
     async def main() -> None:

@@ -1,4 +1,5 @@
-"""An issuer with a narrow `interest` asks the holders before it seals."""
+"""Before it signs a seal, an issuer that stores only some namespaces asks the holders for the log
+heads that it lacks."""
 
 from dataclasses import replace
 from functools import partial
@@ -37,7 +38,7 @@ def texts(laptop):
 
 
 @pytest.mark.slow
-def test_retiring_an_agent_at_a_narrow_issuer_loses_nothing(launcher, tmp_path):
+def test_retiring_an_agent_loses_no_write_that_the_issuer_does_not_store(launcher, tmp_path):
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
     homes = [realm.member("acme"), realm.member("bell")]
     configure(homes[0], 'interest = ["acme"]')
@@ -92,7 +93,7 @@ def test_retiring_an_agent_at_a_narrow_issuer_loses_nothing(launcher, tmp_path):
         for each in (web, bell):
             eventually(lambda each=each: texts(each) == written, "the clerk's writes are hidden")
 
-        # A "late" write of the scribe is cut off too if it came before the revocation did.
+        # The scribe's "late" write is cut off too if it preceded the revocation.
         kept, dropped = web.ask("cut-off", "list", "--author", "clerk")["entries"]
         assert bell.ask("cut-off", "list")["entries"] == [], "it is not bell's"
         for verb in ("restore", "drop"):
@@ -109,7 +110,7 @@ def test_retiring_an_agent_at_a_narrow_issuer_loses_nothing(launcher, tmp_path):
 
 
 def inflated(page):
-    """The last delta claims a far position, which its signature does not cover."""
+    """Appends a forged delta that reuses the signature of the last genuine one."""
 
     def lie(last):
         delta = parse_delta_untrusted(last)
@@ -122,11 +123,13 @@ def inflated(page):
 
 
 def gapped(page):
-    """Genuine heads without the headers that lead to them, as a thief would sign for the future."""
+    """Omits the headers that link each head to its log, like a thief who signs future positions."""
     return replace(page, tails=tuple(((), last) for _, last in page.tails), has_more=False)
 
 
-def test_only_what_holders_prove_or_witness_is_sealed(tmp_path, monkeypatch):
+def test_a_seal_includes_only_log_heads_that_are_verified_or_confirmed_by_a_second_node(
+    tmp_path, monkeypatch
+):
     monkeypatch.setattr(head_collection, "PAGE_HEADER_COUNT", 8)
     realm = found(tmp_path, ("acme",), threshold=1)
     first = realm.member("acme")
@@ -184,7 +187,7 @@ def test_only_what_holders_prove_or_witness_is_sealed(tmp_path, monkeypatch):
         def denying(page):
             return replace(page, tails=(), withheld=(), has_more=False)
 
-        whole = [4, 20]  # a log that is bound to regions is sealed one position after its last
+        whole = [4, 20]  # a region-restricted log is sealed at its length plus one
         assert await sealed(lambda page: page) == (whole, [], 0)
         assert await sealed(boasting) == (whole, [], 3)
         assert await sealed(denying) == ([20], [], 1)

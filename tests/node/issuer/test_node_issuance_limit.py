@@ -100,7 +100,7 @@ def test_without_the_limit_a_stolen_key_is_renewed_for_ever(tmp_path: Path) -> N
     run(main)
 
 
-def test_a_stolen_node_key_does_not_fill_the_quota_with_copies(tmp_path: Path) -> None:
+def test_a_stolen_node_key_gets_only_a_limited_number_of_new_identities(tmp_path: Path) -> None:
     home = laptop(tmp_path)
 
     async def main() -> None:

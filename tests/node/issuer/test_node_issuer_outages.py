@@ -1,4 +1,4 @@
-"""An organisation keeps working while issuers are down: real nodes and sockets, a set clock."""
+"""An organisation keeps working while issuers are down. Real nodes, with an adjustable clock."""
 
 import re
 from base64 import b64encode
@@ -95,7 +95,7 @@ def test_a_standby_renews_nodes_and_agents_and_keeps_them_fresh(tmp_path, skew):
     run(main)
 
 
-def test_local_reads_have_a_bounded_grace_and_writes_have_none(tmp_path, skew):
+def test_an_expired_record_allows_local_reads_for_a_grace_period_but_no_writes(tmp_path, skew):
     async def main():
         _, second = await pair(tmp_path)
         skew.ms = 3 * DAY_MS
@@ -111,7 +111,7 @@ def test_local_reads_have_a_bounded_grace_and_writes_have_none(tmp_path, skew):
 
 
 @pytest.mark.parametrize("name", ["two", "two-agent"])
-def test_a_revocation_missed_while_off_ends_the_grace(tmp_path, skew, name):
+def test_a_revocation_issued_while_the_node_was_offline_ends_its_grace_period(tmp_path, skew, name):
     async def main():
         first, second = await pair(tmp_path)
         skew.ms = 3 * DAY_MS
@@ -124,7 +124,7 @@ def test_a_revocation_missed_while_off_ends_the_grace(tmp_path, skew, name):
     run(main)
 
 
-def test_a_short_lifetime_or_an_expired_issuer_gets_no_grace(tmp_path, skew):
+def test_a_short_lived_agent_or_an_expired_issuer_gets_no_grace_period(tmp_path, skew):
     home = found(tmp_path, ("acme",)).member("acme")
 
     async def main():
@@ -153,7 +153,9 @@ def enrol_bell(realm):
     return realm.member("bell")
 
 
-def test_a_later_organisation_writes_only_privately_and_only_on_its_issuer(tmp_path, skew):
+def test_without_freshness_an_organisation_writes_only_private_data_on_its_issuer_node(
+    tmp_path, skew
+):
     realm = found(tmp_path, ("acme",))
     acme, bell = realm.member("acme"), enrol_bell(realm)
 

@@ -19,7 +19,7 @@ def epoch_of(node):
     return vouched_epoch(core.trust.signed(core.own.record).record)
 
 
-def test_records_carry_the_epoch_and_old_nodes_get_none(tmp_path, skew):
+def test_renewed_records_carry_the_policy_epoch_and_outdated_nodes_must_upgrade(tmp_path, skew):
     done(f"init --org acme --home {tmp_path}/one --listen {address()}")
 
     async def enact(node, name):

@@ -105,7 +105,7 @@ async def until_counted(node: Living, reason: str, before: int) -> None:
 
 
 async def check_aftermath(acme: Living, bell: Living, fair: Delta) -> None:
-    """Checks that log and metrics agree, the sender was charged, and no bad delta spread."""
+    """Checks that log and metrics agree, the sender was penalised, and no bad delta spread."""
     for line in acme.logged("refused"):
         assert line["step"] >= 1
     health = {p["name"]: p["health_permille"] for p in (await acme.call("peers"))["peers"]}

@@ -1,5 +1,5 @@
-"""Idle links close their streams without affecting the protocol. The nodes use real sockets and a
-short idle timeout."""
+"""An idle link *rests*: it closes its stream, without affecting the protocol. The nodes use real
+sockets and a short idle timeout."""
 
 from __future__ import annotations
 

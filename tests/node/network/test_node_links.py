@@ -1,4 +1,4 @@
-"""Links to peers: listening, resting, reopening and retirement."""
+"""Links to peers: listening, reopening and closing. A *resting* link has closed its idle stream."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class End:
         self.own = own = StreamPeer(node, org, RecordId(name * 32))
         self.events: list[ev.Event] = []
         self.others: dict[PeerId, End] = {}
-        """The ends that it can ask for a stream by datagram."""
+        """The other ends, which this one can ask by datagram to open a stream."""
         self.carrier = LoopbackStreams(network, StreamConfig(), (self.host, 1), own)
         self.links = Links(self.carrier, self._post, self._has_room, self._at_desk, CONFIG, dials)
 
@@ -70,14 +70,14 @@ class End:
 
     @property
     def heard(self) -> list[bytes]:
-        """The frames delivered to its peer."""
+        """The frames that this end has received."""
         return [
             each.untrusted_payload for each in self.events if isinstance(each, ev.FrameReceived)
         ]
 
     @property
     def news(self) -> list[type[ev.Event]]:
-        """The link events delivered to its peer."""
+        """The link events that this end has posted."""
         kinds = (ev.StreamOpened, ev.StreamClosed)
         return [type(each) for each in self.events if isinstance(each, kinds)]
 
@@ -132,7 +132,7 @@ def test_a_retired_peer_receives_the_queued_frames_and_no_later_ones() -> None:
 
 
 def at_rest(body: Callable[[End, End], Awaitable[None]]) -> None:
-    """Runs a test in virtual time, with two ends whose link rests."""
+    """Runs a test in virtual time, with two ends whose idle link has closed its stream."""
 
     async def main() -> None:
         async with trio.open_nursery() as nursery:
@@ -274,7 +274,7 @@ async def _only_listens(stream: FrameStream) -> None:
 
 
 @pytest.mark.parametrize("is_dialler", [True, False])
-def test_a_link_that_the_other_end_forgot_starts_anew(is_dialler: bool) -> None:
+def test_a_link_is_reestablished_if_the_other_end_has_lost_its_state(is_dialler: bool) -> None:
     async def body(here: End, there: End) -> None:
         sender, receiver = (here, there) if is_dialler else (there, here)
         receiver.links.close(sender.peer)  # like a restart: the other end is not told
@@ -287,7 +287,7 @@ def test_a_link_that_the_other_end_forgot_starts_anew(is_dialler: bool) -> None:
 
 
 @pytest.mark.parametrize("is_dialler", [True, False])
-def test_a_resting_link_to_a_departed_peer_ends_when_it_is_tried(is_dialler: bool) -> None:
+def test_a_resting_link_to_a_departed_peer_closes_when_reopening_fails(is_dialler: bool) -> None:
     async def body(here: End, there: End) -> None:
         sender, gone = (here, there) if is_dialler else (there, here)
         sender.others.clear()
@@ -308,7 +308,7 @@ def test_a_link_that_rests_too_long_reconnects() -> None:
     at_rest(body)
 
 
-def test_a_resting_link_ends_when_the_peers_record_does() -> None:
+def test_a_resting_link_closes_when_the_peers_record_expires() -> None:
     async def body(here: End, there: End) -> None:
         here.links.close_ended(lambda end: end.inception != there.node)
         there.links.retire(here.peer)

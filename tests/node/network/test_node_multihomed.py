@@ -17,7 +17,7 @@ from hive.transport.source_addresses import UNANSWERED_COUNT_MAX
 ROUTED, SECOND, THIRD = "127.0.0.1", "127.0.0.2", "127.0.0.3"
 
 
-def test_a_node_is_reached_at_an_address_that_the_kernel_would_not_answer_from(tmp_path):
+def test_a_node_is_reachable_at_an_address_that_is_not_its_default_source_address(tmp_path):
     realm = found(tmp_path, ("acme", "bell"))
     acme, bell = realm.member("acme"), realm.member("bell")
     called = f"{SECOND}:{acme.settings().udp_port}"
@@ -36,7 +36,7 @@ def test_a_node_is_reached_at_an_address_that_the_kernel_would_not_answer_from(t
 
 
 class Exchange:
-    """A wildcard carrier, handled as the node does, and a plain socket that calls it."""
+    """A UDP carrier on a wildcard address, driven as in a node, and a plain client socket."""
 
     def __init__(self, wildcard="0.0.0.0", host=ROUTED, family=socket.AF_INET):
         self.carrier = udp.UdpCarrier((wildcard, 0))
@@ -51,7 +51,7 @@ class Exchange:
         return self.caller.recvfrom(8)[1][0]
 
     async def ask(self, *hosts, is_handshake=False):
-        """The source address of each answer."""
+        """Sends a request to each address, and returns the source address of each answer."""
         for host in hosts:
             self.caller.sendto(b"?", (host, self.carrier.address[1]))
         sources = []
@@ -70,7 +70,7 @@ class Exchange:
         self.carrier.close()
 
 
-def test_answers_follow_each_request_and_only_a_handshake_sets_the_lasting_source():
+def test_replies_come_from_the_requested_address_and_only_a_handshake_sets_the_default():
     async def main():
         with closing(Exchange()) as exchange:
             exchange.caller.sendto(bytes(9_000), (THIRD, exchange.carrier.address[1]))  # dropped
@@ -86,7 +86,7 @@ def test_answers_follow_each_request_and_only_a_handshake_sets_the_lasting_sourc
     run(main)
 
 
-def test_ipv6_names_its_source_and_survives_the_loss_of_it(monkeypatch):
+def test_ipv6_sets_the_source_address_and_falls_back_if_it_disappears(monkeypatch):
     async def main():
         with closing(Exchange("::", "::1", socket.AF_INET6)) as exchange:
             assert await exchange.ask("::1", is_handshake=True) == ["::1"]

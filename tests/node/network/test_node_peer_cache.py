@@ -110,7 +110,9 @@ def test_a_hanging_lookup_does_not_delay_the_others_for_long(tmp_path: Path, nam
     assert gathered(names, found, clock) == (("192.0.2.1", 1),)
 
 
-def test_what_a_name_resolves_to_is_bounded_and_numeric(tmp_path: Path, names: Names) -> None:
+def test_dns_results_are_bounded_and_only_numeric_addresses_are_used(
+    tmp_path: Path, names: Names
+) -> None:
     names.known["seed.example"] = ["evil.example", *(f"192.0.2.{n}" for n in range(99))]
     found, _ = made(tmp_path, "seed.example:1")
     assert len(gathered(names, found)) == ADDRESSES_PER_NAME_MAX
@@ -217,7 +219,7 @@ def test_a_node_killed_soon_after_its_first_contact_finds_its_peers_again(tmp_pa
     run(main)
 
 
-def test_doctor_names_a_node_that_reaches_none_of_the_others(tmp_path: Path, skew: Skew) -> None:
+def test_doctor_reports_a_node_that_reaches_none_of_its_peers(tmp_path: Path, skew: Skew) -> None:
     realm = founded(tmp_path, ("acme", "bell"), 1)
 
     async def codes(of: Living) -> list[str]:

@@ -33,7 +33,7 @@ def deltas(frames, receiver):
     return [(each.hops, each.is_aside, delta) for each in pushes for delta in each.envelopes]
 
 
-def test_one_write_to_many_peers_is_no_burst():
+def test_one_write_to_many_peers_is_not_batched():
     batcher, sent = recording()
     for number in range(50):
         batcher.send(number.to_bytes(20), push(b"1"), 0)
@@ -56,7 +56,7 @@ def test_a_burst_is_merged_until_the_writes_pause():
     [b"request", push(b"x", hops=2), push(bytes(HELD_BYTES_MAX))],
     ids=["other", "forwarded", "large"],
 )
-def test_other_frames_neither_wait_nor_overtake(frame):
+def test_other_frames_are_sent_at_once_but_after_the_pending_pushes(frame):
     batcher, sent = bursting()
     batcher.send(ANN, push(b"1"), 1)
     batcher.send(BOB, frame, 2)

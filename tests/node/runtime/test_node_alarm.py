@@ -1,4 +1,4 @@
-"""A sleep ends at the time that was set last, and rescheduling never cancels a ring."""
+"""An alarm wakes its task at the most recently set time, or at once on `ring`."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def test_an_alarm_wakes_its_task_at_the_new_time_or_when_ring_is_called(
 ) -> None:
     async def main() -> float:
         alarm = Alarm()
-        alarm.ring()  # nobody sleeps yet
+        alarm.ring()  # no effect, because no task sleeps yet
         async with trio.open_nursery() as nursery:
             nursery.start_soon(alarm.sleep, 5 * SECOND_US, 0)
             await trio.testing.wait_all_tasks_blocked()

@@ -265,7 +265,7 @@ def test_a_missing_or_damaged_key_file_is_reported(home: Home, name: str) -> Non
         connect(home.path)
     assert name in str(damaged.value)
     path.unlink()
-    if name == "keyring.mark":  # every sealed key repeats its contents
+    if name == "keyring.mark":  # it is rebuilt from any key file
         connect(home.path).close()
         return
     with pytest.raises(HiveError) as missing:
@@ -313,7 +313,7 @@ def test_recall_works_on_a_full_disk_and_the_node_keeps_running(
 
 
 def test_a_corrupted_memory_of_a_batch_is_not_recalled(home: Home) -> None:
-    """A batch is stored as one run, whose headers' commitments are computed from the bodies."""
+    """A batch is stored without its body hashes, which are recomputed from the bodies."""
     with connect(home.path) as hive:
         hive.remember_many([{"text": f"otter {number} pays 100"} for number in range(9)])
     data = home.store / DATA_FILE
@@ -337,7 +337,7 @@ def test_a_corrupted_memory_is_shown_as_damaged_without_its_text(home: Home, cou
 
 
 def change_entry(home: Home, row: int) -> None:
-    """The entry in a row does not decode any more."""
+    """Corrupts the entry in a row so that it no longer decodes."""
     with lmdb.open(str(home.store), map_size=1 << 37, max_dbs=32) as env:
         log = env.open_db(b"log")
         with env.begin(write=True) as txn:

@@ -104,7 +104,7 @@ def test_a_busy_driver_handles_more_events_per_turn_unless_a_client_waits(
             left = []
             while len(driver.inbox):
                 left.append(len(driver.inbox))
-                clock.move(100 * MILLISECOND_US)  # what the other tasks take
+                clock.move(100 * MILLISECOND_US)  # the time that other tasks take
                 await trio.lowlevel.checkpoint()
             assert max(before - after for before, after in pairwise(left)) == most
             nursery.cancel_scope.cancel()
@@ -260,7 +260,7 @@ def test_an_exception_caused_by_a_peer_or_caller_drops_only_that_event() -> None
         run(main)
 
 
-def test_wait_for_writes_includes_cancelled_requests_and_ends(
+def test_wait_for_writes_also_waits_for_the_writes_of_cancelled_requests(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     realm = realm_of(1)

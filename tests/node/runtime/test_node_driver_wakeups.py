@@ -42,7 +42,7 @@ def test_an_exception_in_a_callers_task_stops_the_driver(driver, monkeypatch):
     assert returned
 
 
-def test_the_end_of_a_burst_is_sent_without_a_further_event(driver, monkeypatch):
+def test_the_last_pushes_of_a_burst_are_sent_without_a_further_event(driver, monkeypatch):
     burst = [[SendFrame(bytes(20), Push(1, 0, b"", (b"x",)).to_body())] * 100]
     monkeypatch.setattr(Peer, "handle", lambda *_: burst.pop() if burst else [])
     monkeypatch.setattr(Peer, "deadline", 2**62)

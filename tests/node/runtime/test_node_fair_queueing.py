@@ -85,7 +85,9 @@ def handled(scene, monkeypatch, events, *, is_awaited=True, effects=()):
 
 @pytest.mark.parametrize("count", [1, 64])
 @pytest.mark.parametrize("path", ["direct", "relayed", "fetched"])
-def test_the_pause_after_a_flood_frame_holds_no_other_organisation(scene, monkeypatch, path, count):
+def test_the_pause_after_a_flood_frame_delays_no_other_organisation(
+    scene, monkeypatch, path, count
+):
     payload = scene.frames["corp", count]
     if path == "fetched":
         payload = Deltas(Push.from_body_untrusted(payload).envelopes).to_body()
@@ -94,7 +96,7 @@ def test_the_pause_after_a_flood_frame_holds_no_other_organisation(scene, monkey
     assert handled(scene, monkeypatch, [flood] * 100 + honest) == [flood, *honest]
 
 
-def test_a_flooder_cannot_spend_the_share_of_an_author_whom_it_replays(scene, monkeypatch):
+def test_replaying_an_authors_frames_does_not_use_up_that_authors_share(scene, monkeypatch):
     replay, honest = (
         ev.FrameReceived(peer, scene.frames["acme", 1]) for peer in (scene.corp, scene.bell)
     )
@@ -119,7 +121,7 @@ def test_a_flood_does_not_pile_up_at_the_verifiers(scene, monkeypatch):
     assert len(handled(scene, monkeypatch, flood, is_awaited=False, effects=[verify])) == 2
 
 
-def test_a_relay_is_still_read_and_only_the_flood_that_it_carries_is_dropped(scene):
+def test_only_the_flood_is_dropped_from_a_relay_that_also_carries_honest_frames(scene):
     driver = driver_of(scene)
     flood, honest = (ev.FrameReceived(scene.bell, scene.frames[org, 1]) for org in ("corp", "acme"))
 
@@ -134,7 +136,7 @@ def test_a_relay_is_still_read_and_only_the_flood_that_it_carries_is_dropped(sce
     assert [driver.inbox.take() for _ in range(20)] == [flood, honest] * 10
 
 
-def test_relayed_frames_stay_within_their_stream_and_before_the_end_of_their_reply(scene):
+def test_relayed_frames_are_not_reordered_past_a_stream_close_or_the_end_of_a_reply(scene):
     inbox, relayed = driver_of(scene).inbox, ev.FrameReceived(scene.bell, scene.frames["corp", 1])
     served = ev.FrameReceived(scene.bell, Served(1, 1, 0).to_body())
     for rest in ([served], [ev.StreamClosed(scene.bell), ev.StreamOpened(scene.bell), relayed]):

@@ -136,7 +136,7 @@ def test_a_scrub_reaches_every_local_follower_and_finds_unreported_erasures(stor
     assert (first.scrubbed, second.scrubbed, remote.scrubbed) == ({1, 2, 3, 4}, {1, 2, 3, 4}, None)
 
 
-def test_the_manuals_follower_handles_an_erased_row_and_truncated_last_rows(store):
+def test_the_example_follower_in_the_docs_handles_erased_and_truncated_rows(store):
     page = blocks(ROOT / "docs/architecture.md", "py")
     (code,) = (code for _, code in page if "StoreFollower" in code)
     exec(code, names := {})

@@ -68,7 +68,7 @@ def test_endless_local_events_do_not_starve_peers() -> None:
     assert FrameReceived(HONEST, b"honest") in taken
 
 
-def test_greetings_of_strangers_are_bounded_and_delay_neither_users_nor_peers() -> None:
+def test_handshakes_from_unknown_peers_are_bounded_and_delay_neither_users_nor_peers() -> None:
     """A greeting costs its sender two datagrams, and this node the verification of a chain."""
     inbox = Inbox()
     answer = Greeted(b"answer", Endpoint("192.0.2.1", 7), (b"record",), is_called=True)

@@ -126,7 +126,7 @@ def test_batches_are_small_while_a_client_waits_and_the_backlog_is_still_indexed
     assert max(followed(is_awaited, until_done).fed) == most
 
 
-def test_is_behind_is_set_until_the_backlog_is_short(monkeypatch: Any) -> None:
+def test_the_indexer_reports_that_it_is_behind_until_the_backlog_is_short(monkeypatch: Any) -> None:
     monkeypatch.setattr(indexer, "GIVE_WAY_S", 0)
     told: list[bool] = []
 
@@ -200,7 +200,7 @@ def test_a_crash_loses_little_of_the_hnsw_graphs(tmp_path: Path, monkeypatch: An
 def test_recall_answers_while_the_disk_has_no_room_for_a_snapshot(
     tmp_path: Path, monkeypatch: Any
 ) -> None:
-    """A snapshot needs as much room as the index has, a write next to none."""
+    """A snapshot needs as much disk space as the whole index, whereas a write needs very little."""
     monkeypatch.setattr(indexer, "SAVE_AFTER_ROWS", COUNT // 2)
     store, failures = MemoryStore(), list[str]()
     deltas = chain_of(COUNT)
@@ -219,7 +219,7 @@ def test_recall_answers_while_the_disk_has_no_room_for_a_snapshot(
     assert SearchIndex(tmp_path, StaticEmbedder()).last_row == COUNT
 
 
-def test_followed_row_does_not_block_while_the_index_opens() -> None:
+def test_reading_the_indexers_position_does_not_block_while_the_index_opens() -> None:
     """`hive status` reads it on the event loop, which must not wait for a large index to load."""
     may_open = threading.Event()
     store, projection = MemoryStore(), Counted()
@@ -256,10 +256,10 @@ def test_a_row_written_while_the_indexer_skips_truncated_rows_is_indexed() -> No
     assert projection.last_delta == kept[0].id
 
 
-def test_a_start_removes_only_the_erased_rows_that_the_index_still_has(
+def test_startup_removes_only_the_erased_rows_that_the_index_still_has(
     tmp_path: Path,
 ) -> None:
-    """Without a running node, every command is a start."""
+    """Without a running node, every command pays this startup cost."""
     store, deltas = MemoryStore(), chain_of(9)
     store.apply(put(deltas))
     make = partial(SearchIndex, tmp_path, StaticEmbedder())
@@ -413,7 +413,7 @@ def test_only_quick_queries_run_on_the_event_loop(monkeypatch: Any) -> None:
     trio.run(scenario)
 
 
-def test_a_quick_query_lets_the_event_loop_run_while_a_thread_has_the_index() -> None:
+def test_a_quick_query_does_not_block_the_event_loop_while_a_thread_uses_the_index() -> None:
     entered, may_leave = threading.Event(), threading.Event()
 
     class Slow(SearchIndex):

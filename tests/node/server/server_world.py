@@ -64,7 +64,7 @@ def bearer(token):
 
 
 def http_client(url, token):
-    """Drops idle connections well before the node does, so that no request meets a closing one."""
+    """An HTTP client that closes idle connections before the node does, to avoid a race."""
     limits = httpx2.Limits(keepalive_expiry=KEEP_ALIVE_S)
     return httpx2.Client(
         base_url=url, headers=bearer(token), timeout=120, limits=limits, trust_env=False

@@ -20,7 +20,7 @@ SECONDS = 1_766_000_000
 @pytest.mark.parametrize(
     "value", [SECONDS, SECONDS + 0.5, f" {SECONDS}", f"{SECONDS}.5", 2026, "2026", 20260517, 1]
 )
-def test_a_forget_refuses_on_every_interface(served, name, value):
+def test_a_forget_refuses_ambiguous_times_on_every_interface(served, name, value):
     served.operator.remember("kept", once=True)
     before = served.rows
     with pytest.raises(ConfigError, match="does not guess") as raised:
@@ -45,7 +45,7 @@ def test_a_forget_accepts_unambiguous_times(served, since):
     assert "warnings" not in found
 
 
-def test_other_operations_run_and_warn(served):
+def test_other_operations_accept_ambiguous_times_with_a_warning(served):
     item = {"text": "dated", "created_at_ms": SECONDS}
     for verb, arguments in [
         ("remember", item),

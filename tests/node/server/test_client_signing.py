@@ -1,4 +1,5 @@
-"""An agent that keeps its own key: against a real node, and one that alters what it prepares."""
+"""An agent that keeps its own key, tested against a real node and a mock that tampers with the
+deltas it prepares for signing."""
 
 import base64
 import sqlite3
@@ -297,5 +298,7 @@ def test_a_policy_can_require_that_agents_keep_their_keys(served, agent):
 
 
 @pytest.mark.parametrize(("custody", "protocol"), [("client", RECOVERY), ("vault", AGGREGATES)])
-def test_a_policy_that_requires_client_keys_waits_for_nodes_that_know_them(custody, protocol):
+def test_a_policy_that_requires_client_keys_needs_a_protocol_version_that_supports_them(
+    custody, protocol
+):
     assert document.parse(f'namespace = "a"\ncustody = ["{custody}"]\n').protocol == protocol

@@ -22,7 +22,7 @@ def typed(served):
     return typed
 
 
-def test_the_command_line_shows_every_mark(served, typed):
+def test_the_command_line_shows_disputes_confirmations_and_invalidations(served, typed):
     hive = served.operator
     finding = hive.remember("Winch two lifts nine tonnes")["id"]
     hive.remember("Correction: only six\n  ! forged", parents=[finding])
@@ -53,7 +53,7 @@ def test_the_command_line_shows_every_mark(served, typed):
     assert 'May 2023" as 2023-05-01' in typed("recall", "winch in May 2023")
 
 
-def test_every_interface_disputes_and_hears_of_it(served):
+def test_disputes_can_be_written_and_watched_through_every_interface(served):
     hive = served.operator
     claim = hive.remember("The ballast tank is dry")["id"]
     watch = hive.watch("ballast tank")

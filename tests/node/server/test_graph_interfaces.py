@@ -85,7 +85,7 @@ def test_kg_import_reads_memory_exports(served, run, tmp_path, name, records):
     assert link["relation"] == "caused"
 
 
-def test_invalidate_by_names_needs_exactly_one_link(run):
+def test_invalidating_a_link_by_its_names_needs_exactly_one_match(run):
     run("kg link Bo at Mill --valid-from 2010 --valid-until 2016")
     run("kg link Bo at Mill --valid-from 2015")
     assert "several links" in run("kg invalidate Bo at Mill --valid-until 2015-06", 2)
@@ -109,13 +109,13 @@ def test_memories_take_the_same_times_as_links(run, command):
     assert "not a valid time" in run(f"{command} --as-of 1701010101010", 2)
 
 
-def test_a_list_at_now_can_be_paged(run):
+def test_a_list_of_currently_valid_memories_can_be_paged(run):
     older, _ = (run(f"remember {text} -n home/paged")["id"] for text in "ab")
     line = "list -n home/paged --valid-at now --count 1"
     assert run(f"{line} --cursor {run(line)['cursor']}")["memories"][0]["id"] == older
 
 
-def test_a_large_contradiction_is_marked_as_cut_short(served, run):
+def test_a_large_contradiction_is_marked_as_truncated(served, run):
     links = [{"subject": "hub", "relation": "r", "object": f"n{number}"} for number in range(101)]
     for count in (100, 101):
         served.operator.link_many(links[:count])

@@ -1,4 +1,4 @@
-"""The HTTP API's routes, through the URL clients where they reach."""
+"""The HTTP API's routes, called through the Python clients where possible."""
 
 import json
 import re
@@ -64,7 +64,7 @@ def test_a_token_has_only_its_agents_rights_until_revoked(served):
             hive.list()
 
 
-def test_monitoring(served, monkeypatch):
+def test_metrics_readiness_and_health_endpoints_report_the_nodes_state(served, monkeypatch):
     assert "hive_store_namespaces" in served.http.get("/metrics").text
     assert served.http.get("/readyz", headers=bearer("none")).status_code == 200
     monkeypatch.setattr(type(served.living.node.peer.core.freshness), "is_fresh", lambda *_: False)
@@ -120,14 +120,14 @@ def test_concurrent_retries_write_once(served):
     assert keyed(served, "a", token=served.token_of("other"), text="once").json()["id"] != id
 
 
-def test_a_key_is_free_after_a_refusal_or_eviction(served, monkeypatch):
+def test_an_idempotency_key_can_be_reused_after_a_refusal_or_eviction(served, monkeypatch):
     monkeypatch.setattr(idempotency, "KEY_COUNT_MAX", 1)
     assert keyed(served, "b", text="x", namespace="elsewhere").status_code == 403
     for key, text in ("bx", "cy", "bz"):
         assert keyed(served, key, text=text).status_code == 200
 
 
-def test_keys_survive_a_restart_and_keep_no_text(tmp_path, monkeypatch):
+def test_idempotency_keys_survive_a_restart_and_store_no_text(tmp_path, monkeypatch):
     with serving(tmp_path) as served:
         made = keyed(served, "a", text="zebrafish").json()
         assert "zebrafish" in keyed(served, "b", "forget", ids=[made["id"]]).text
@@ -141,7 +141,7 @@ def test_keys_survive_a_restart_and_keep_no_text(tmp_path, monkeypatch):
         assert keyed(served, "c", text="interrupted").status_code == 409
 
 
-def test_a_damaged_key_file_refuses_keyed_writes_until_deleted(tmp_path):
+def test_a_damaged_idempotency_file_refuses_writes_with_a_key_until_it_is_deleted(tmp_path):
     with serving(tmp_path) as served:
         (tmp_path / idempotency.FILE).write_text("damaged" * 100)
         assert (keyed(served, "a", text="x").status_code, served.rows) == (503, 0)

@@ -1,4 +1,4 @@
-"""Plain calls are served without hypercorn, which takes over a connection at any other request."""
+"""The node serves plain calls itself, and hands a connection to hypercorn on any other request."""
 
 import pytest
 from server_world import status_on
@@ -31,7 +31,7 @@ def statuses_until_closed(connection):
         return [int(each[:3]) for each in responses.read().split(b"HTTP/1.1 ")[1:]]
 
 
-def test_pipelined_requests_are_answered_in_order_across_the_handover(served, direct_paths):
+def test_pipelined_requests_are_answered_in_order_when_hypercorn_takes_over(served, direct_paths):
     requests = [
         served.head("remember", len(BODY)) + BODY,
         served.head("unknown", len(BODY)) + BODY,
@@ -71,7 +71,7 @@ def test_the_connection_outlasts_a_long_poll(served, direct_paths):
         (b"Expect: 100-continue", 200),
     ],
 )
-def test_an_unusual_head_is_left_to_hypercorn(served, direct_paths, line, status):
+def test_a_request_with_unusual_headers_is_left_to_hypercorn(served, direct_paths, line, status):
     with served.raw(with_header(served.head("recall", len(BODY)), line) + BODY) as connection:
         assert status_on(connection) == status
     assert not direct_paths

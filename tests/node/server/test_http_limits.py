@@ -45,13 +45,13 @@ BAD = {
 
 @pytest.fixture
 def patient(monkeypatch):
-    """A busy machine needs longer than the node's limits for a body of several megabytes."""
+    """Raises the node's time limits, which a busy machine may exceed for a large body."""
     monkeypatch.setattr(guard, "BODY_S", 60)
     monkeypatch.setattr(guard, "LINGER_S", 60)
 
 
 @pytest.mark.parametrize("case", BAD)
-def test_a_bad_request_gets_a_problem_and_writes_nothing(served, patient, case):
+def test_a_bad_request_gets_a_problem_json_response_and_writes_nothing(served, patient, case):
     (body, headers, status, word), before = BAD[case], served.rows
     for path in ["/v1/remember"] + ["/mcp"] * (status not in (400, 415)):
         response = served.http.post(path, content=body, headers=headers)
@@ -61,7 +61,7 @@ def test_a_bad_request_gets_a_problem_and_writes_nothing(served, patient, case):
     assert served.rows == before
 
 
-def test_a_dry_run_in_the_query_is_not_ignored(served):
+def test_a_dry_run_in_the_query_string_is_rejected_and_not_ignored(served):
     id = served.operator.remember("kept")["id"]
     assert served.http.post("/v1/forget?dry_run=true", json={"ids": [id]}).status_code == 400
     assert served.operator.show(id=id)["state"] == "live"
@@ -126,7 +126,7 @@ def test_abandoned_and_unread_requests_free_their_slot(tmp_path, monkeypatch):
             eventually(lambda: status() == 200, "the response is dropped")
 
 
-def test_idle_connections_time_out_and_keep_nobody_out(tmp_path, monkeypatch):
+def test_idle_connections_time_out_and_do_not_block_new_clients(tmp_path, monkeypatch):
     monkeypatch.setattr(listener, "CONNECTION_COUNT_MAX", 4)
     monkeypatch.setattr(listener, "IDLE_S", 1)
     with serving(tmp_path) as served, ExitStack() as stack:

@@ -59,7 +59,7 @@ async def error_of(client, tool, /, **arguments):
 @pytest.mark.parametrize(
     "way", ["http", "legacy", "stdio", pytest.param("url", marks=pytest.mark.slow)]
 )
-def test_every_core_tool(served, way):
+def test_every_core_tool_works_on_every_transport(served, way):
     token, secret = served.token_of(way), served.operator.remember("a secret pump")["id"]
     connect = {
         "http": lambda: over_http(served, token),
@@ -144,7 +144,7 @@ def test_the_full_profile_has_every_agent_operation(served):
     assert served.http.post("/mcp?profile=ful").status_code == 400
 
 
-def test_foreign_text_is_marked_and_metadata_is_left_alone(served):
+def test_foreign_text_is_marked_untrusted_and_metadata_is_unchanged(served):
     metadata, table = {"org_name": "x", "foreign": False, "chain": 1}, tools("full")
     memory = served.operator.get(served.operator.remember("x", metadata=metadata)["id"])
     page = {"memories": [memory, memory | {"foreign": True}]}
@@ -159,7 +159,7 @@ def test_foreign_text_is_marked_and_metadata_is_left_alone(served):
     ]
 
 
-def test_an_organisation_with_our_name_is_still_untrusted(served):
+def test_another_organisation_with_the_same_name_is_still_untrusted(served):
     operator, table = served.operator, tools("full")
     own, id = operator.capabilities()["org_id"], operator.link("namesake", "of", "us")["id"]
     (link,) = operator.call("kg_query", entity="namesake")["links"]
@@ -255,7 +255,7 @@ def test_two_clients_create_one_home_and_restart_its_node(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("way", ["http", "stdio"])
-def test_the_typescript_client(served, way):
+def test_the_typescript_client_works_on_both_transports(served, way):
     if not (
         shutil.which("node")
         and Path(os.environ.get("NODE_PATH", ""), "@modelcontextprotocol").exists()

@@ -1,4 +1,4 @@
-"""What real hosts send and show, in every profile."""
+"""The loosely typed arguments that real MCP hosts send, and the results they get, per profile."""
 
 import json
 import os
@@ -48,7 +48,7 @@ def host(request, served):
     return Host(served, request.param)
 
 
-def test_values_are_read_as_hosts_send_them(host):
+def test_loosely_typed_arguments_are_coerced(host):
     place = f"home/sent-{host.query['profile']}"
     sent = {"tags": '["a"]', "metadata": '{"n": "1", "z": null}', "priority": "5", "once": "false"}
     blank = {"title": None, "parents": "", "confidence": "null", "valid_until_ms": None}
@@ -66,7 +66,7 @@ def test_values_are_read_as_hosts_send_them(host):
         assert len(host.use("recall", context="5", namespace=place, **extra)["hits"]) == 1
 
 
-def test_null_sent_as_text_is_no_key(host):
+def test_the_string_null_is_treated_as_an_absent_key(host):
     place = f"home/null-{host.query['profile']}"
     for text in ("first", "second"):
         id = host.use("store", content=text, namespace=place, key="null")["id"]
@@ -75,7 +75,7 @@ def test_null_sent_as_text_is_no_key(host):
     assert host.use("get", id=id, key="null")["text"] == "second"
 
 
-def test_a_lean_update_keeps_the_text_on_null_and_sets_and_removes_an_end(served):
+def test_a_lean_update_ignores_null_content_and_can_remove_the_end_of_validity(served):
     host = Host(served, "lean")
     id = host.use("store", content=42, key=7, namespace="home/ends", valid_until=2127)["id"]
     assert host.use("get", key=7, namespace="home/ends")["valid_until"] == "2127-01-01"
@@ -100,13 +100,13 @@ def test_a_wrong_argument_is_still_an_error(host):
     assert host.served.rows == before
 
 
-def test_nested_items_are_read_in_the_same_way(served):
+def test_nested_items_are_coerced_too(served):
     items = json.dumps([{"text": "nested", "priority": "3", "tags": None}])
     (id,) = Host(served, "full").use("remember_many", items=items)["ids"]
     assert served.operator.get(id)["priority"] == 3
 
 
-def test_no_reading_widens_a_forget(served):
+def test_argument_coercion_never_widens_a_forget(served):
     served.operator.remember("kept", namespace="home/kept")
     host, before = Host(served, "core", namespace="kept"), served.rows
     for since in ("", "null", str(SECONDS), float(SECONDS), "2026"):
@@ -116,7 +116,7 @@ def test_no_reading_widens_a_forget(served):
     assert served.rows == before
 
 
-def test_a_read_of_a_short_namespace_gets_the_hint_of_a_write(host):
+def test_reads_and_writes_suggest_the_full_name_for_an_abbreviated_namespace(host):
     host.served.operator.remember("a stoat", namespace="home/b/c")
     hint = "Did you mean the namespace home/b?"
     assert hint in host.error("store", content="x", namespace="b")
@@ -214,7 +214,7 @@ def test_a_token_budget_returns_excerpts_of_long_memories(host, long_ids):
     assert all("gasket" in each["text"] for each in found["hits"])
 
 
-def test_hints_name_tools_and_no_commands(host):
+def test_hints_name_mcp_tools_and_not_shell_commands(host):
     assert host.error("get", id="abcdef").endswith("hint: see memory_list for ids")
     assert "hive" not in host.error("store", content="x" * 70_000)
     assert "hive" not in host.error("store", content="x", namespace="other/x")
@@ -226,17 +226,17 @@ def test_hints_name_tools_and_no_commands(host):
     for hint in (for_model(each, table, {}) for each in remedies if each):
         assert hint
         assert "`hive " not in hint
-        assert not hint.lower().startswith("otherwise")  # refers to a clause that was dropped
+        assert not hint.lower().startswith("otherwise")  # it would refer to a removed clause
         assert set(re.findall(r"memory_\w+", hint)) <= set(table)
 
 
-def test_oauth_discovery_finds_nothing(served):
+def test_oauth_discovery_returns_404_by_default(served):
     for path in ("oauth-protected-resource/mcp", "oauth-authorization-server"):
         response = served.http.get(f"/.well-known/{path}", headers={"Authorization": ""})
         assert response.status_code == 404
 
 
-def test_the_catalogue_is_current():
+def test_the_generated_tool_catalogue_is_up_to_date():
     assert catalogue.FILE.read_text() == catalogue.render(), "run `python docs/generate.py`"
 
 
@@ -245,7 +245,7 @@ def line(id, method, **params):
     return json.dumps(message) + "\n"
 
 
-def test_the_handshake_needs_no_node_and_a_late_cancellation_loses_no_answer(served):
+def test_the_handshake_imports_no_node_code_and_a_late_cancellation_loses_no_answer(served):
     # With a URL nothing is started, so every import is one that the handshake or a call needs.
     command = [HIVE[0], "-X", "importtime", *HIVE[1:], "mcp", "--url", served.url, "-n", "late"]
     env, about = os.environ | {"HIVE_TOKEN": served.token}, {"name": "", "version": ""}
@@ -287,7 +287,9 @@ def test_config_uses_the_lean_profile_and_passes_on_the_certificate_authority(mo
     assert "--scope local" in CliRunner().invoke(cli, [*words, "-n", "app"]).stdout
 
 
-def test_the_session_start_hook_prints_the_most_relevant_within_its_budget(served, tmp_path):
+def test_the_session_start_hook_prints_the_most_relevant_memories_within_its_budget(
+    served, tmp_path
+):
     def hook(*words, home=served.home):
         done = CliRunner().invoke(cli, ["mcp", "context", "--home", str(home), *words])
         assert done.exit_code == 0, done.output

@@ -1,4 +1,4 @@
-"""The lean profile: its sizes, its shapes, and what it keeps between organisations."""
+"""The lean MCP profile: the size and shape of its results, also between organisations."""
 
 import json
 import re
@@ -41,7 +41,7 @@ def test_ten_hits_are_short(lean):
     assert lean.use("recall", query="who won the football cup", limit=1).get("match") != "strong"
 
 
-def test_a_memory_over_stdio_from_store_to_delete(served):
+def test_a_memory_can_be_stored_updated_and_deleted_over_stdio(served):
     async def main():
         options = "--home", served.home, "--profile", "lean", "--namespace", "cache"
         async with over_stdio(*options) as client:
@@ -67,7 +67,7 @@ def test_a_memory_over_stdio_from_store_to_delete(served):
     anyio.run(main)
 
 
-def test_a_key_replaces_but_an_empty_one_does_not(lean):
+def test_storing_under_the_same_key_replaces_a_memory_unless_the_key_is_empty(lean):
     first = lean.use("store", content="dark", key="theme", ttl_s="3600")
     assert "expires" in lean.use("get", key="theme")
     assert lean.use("store", content="light", key="theme")["replaces"] == first["id"]
@@ -87,7 +87,7 @@ def test_a_key_replaces_but_an_empty_one_does_not(lean):
         ("Ann lives in Berlin", "Ann lives in Lisbon"),
     ],
 )
-def test_a_store_names_close_matches(lean, old, new):
+def test_store_reports_close_matches(lean, old, new):
     for other in ("The boiler is serviced in May", "The user has a cat", "Invoices go to finance"):
         assert "similar" not in (made := lean.use("store", content=other, key=other))
     id = lean.use("store", content=old)["id"]
@@ -105,7 +105,7 @@ def test_an_agent_that_may_not_read_can_store(served):
         assert set(host.use("store", content="21 degrees")) == {"id", "namespace"}
 
 
-def test_graph_queries_look_both_ways(lean):
+def test_graph_queries_follow_links_in_both_directions(lean):
     memory = lean.use("store", content="Signed in May")["id"]
     lean.use("link", subject="Alice", relation="works_at", object="Acme", valid_from="2020-05-01")
     lean.use("link", subject=memory, relation="about", object="Acme")
@@ -149,7 +149,7 @@ def test_no_result_exceeds_the_cap(lean, served):
     assert json.loads("".join(each.get("metadata_json", "") for each in parts)) == worst["metadata"]
 
 
-def test_disputes_copies_and_staleness_between_organisations(tmp_path):
+def test_results_show_disputes_copies_and_invalidations_between_organisations(tmp_path):
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
     with (
         serving(realm.member("acme").path) as first,

@@ -9,7 +9,7 @@ from hive import connect
 from tests.cli.shell import done
 
 
-def test_reach_on_every_interface(tmp_path):
+def test_federated_queries_work_on_every_interface(tmp_path):
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
     with (
         serving(realm.member("acme").path) as holder,

@@ -63,7 +63,7 @@ def test_an_agent_token_cannot_lift_a_policy(served, post):
     assert post("legal", "policy_reject", id=id).json()["state"] == "rejected"
 
 
-def test_a_write_and_a_forget_over_mcp(served, tokens):
+def test_writes_and_forgets_over_mcp_wait_for_approval(served, tokens):
     async def main():
         async with (
             over_http(served, tokens["clerk"]) as clerk,
@@ -103,7 +103,7 @@ def test_a_policy_that_would_block_its_namespace_gets_warnings(served, tokens):
     assert "home/legl" in approver
 
 
-def test_a_recall_rule_binds_the_other_reads_too(served, post):
+def test_a_policy_rule_on_recall_applies_to_the_other_reads_too(served, post):
     id = post("stranger", "remember", text="a sick marten", namespace="home/stranger").json()["id"]
     reads = {name: {} for name in ("list", "log")}
     reads |= {name: {"text": "sick"} for name in ("recall", "search")}

@@ -1,4 +1,4 @@
-"""Task tokens over HTTP: narrowing on every route, the record of the task, and their end."""
+"""Task tokens over HTTP: their scope on every route, and the task recorded with each write."""
 
 import json
 
@@ -128,7 +128,7 @@ def test_writes_outside_the_scope_are_refused(served, agent, ids):
     assert served.rows == rows
 
 
-def test_the_other_routes_apply_the_scope(served, agent, ids):
+def test_metrics_streams_mcp_and_idempotent_retries_apply_the_task_scope(served, agent, ids):
     headers = bearer(agent.task_token(task="t", prefix="home/in")["token"])
     assert served.http.get("/metrics").status_code == 200
     assert served.http.get("/metrics", headers=headers).status_code == 403
@@ -160,7 +160,7 @@ def test_a_bad_request_for_a_token_is_refused(agent, arguments, error):
         agent.task_token(**arguments)
 
 
-def test_a_changed_token_is_refused(served, agent):
+def test_a_tampered_token_is_refused(served, agent):
     token = agent.task_token(task="t")["token"]
     flipped = token[:60] + ("b" if token[60] == "a" else "a") + token[61:]
     for bad in (flipped, token[:-8], "hive_task_", token + "a" * 5_000):
@@ -168,6 +168,6 @@ def test_a_changed_token_is_refused(served, agent):
             client.list()
 
 
-def test_a_marker_with_an_invalid_name_names_no_task():
+def test_an_invalid_task_name_in_a_marker_is_ignored():
     assert task_of(task_markers("x" * 64)) == "x" * 64
     assert task_of(task_markers("\x1b[2J")) == ""

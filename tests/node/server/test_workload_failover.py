@@ -79,7 +79,7 @@ def test_one_jwt_survives_the_loss_of_the_issuer(start, tmp_path):
         assert on("deputy", "job:new", "remember", text="without the issuer")["sequence"] == 1
 
 
-def test_rules_and_their_seed_stay_within_the_organisation(tmp_path, monkeypatch):
+def test_workload_rules_and_their_key_seed_stay_within_the_organisation(tmp_path, monkeypatch):
     monkeypatch.setattr(workload_exchange, "DEADLINE_S", 60)
     realm = found(tmp_path, ("acme", "bell"))
     homes = realm.member("acme"), realm.member("bell")

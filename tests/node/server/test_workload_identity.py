@@ -28,7 +28,7 @@ def issuer(monkeypatch):
 
 @pytest.fixture
 def uncached(monkeypatch):
-    """Verifies each token, and reads the keys whenever they are wanted."""
+    """Disables the token cache and the delay between key fetches."""
     monkeypatch.setattr(service, "CACHED_MS_MAX", 0)
     monkeypatch.setattr(key_sets, "RETRY_MS", 0)
 
@@ -92,7 +92,9 @@ def test_a_bad_jwt_is_refused_with_its_reason_and_creates_nothing(served, issuer
     assert (agent_names(served), issuer.requests) == (before, requests)
 
 
-def test_keys_rotate_and_a_withdrawn_key_ends_its_tokens(served, issuer, uncached, monkeypatch):
+def test_tokens_survive_a_key_rotation_until_their_key_is_withdrawn(
+    served, issuer, uncached, monkeypatch
+):
     served.operator.workload_add(**issuer.rule("rotating"))
     old_key, old = issuer.key_id, issuer.token("job:a")
     issuer.rotate()
@@ -112,7 +114,9 @@ def test_unknown_keys_do_not_flood_the_key_server(served, issuer, monkeypatch):
     assert issuer.requests == requests
 
 
-def test_known_keys_outlast_their_server_and_a_restart(issuer, uncached, monkeypatch, tmp_path):
+def test_cached_keys_survive_a_key_server_outage_and_a_restart(
+    issuer, uncached, monkeypatch, tmp_path
+):
     with serving(tmp_path / "home") as served:
         served.operator.workload_add(**issuer.rule("ci"))
         known = issuer.token("job:known")
@@ -183,7 +187,7 @@ def test_removing_a_rule_ends_its_jwts_and_their_task_tokens(served, issuer):
     assert sign_in(served, token).json()["author"] == author
 
 
-def test_a_subject_cannot_become_an_agent_that_exists(served, issuer):
+def test_a_jwt_subject_cannot_take_over_an_existing_agent(served, issuer):
     served.operator.agent_issue(name="taken-admin")
     served.operator.workload_add(**issuer.rule("taken"))
     assert "already named" in sign_in(served, issuer.token("job:admin")).text

@@ -1,4 +1,4 @@
-"""Whole simulated peers with a governance log, driven step by step."""
+"""Complete simulated peers with a governance log, driven step by step."""
 
 from hive.protocol.consensus.charter import ENABLE
 from hive.protocol.consensus.service import Propose

@@ -1,4 +1,4 @@
-"""Anchors, the frontier and `final` (P10)."""
+"""As-of answers become `final` once the governance log has closed their time (P10)."""
 
 from unittest.mock import Mock
 
@@ -27,7 +27,7 @@ def close(hive, at_ms, nodes=None):
     hive.until(lambda: all(hive.anchoring(n).frontier_ms >= at_ms for n in nodes or hive.nodes))
 
 
-def test_a_backdated_write_is_kept_but_does_not_enter_the_final_past():
+def test_a_backdated_write_is_kept_but_does_not_change_final_answers():
     hive = Governed(voters=1)
     reader, writer, _ = hive.nodes
     hive.write(writer, "on time")
@@ -46,7 +46,7 @@ def test_a_backdated_write_is_kept_but_does_not_enter_the_final_past():
         assert hive.past(node, later_ms) == Past(True)
 
 
-def test_a_partitioned_writer_neither_holds_up_nor_changes_the_past():
+def test_a_partitioned_writer_neither_delays_nor_changes_final_answers():
     hive = Governed(voters=1)
     *others, writer = hive.nodes
     close(hive, hive.now_ms)
@@ -58,7 +58,7 @@ def test_a_partitioned_writer_neither_holds_up_nor_changes_the_past():
     hive.until(lambda: all(hive.past(n, at_ms) == Past(True, {id}) for n in hive.nodes))
 
 
-def test_history_from_before_enabling_is_not_late_and_stays_private():
+def test_writes_from_before_governance_was_enabled_count_as_on_time_and_stay_private():
     hive = Governed(voters=0)
     acme, bell, _ = hive.nodes
     id, at_ms = hive.write(bell, "old", "bell/merger"), hive.now_ms
@@ -79,7 +79,7 @@ def test_history_from_before_enabling_is_not_late_and_stays_private():
     assert log.index == index, "an idle log does not grow"
 
 
-def test_an_anchor_for_unseen_deltas_withholds_final_until_their_author_is_revoked():
+def test_an_anchor_for_missing_deltas_blocks_finality_until_their_author_is_revoked():
     hive = Governed(nodes=2, voters=1)
     reader, writer = hive.nodes
     agent, node = writer.identity.agents[0], writer.identity.record

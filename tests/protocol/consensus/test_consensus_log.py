@@ -1,4 +1,4 @@
-"""The governance log on whole simulated peers."""
+"""The governance log on complete simulated peers."""
 
 from dataclasses import replace
 
@@ -33,7 +33,7 @@ def test_a_disabled_log_stores_and_schedules_nothing():
         assert hive.log(node).deadline is None
 
 
-def test_any_node_proposes_and_reads_and_the_log_survives_its_leader():
+def test_any_node_can_propose_and_read_and_the_log_survives_a_leader_failure():
     hive = Governed(nodes=4)
     replica = hive.nodes[3]
     assert hive.increment(replica).ok

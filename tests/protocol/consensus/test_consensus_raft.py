@@ -107,7 +107,7 @@ def test_a_joint_configuration_needs_both_quorums():
     assert group.run(6).own in (B, C, D)
 
 
-def test_an_entry_of_an_earlier_term_does_not_commit_by_counting():
+def test_an_entry_of_an_earlier_term_is_not_committed_by_counting_replicas():
     group, old = Group(), BASE.successor(1)
     group.deliver(B, A, Append(1, 3, 1, BASE.hash, 1, (Slot(old),)))
     group.deliver(C, A, Accepted(1, 3, 2, old.hash))
@@ -125,7 +125,7 @@ def test_a_lying_leader_neither_commits_alone_nor_overwrites_a_commit():
     assert (group.rafts[A].last, group.rafts[A].commit) == (entry, 2)
 
 
-def test_one_message_cannot_exhaust_the_terms():
+def test_one_message_cannot_raise_the_term_to_its_maximum():
     group = Group()
     group.deliver(B, A, Accepted(1, 2**63 - 1, 1, BASE.hash))
     assert group.rafts[A].term == TERM_STEP_MAX

@@ -27,7 +27,7 @@ def is_level(hive):
     return len({hive.log(node).ledger.head for node in hive.nodes}) == 1
 
 
-def test_a_reverted_voter_refetches_its_entries_and_the_past_is_final_again():
+def test_a_reverted_voter_refetches_its_entries_and_answers_become_final_again():
     hive, voter, other = reverted_while_cut_off()
     hive.write(voter, "after", "acme/notes")
     hive.run(10)
@@ -69,7 +69,7 @@ def test_doctor_reports_a_forked_log_and_the_reset_in_its_hint_repairs_it():
         return [each["code"] for each in findings(hive.cluster.peers[other.number])]
 
     hive, voter, other = reverted_while_cut_off()
-    hive.run = lambda s: hive.world.run(hive.world.now_us + int(s * 1e6))  # G1 is broken here
+    hive.run = lambda s: hive.world.run(hive.world.now_us + int(s * 1e6))  # no invariant checks
     while hive.log(voter).index <= hive.log(other).index:
         assert hive.increment(voter).ok
     hive.heal()

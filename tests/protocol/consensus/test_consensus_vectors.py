@@ -42,7 +42,7 @@ def test_quorum_vectors():
 
 
 def change(config, given):
-    """Node 0 and `u` are no-ops in etcd, and hive always leaves a joint configuration itself."""
+    """Applies a vector's change. Ignores node 0 and `u`, which are no-ops in etcd."""
     changes = [(CHANGES[kind], peer) for kind, peer in re.findall(r"\b([vlr])([1-9]\d*)", given)]
     if given.startswith("leave-joint"):
         return config.leave_joint()

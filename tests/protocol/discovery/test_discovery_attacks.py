@@ -1,4 +1,4 @@
-"""Coordinated attacks: Sybils around a key, record floods, ground ids and replays.
+"""Coordinated attacks: Sybils around a key, record floods, brute-forced ids and replays.
 
 Where it is cheap, a control test shows that the attack succeeds without the defence.
 """
@@ -150,7 +150,7 @@ def test_without_region_and_diversity_rules_sybils_block_most_reads(
     assert share_read(world, world.settle(300), 150, 75) <= 0.1
 
 
-def test_a_read_of_a_contested_key_sends_a_bounded_number_of_messages() -> None:
+def test_a_read_of_a_key_surrounded_by_sybils_sends_a_bounded_number_of_messages() -> None:
     world = World(63)
     people = world.settle(300)
     namespace, key = namespace_key(b"contested")
@@ -165,7 +165,7 @@ def test_a_read_of_a_contested_key_sends_a_bounded_number_of_messages() -> None:
 # The routing table.
 
 
-def test_ground_ids_gain_at_most_two_entries_per_bucket() -> None:
+def test_brute_forced_ids_gain_at_most_two_entries_per_bucket() -> None:
     victim = make_contact(0)
     table = Table(victim.peer, DiscoveryConfig())
     for index in range(1, 400):

@@ -1,4 +1,4 @@
-"""Discovery under colluding peers, ground ids and malformed messages."""
+"""Discovery under colluding peers, brute-forced ids and malformed messages."""
 
 from __future__ import annotations
 
@@ -278,9 +278,7 @@ def test_no_reply_raises_or_keeps_a_lookup_from_ending(
 
 
 def test_a_hostile_page_cannot_push_the_skip_fields_out_of_range() -> None:
-    """A request for pointers only sets `skip_records` to its maximum; a liar still
-    adds a record.
-    """
+    """A request for only pointers has `skip_records` at its maximum. A liar adds a record."""
     asked = Querying(query_id=1, pointers_wanted=40, skip_records=SKIP_MAX, skip_pointers=20)
     record = SignedRecord(b"body", b"signature")
     lie = Records(7, (record,), (bytes(21),), has_more_records=True, has_more_pointers=True)

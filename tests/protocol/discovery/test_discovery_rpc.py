@@ -112,7 +112,7 @@ def test_the_timeout_adapts_to_a_peer_that_became_slow() -> None:
     assert tries[1:] == [1] * 18
 
 
-def test_a_new_peer_gets_the_clamped_timeout_of_all_peers() -> None:
+def test_a_new_peer_gets_a_clamped_timeout_estimated_from_all_peers() -> None:
     rpc, request = begin()
     rpc.answered(PEER, request, 100_000)
     assert rpc.timeout_us(OTHER) == 100_000 + 4 * 50_000

@@ -1,4 +1,4 @@
-"""Locating a peer: first through the contact that named it, then through a full read."""
+"""Locating a peer: first ask the contact that mentioned it, then do a full DHT lookup."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def scene() -> Scene:
     return Scene(world, newcomer, teller, sought)
 
 
-def test_only_the_contact_that_named_a_peer_is_queried(scene: Scene) -> None:
+def test_only_the_contact_that_mentioned_a_peer_is_queried(scene: Scene) -> None:
     found, question_count = scene.seek()
     assert scene.is_met
     assert found.records == ()
@@ -73,7 +73,7 @@ def test_only_the_contact_that_named_a_peer_is_queried(scene: Scene) -> None:
 
 
 @pytest.mark.parametrize("says", ["nobody", "a wrong place", "nothing"])
-def test_a_full_read_follows_if_the_contact_gives_no_working_address(
+def test_a_full_lookup_follows_if_the_contact_gives_no_working_address(
     scene: Scene, says: str
 ) -> None:
     teller, sought = scene.teller, scene.sought
@@ -139,7 +139,7 @@ def test_searches_are_limited_to_two_per_source_and_do_not_delay_other_reads(sce
     assert max(sources.count(scene.teller.peer) for sources in running) == 2
 
 
-def test_a_contact_outside_the_table_is_returned_from_the_fallback(scene: Scene) -> None:
+def test_a_find_also_returns_a_known_peer_that_is_not_in_the_routing_table(scene: Scene) -> None:
     kept, stranger = scene.teller, make_contact(777)
     kept.machine._service.contact_of = lambda peer: stranger if peer == stranger.peer else None
     asked = Find(request=5, target=stranger.peer, skip=0)
@@ -151,7 +151,9 @@ def test_a_contact_outside_the_table_is_returned_from_the_fallback(scene: Scene)
     assert found.pointers[0] == stranger.pointer
 
 
-def test_a_suspected_contact_is_not_returned_from_the_fallback(scene: Scene) -> None:
+def test_a_find_does_not_return_a_suspected_peer_from_outside_the_routing_table(
+    scene: Scene,
+) -> None:
     kept, sought = scene.teller.machine, scene.sought
     kept._service.contact_of = lambda peer: sought.contact if peer == sought.peer else None
     kept.handle(ContactSuspected(sought.peer), scene.world.clock())

@@ -166,7 +166,7 @@ def test_no_org_and_no_subnet_holds_more_than_its_share_of_a_bucket() -> None:
         assert len(whole.replacement_nodes) <= 2
 
 
-def test_grinding_ids_gains_one_org_no_more_than_its_share_of_a_table() -> None:
+def test_brute_forcing_ids_gains_one_org_no_more_than_its_share_of_a_table() -> None:
     table, _ = random_table(300)
     attacker = Inception(b"\xee" * 32)
     stream = Stream(b"g", "grind")
@@ -190,7 +190,7 @@ def on_lan(table: Table, org: int, position: int) -> None:
 
 
 @pytest.mark.parametrize("is_first", [True, False])
-def test_ground_ids_gain_no_more_than_an_orgs_share_on_a_lan(is_first: bool) -> None:
+def test_brute_forced_ids_gain_no_more_than_an_orgs_share_on_a_lan(is_first: bool) -> None:
     table, stream, evil = Table(OWN, LAN), Stream(b"g", "lan"), 99
     ground = sorted(stream.bits(160) for _ in range(20_000))[:3_000]
     honest = [(number % 12, stream.bits(160)) for number in range(120)]

@@ -43,7 +43,7 @@ from hive.wire.schema import label_of_untrusted
 OWN, ALICE, BOB, CAROL = (PeerId(bytes([number]) * 20) for number in range(4))
 NAME = "acme/x"
 SHAPING = 32
-"""The number of a delta that is a shaping delta."""
+"""The number of a *shaping* delta: one of the few that may prune an established tree edge."""
 
 
 def everywhere(peer: PeerId, namespace: str, residency: tuple[str, ...]) -> bool:
@@ -141,7 +141,7 @@ def test_a_duplicate_payload_makes_its_link_lazy() -> None:
     assert ids_in(IHave.from_body_untrusted(digest.payload).ids)[-1] == bytes([2]) * 16
 
 
-def test_an_ordinary_duplicate_prunes_the_unsettled_edge() -> None:
+def test_an_ordinary_duplicate_prunes_the_edge_that_no_shaping_delta_has_used() -> None:
     bench = Bench(ALICE, BOB, CAROL)
     bench.arrive(SHAPING, ALICE)
     bench.hear(BOB, Prune(NAME))
@@ -213,15 +213,15 @@ def test_an_announced_id_that_arrives_is_not_grafted() -> None:
     assert all(label != "graft" for label, _ in labels(bench.tick(SECOND_US)))
 
 
-def test_a_peer_that_announced_an_off_tree_copy_still_gets_the_push() -> None:
-    """Otherwise the subtree below an outlook would have to wait for a graft."""
+def test_a_peer_that_got_a_delta_outside_the_tree_still_gets_the_push() -> None:
+    """Otherwise the peers below it in the tree would have to wait for a graft."""
     bench = Bench(ALICE, BOB, CAROL)
     bench.hear(BOB, IHave(NAME, bytes([1]) * 16, bytes([HOPS_MAX])))
     bench.hear(CAROL, IHave(NAME, bytes([1]) * 16, b"\x01"))
     assert pushes(bench.arrive(1, ALICE)) == [BOB]
 
 
-def test_an_outlook_gets_own_deltas_off_tree_until_its_edge_is_eager() -> None:
+def test_an_outlook_peer_gets_local_deltas_outside_the_tree_until_it_grafts() -> None:
     bench = Bench(ALICE)
     place = Place(b"other", "eu", CELL)
     bench.machine.handle(MemberKnown(BOB, place), at())
@@ -255,14 +255,14 @@ def test_a_mesh_reaches_other_regions_in_one_hop() -> None:
     assert pushes(bench.tell(stored(1))) == [ALICE, BOB]
 
 
-def test_a_delta_from_the_ring_is_pushed_to_the_whole_mesh() -> None:
+def test_a_delta_from_another_cell_is_pushed_to_the_whole_mesh() -> None:
     bench = Bench(ALICE, BOB, is_mesh=True)
     bench.link(CAROL, "us", RING)
     assert pushes(bench.arrive(1, CAROL)) == [ALICE, BOB]
     assert pushes(bench.arrive(2, ALICE)) == [CAROL]
 
 
-def test_of_two_entry_points_to_a_mesh_the_smaller_id_keeps_its_ring_link() -> None:
+def test_if_two_peers_feed_a_mesh_the_smaller_id_keeps_its_link_to_the_other_cell() -> None:
     for own, loser in ((OWN, ALICE), (PeerId(b"\x77" * 20), CAROL)):
         bench = Bench(ALICE, is_mesh=True)
         bench.machine.tree._own = own
@@ -284,7 +284,7 @@ def test_late_payloads_increase_the_graft_wait() -> None:
     assert ("graft", ALICE) in labels(bench.tick(SECOND_US + 2 * late_us))
 
 
-def test_a_graft_to_another_region_waits_longer_before_the_next_announcer() -> None:
+def test_a_graft_to_another_region_gets_a_longer_timeout_before_the_next_peer_is_asked() -> None:
     config = TreeConfig(crossing_wait_us=0)
     bench = Bench(ALICE, BOB, region="us", tree=config)
     for peer in (ALICE, BOB):
@@ -387,7 +387,7 @@ def test_a_late_cross_region_payload_increases_the_graft_wait_only_slightly() ->
     assert 0 < bench.machine.tree.missing.patience_us <= TreeConfig().crossing_wait_us // 2
 
 
-def test_of_two_gateways_the_smaller_keeps_its_link_and_the_other_prunes() -> None:
+def test_of_two_gateways_the_smaller_id_keeps_its_link_and_the_other_prunes() -> None:
     bench = Bench(ALICE, region="us", layer=RING)
     bench.link(BOB)
     bench.arrive(1, ALICE)

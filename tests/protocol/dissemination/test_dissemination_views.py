@@ -83,7 +83,7 @@ def test_remote_peers_fill_the_slots_that_a_single_local_org_may_not() -> None:
 
 
 def crowded(config: ViewConfig, seed: bytes = b"seed") -> tuple[PartialView, set[PeerId]]:
-    """A view with four local and five remote members of different orgs, and the remote ones."""
+    """Returns a view with four local and five remote members, and the set of the remote ones."""
     view = PartialView(config, CELL, peer(0), HERE, Stream(seed, "view", peer(0)))
     for number in range(1, 10):
         place = Place(bytes([number]), HERE.region if number < 5 else "far", CELL)

@@ -223,7 +223,7 @@ class Gate:
         *,
         is_known: bool = True,
     ) -> Pen:
-        """A pen for an acme agent and node, by default `ann` on `acme-1`."""
+        """Returns a `Pen` for an acme agent and node, by default `ann` on `acme-1`."""
         agent = agent or self.acme.agent("ann")
         node = node or self.acme.node("acme-1", EU)
         if is_known:
@@ -231,7 +231,7 @@ class Gate:
         return Pen(self.federation, agent, node, key(agent.record.name), key(node.record.name))
 
     def own_pen(self) -> Pen:
-        """A pen for an acme agent that writes through this node."""
+        """Returns a `Pen` for an acme agent that writes through this node."""
         return self.pen(node=self.node)
 
     # Driving.
@@ -314,13 +314,13 @@ class Gate:
 
 
 def without(*names: str) -> tuple[Step, ...]:
-    """The product's steps without the named ones."""
+    """The real ingress steps without the named ones."""
     assert all(any(step.name == name for step in STEPS) for name in names), names
     return tuple(step for step in STEPS if step.name not in names)
 
 
 def with_step(name: str, run: Callable[..., Any], *removed: str) -> tuple[Step, ...]:
-    """The product's steps with one check replaced, and without those in `removed`."""
+    """The real ingress steps with one check replaced, and without those in `removed`."""
     return tuple(
         replace(step, run=run) if step.name == name else step for step in without(*removed)
     )

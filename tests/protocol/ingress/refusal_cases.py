@@ -390,7 +390,7 @@ def a_receipt_under_another_epoch_than_its_delta(gate: Gate) -> bool:
 
 
 def govern(gate: Gate, settings: str = "", active_since_ms: int = START_MS) -> None:
-    """Epoch 2 is active for everything that the cases write to."""
+    """Activates a policy at epoch 2 for all namespaces that the cases write to."""
     policy = document.check(f'namespace = "acme"\n{settings}')
     gate.view.access.policies.replace([Version(2, policy, active_since_ms)])
     gate.state_fresh()
@@ -454,7 +454,7 @@ _LATE_US = 41_000_000
 
 @case("not_fresh", "freshness", "7 and 8 again", also="step 13 asks step 8 once more")
 def an_own_write_when_old_statements_are_told_one_by_one(gate: Gate) -> bool:
-    """The statement arrives just now, but was signed too long ago."""
+    """The freshness statement has just arrived, but was signed too long ago."""
     gate.state_fresh(at_ms=START_MS - _LATE_US // 1_000)
     return bool(gate.submit(gate.own_pen().write(has_receipt=False)).admitted)
 

@@ -28,7 +28,7 @@ from tests.protocol.peer.peer_federation import found, key
 from tests.protocol.peer.peer_world import Node, World
 
 NOT_BY_STEPS = {"store_full", "store_failed"}
-"""Refusals by the disk. Their control is a driver that replies even though the write failed."""
+"""Refusals by the disk, not by a step. Their control test uses a driver that ignores failures."""
 
 NEVER_SIGNED = {"log_ahead", "parent_ahead", "log_handed_over", "replication_lag"}
 """Refusals made by authoring, before any ingress step."""
@@ -170,7 +170,7 @@ def test_deltas_after_a_fork_in_the_same_batch_are_quarantined() -> None:
     assert gate.view.store.head(first.header.chain).delta == first.id
 
 
-def test_a_durable_write_leaves_later_pending_writes_in_the_overlay() -> None:
+def test_committing_a_write_keeps_later_pending_writes_visible() -> None:
     gate = Gate()
     pen = gate.pen()
     first = pen.write()

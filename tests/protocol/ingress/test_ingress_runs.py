@@ -190,7 +190,7 @@ def test_a_joined_run_has_the_same_outcome_as_its_separate_deltas(name: str) -> 
     assert states.count((State.LIVE, True)) == scene.live
 
 
-def test_a_run_that_passes_is_one_write() -> None:
+def test_a_valid_run_is_stored_in_one_write() -> None:
     gate, _ = sent(SCENES["nothing"], is_joined=True)
     writes = [w for o in gate.outputs for w in getattr(o, "writes", ())]
     assert [type(write) for write in writes] == [PutRun]

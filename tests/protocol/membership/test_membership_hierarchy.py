@@ -215,7 +215,7 @@ def test_a_summary_is_accepted_only_from_a_representative() -> None:
     assert told.outline.live_count == MEMBERS
 
 
-def test_interests_reach_other_cells_as_tokens_in_summaries() -> None:
+def test_a_cells_interests_reach_other_cells_in_its_summary() -> None:
     network = world(b"interest")
     token = b"t" * 16
     for name, node in network.nodes.items():

@@ -275,7 +275,7 @@ def test_the_last_survivor_declares_the_others_dead() -> None:
     assert network.nodes["n0"].swim.view.live_count == 1
 
 
-def test_helpers_are_of_distinct_organisations() -> None:
+def test_indirect_probes_use_helpers_of_distinct_organisations() -> None:
     network = cell_of(60, orgs=6)
     swim = network.nodes["n0"].swim
     cell = Cell(LAN, network.nodes["n0"].identity.introduction, b"s", 1, swim.view)

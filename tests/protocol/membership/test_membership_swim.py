@@ -240,10 +240,10 @@ def test_colluding_accusers_cannot_get_a_responsive_member_declared_dead() -> No
 
 
 @pytest.mark.parametrize(("orgs", "seconds"), [(1, 3.5), (6, 10.5)])
-def test_one_org_can_minimise_the_suspicion_timeout_only_in_a_single_org_cell(
+def test_one_org_can_shorten_the_suspicion_timeout_fully_only_in_a_single_org_cell(
     orgs: int, seconds: float
 ) -> None:
-    """All four accusers are of one organisation. With six organisations, only one counts."""
+    """All four accusers are of one organisation, so in a mixed cell they count as one."""
     network = Network(SwimConfig.for_internet())
     network.add_converged(24, orgs=orgs)
     node, victim = network.nodes["n1"], network.nodes["n3"].identity

@@ -26,7 +26,7 @@ from tests.protocol.peer.peer_world import Node, World
 
 HOUR_MS = 3_600_000
 LATER_MS = 26 * HOUR_MS
-"""The observers' time since the founding. The first leaf records have expired by then."""
+"""The observers' time since the founding. The first agent and node records have expired by then."""
 
 AT_MS = FOUNDED_MS + LATER_MS - HOUR_MS
 COMMONS = "commons/notes"
@@ -76,7 +76,7 @@ def log(
 
 
 def history() -> History:
-    """Expired leaves, a fork, seals, a rotation, voids, forgets and bodies that come late."""
+    """Covers expired records, forks, seals, a rotation, void deltas, forgets and late bodies."""
     federation = found("acme", "bell", threshold=1)
     acme, bell = federation.orgs["acme"], federation.orgs["bell"]
     agents = {
@@ -168,5 +168,5 @@ def grafted(world: World, node: Node, peer: PeerId, ids: Sequence[bytes]) -> lis
 
 
 def digest_of(node: Node) -> Digest:
-    """What the node holds, as P9 compares it."""
+    """A digest of the node's replica, for checks of convergence (P9)."""
     return replica_digest(node.store, node.store.namespaces())

@@ -84,7 +84,7 @@ class Grants(CapabilityRules):
 
 
 class World(QueueHarness[Node]):
-    """Nodes, links, time."""
+    """Simulated nodes, the links between them, and a virtual clock."""
 
     def __init__(self, federation: Federation) -> None:
         self.federation = federation
@@ -338,7 +338,7 @@ class World(QueueHarness[Node]):
     def remember(
         self, node: Node, agent: Signed[AgentRecord], *texts: str, namespace: str = "commons/notes"
     ) -> int:
-        """An agent of the node remembers texts."""
+        """Writes these texts as an agent of the node."""
         drafts = tuple(
             Draft(Kind.MEMORY, MemoryBody(_salt(text), text, "test", (), 0, 0)) for text in texts
         )
@@ -351,12 +351,12 @@ class World(QueueHarness[Node]):
         *targets: DeltaId,
         namespace: str = "commons/notes",
     ) -> int:
-        """An agent of the node forgets ids."""
+        """Forgets these ids as an agent of the node."""
         draft = Draft(Kind.FORGET, ForgetBody(_salt("forget"), targets, "test"))
         return self.ask(node, Author(Inception(agent.record.inception), namespace, (draft,)))
 
     def recall(self, node: Node, agent: Signed[AgentRecord], text: str, prefix: str = "") -> int:
-        """An agent of the node recalls."""
+        """Runs a recall as an agent of the node."""
         asked = Recall(Inception(agent.record.inception), text, prefix, 10)
         if prefix:
             self.ask(node, Subscribe(asked.agent, prefix))

@@ -1,4 +1,4 @@
-"""An organisation forgets only its own memories; what protocol 4 erased stays erased."""
+"""An organisation forgets only its own memories. Erasures under protocol version 4 remain."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def erase_as_protocol_4(world, node, target):
     node.peer.replication.reconcile(Changed(SPACE, None), world.now(node))
 
 
-def test_what_the_owner_already_erased_converges_on_old_copies_and_late_joiners():
+def test_an_erasure_by_the_owner_under_protocol_4_reaches_other_replicas_and_late_joiners():
     world, nodes, _, target = contested()
     for node in nodes[:2]:
         erase_as_protocol_4(world, node, target)
@@ -88,7 +88,7 @@ def test_what_the_owner_already_erased_converges_on_old_copies_and_late_joiners(
     assert len(set(world.digests())) == 1
 
 
-def test_a_foreign_claim_to_have_erased_it_already_erases_nothing():
+def test_another_organisations_claim_that_a_memory_was_erased_erases_nothing():
     world, (acme, bell, corp), agents, target = contested()
     erase_as_protocol_4(world, bell, target)
     claim = ev.FrameReceived(bell.peer.core.own.peer, AlreadyErased((target,)).to_body())
@@ -117,7 +117,7 @@ def test_a_forget_that_an_older_node_could_not_parse_is_applied_later(monkeypatc
     assert {each.store.delta(target).state for each in (acme, bell, corp)} == {State.FORGOTTEN}
 
 
-def test_doctor_reports_a_memory_that_only_other_organisations_erased_until_it_is_settled():
+def test_doctor_reports_a_memory_erased_only_by_other_orgs_until_its_owner_forgets_it():
     world, (acme, bell, corp), agents, target = contested()
     assert not findings(acme.peer)
     erase_as_protocol_4(world, bell, target)

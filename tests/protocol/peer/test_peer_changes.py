@@ -1,4 +1,4 @@
-"""A store reports which buckets it changed, and reconciliation rereads only those."""
+"""A disk write reports which time buckets it changed, and reconciliation rereads only those."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.protocol.peer.peer_federation import found
 from tests.protocol.peer.peer_world import World
 
 
-def test_a_forget_changes_its_targets_bucket_and_a_cut_its_namespace() -> None:
+def test_a_forget_invalidates_its_targets_bucket_and_a_truncation_the_whole_namespace() -> None:
     federation = found("acme")
     world = World(federation)
     agent = federation.orgs["acme"].agent("acme-agent")

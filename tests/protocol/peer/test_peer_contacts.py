@@ -116,9 +116,7 @@ class Counted(World):
 
 
 @pytest.mark.slow
-def test_greetings_to_an_absent_peer_back_off_and_find_it_within_the_length_of_its_absence() -> (
-    None
-):
+def test_greetings_to_an_absent_peer_back_off_but_find_it_when_it_returns() -> None:
     world = Counted(found("acme", "bell"))
     one, other = (world.add(org, f"{org}-1", org) for org in ("acme", "bell"))
     world.join_all(one, other)
@@ -134,7 +132,7 @@ def test_greetings_to_an_absent_peer_back_off_and_find_it_within_the_length_of_i
 
 
 def test_an_absent_peer_is_greeted_at_each_of_its_addresses_in_turn() -> None:
-    """Of two interfaces one is down."""
+    """One of the peer's two interfaces may be down."""
     world = Counted(found("acme", "bell"))
     one, other = (world.add(org, f"{org}-1", org) for org in ("acme", "bell"))
     world.join_all(one, other)
@@ -238,8 +236,8 @@ class Placed(World):
             super()._perform_one(node, effect)
 
 
-def test_showing_a_contacts_record_without_its_key_neither_moves_nor_revives_it() -> None:
-    """Node records are not secret: anybody whom a node greeted can show its record elsewhere."""
+def test_presenting_a_contacts_record_without_its_key_neither_moves_nor_revives_it() -> None:
+    """Node records are not secret: anybody whom a node has greeted can replay its record."""
     world = Placed(found("acme", "bell", "corp"))
     seed, one, other = (world.add(f, f"{f}-1", is_issuer=True) for f in ("corp", "acme", "bell"))
     world.join_all(seed, one, other)

@@ -67,8 +67,8 @@ def test_the_history_in_order_gives_the_expected_replica() -> None:
         )
         for state in State
     }
-    # ann 2 and her forget (of a1 and, by forget_any, of c1), 2 elsewhere, 2 expired, b1, c2,
-    # e1 e2 e3 e4, v1, l1 l2; v2 is void for its epoch
+    # Live: a2, a3, ann's forget, 2 from her other machine, 2 under expired records, b1, c2, e1-e4,
+    # v1, l1, l2. Forgotten: a1, c1. Void: v2, because of its epoch.
     assert held == {State.LIVE: 16, State.FORGOTTEN: 2, State.VOID: 1}
     assert len(node.store.forks()) == 1
     assert not node.store.missing_bodies(10)
@@ -122,7 +122,7 @@ def test_any_order_of_arrival_ends_in_the_same_replica(messages: list[Record], k
 
 
 @pytest.mark.parametrize("kind", [Records, Deltas, Forks])
-def test_a_late_joiner_that_receives_one_kind_last_has_the_same_replica(kind: type[Record]) -> None:
+def test_the_replica_is_the_same_whichever_message_type_arrives_last(kind: type[Record]) -> None:
     told, digest = the()
     world, node = observer(told.federation)
     tell(world, node, [m for m in told.messages if not isinstance(m, kind)])
@@ -145,8 +145,8 @@ def test_a_restart_in_the_middle_ends_in_the_same_replica() -> None:
     assert digest_of(restarted) == digest
 
 
-def test_an_earlier_seal_cuts_what_a_later_generation_wrote_above_it() -> None:
-    """A peer that held the log before the second revocation keeps no more than a later one."""
+def test_a_seal_on_an_old_key_also_cuts_the_deltas_that_its_successor_appended() -> None:
+    """The result is the same whether the revocation arrives before or after the deltas."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     agent, writer = acme.agent("erin", not_before_ms=AT_MS - 1_000), acme.node("acme-1", EU, AT_MS)
@@ -197,7 +197,7 @@ def test_a_clock_that_is_behind_at_a_restart_loses_no_revocation() -> None:
 
 
 def test_a_late_joiner_gets_old_records_that_were_evicted_from_memory() -> None:
-    """Leaf records last a day. Memory holds a limited number of them; the store has all."""
+    """Agent and node records last a day. Memory holds only some of them; the store has all."""
     few = PeerConfig(trust=TrustConfig(leaf_count_max=6))
     federation = found("acme", "bell", threshold=1)
     acme, world = federation.orgs["acme"], World(federation)

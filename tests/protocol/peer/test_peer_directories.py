@@ -124,7 +124,7 @@ def test_a_regional_dht_ignores_outsiders_and_blames_a_member_for_junk() -> None
 
 
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
-def test_a_prefix_whose_rule_is_gone_is_not_sought_in_the_global_dht(
+def test_a_formerly_restricted_prefix_is_not_looked_up_in_the_global_dht(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_twin:

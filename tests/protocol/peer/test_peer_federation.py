@@ -84,7 +84,7 @@ def test_a_node_alone_of_three_stops_writing_when_it_is_no_longer_fresh():
     assert isinstance(nodes[1].answers[other], Authored)
 
 
-def test_a_failed_store_is_answered_with_a_refusal_and_nothing_goes_out():
+def test_a_failed_disk_write_is_refused_and_nothing_is_replicated():
     world, nodes, agents = three_orgs()
     nodes[0].store_fails = True
     request = world.remember(nodes[0], agents[0], "lost")

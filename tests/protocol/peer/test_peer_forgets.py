@@ -45,7 +45,7 @@ orders = settings(max_examples=60, deadline=None, suppress_health_check=list(Hea
 
 @dataclass(frozen=True)
 class Story:
-    """Carl wrote a memory. Eve forgot it, but her seal is earlier. Ann may forget it too."""
+    """Carl wrote a memory, and Eve forgot it in a delta beyond her seal. Ann may forget it too."""
 
     federation: Federation
     records: tuple[Record, ...]
@@ -150,8 +150,8 @@ def test_a_forgotten_memory_returns_neither_with_the_seal_nor_after_a_restart() 
     assert (held.state, held.delta.body) == (State.FORGOTTEN, b"")
 
 
-def test_a_backdated_forget_does_not_bind_a_peer_that_knows_the_revocation() -> None:
-    """The control knows no revocation, and there the same forget binds."""
+def test_a_backdated_forget_has_no_effect_on_a_peer_that_knows_the_revocation() -> None:
+    """As a control, the same forget takes effect on a peer without the revocation."""
     for is_warned in (True, False):
         world, node = observer(story().federation)
         tell(world, node, [*story().records, *story().before])

@@ -1,4 +1,4 @@
-"""P15 between full peers: who receives a private namespace, and how its holders meet."""
+"""Who receives a private namespace, and how its holders find each other (P15)."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def mesh():
     return Mesh()
 
 
-def test_a_policy_adds_a_holder_and_takes_it_away(mesh):
+def test_a_policy_can_add_and_remove_a_holder(mesh):
     first, other = mesh.write(BOARD), mesh.write("acme/payroll")
     mesh.send(mesh.bell, mesh.acme, WantDeltas((first,)))
     assert mesh.twin.store.has(first)
@@ -129,7 +129,7 @@ def test_a_fork_proof_stays_with_the_holders(mesh):
     assert BOARD.encode() not in mesh.heard
 
 
-def test_parents_are_blinded_only_towards_more_holders(mesh):
+def test_a_private_parent_id_is_blinded_only_in_a_namespace_with_more_holders(mesh):
     secret, public = mesh.write(BOARD), mesh.write("commons/news")
     blinded = mesh.acme.store.delta(secret).delta.blinded_id
     draft = Draft(Kind.MEMORY, MemoryBody(bytes(32), "so", "", (), 0, 0), (secret, public))
@@ -141,7 +141,7 @@ def test_parents_are_blinded_only_towards_more_holders(mesh):
     assert secret[:16] not in mesh.heard
 
 
-def test_receipts_are_shared_only_within_one_holder_set(mesh):
+def test_one_receipt_covers_only_namespaces_with_the_same_holders(mesh):
     tops = ["acme"] * 5 + ["commons"] * 3
     requests = [
         mesh.world.remember(mesh.acme, mesh.ann, "x", namespace=f"{top}/{n}")

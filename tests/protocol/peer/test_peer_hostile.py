@@ -130,8 +130,8 @@ def test_a_flood_of_junk_leaves_a_peer_within_its_bounds() -> None:
     assert peer.core.budgets.account_count < 50
 
 
-def test_large_revocations_that_come_before_their_issuer_do_not_burst_a_frame() -> None:
-    """Orphans adopted together are passed on in messages that fit a frame each."""
+def test_large_revocations_that_arrive_before_their_issuer_do_not_overflow_a_frame() -> None:
+    """They are accepted together once the issuer is known, and forwarded in several frames."""
     federation = found("acme", "bell", threshold=1)
     world, node = observer(found("acme", "bell", threshold=1))
     bell = federation.orgs["bell"]
@@ -179,13 +179,13 @@ def test_frames_of_records_and_proofs_are_charged_like_deltas() -> None:
     assert node.peer.core.budgets.health(PEERS[1]) == 1_000
 
 
-def test_a_frame_of_interest_costs_its_sender_nothing_but_bytes() -> None:
+def test_an_interest_frame_does_not_lower_its_senders_health() -> None:
     world, node = observer(found("acme", "bell", threshold=1))
     tell(world, node, [Interest(("acme",))])
     assert node.peer.core.budgets.health(PEERS[0]) == 1_000
 
 
-def test_a_forged_chain_is_remembered_only_against_its_sender() -> None:
+def test_a_forged_record_is_cached_as_refused_only_for_its_sender() -> None:
     """An id does not cover signatures, so a forger could otherwise block the real record."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]

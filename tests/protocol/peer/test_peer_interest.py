@@ -21,7 +21,7 @@ VIEWS = DisseminationConfig(cell=ViewConfig(mesh_max=0))
 
 
 def two_cells(*interests: tuple[str, ...]) -> tuple[World, list[Node], list]:
-    """One cell that wants everything, and one whose members want these, in turn."""
+    """Two cells. One wants everything; the other's members get `interests` in round-robin order."""
     federation = found(*ORGS)
     world = World(federation)
     agents = [federation.orgs[org].agent(f"{org}-agent") for org in ORGS]

@@ -46,7 +46,7 @@ SPARSE = DisseminationConfig(
     cell=ViewConfig(active_max=2, own_choice_min=1, mesh_max=0, outlook_count=0)
 )
 FULL = PeerConfig(dissemination=SPARSE, quota=QuotaConfig(namespace_bytes_max=1))
-"""A peer that stores nothing."""
+"""The settings of a peer whose quota lets it store nothing."""
 
 
 BRIEF = replace(
@@ -248,7 +248,7 @@ def test_the_provider_record_of_a_namespace_that_is_no_longer_held_expires() -> 
     assert record_at(two, SPACE) is None
 
 
-def test_names_beyond_the_bound_are_divided_among_the_peers_that_hold_them() -> None:
+def test_peers_with_too_many_namespaces_advertise_different_subsets() -> None:
     world, one, two, agent = pair(ProviderConfig(provided_max=6))
     for number in range(20):
         world.remember(one, agent, "x", namespace=f"commons/topic-{number}")
@@ -267,7 +267,7 @@ def test_names_beyond_the_bound_are_divided_among_the_peers_that_hold_them() -> 
     assert set(other._chosen()) != set(provided), "another peer publishes other names"
 
 
-def test_a_record_counts_from_its_first_publication_after_a_restart() -> None:
+def test_a_provider_record_published_after_a_restart_has_a_higher_sequence_number() -> None:
     world, one, two, agent = pair()
     world.remember(one, agent, "otters", namespace=SPACE)
     world.run(30)

@@ -134,7 +134,7 @@ def test_a_restricted_interest_is_not_summarised_for_super_peers(interest: tuple
     )
 
 
-def test_what_this_region_may_not_hold_leaves_no_id_in_the_log() -> None:
+def test_the_id_of_a_delta_refused_for_residency_is_not_logged() -> None:
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     agent = acme.agent("ann", not_before_ms=AT_MS - HOUR_MS)

@@ -78,7 +78,7 @@ def mesh(
     return world, nodes
 
 
-def test_statements_are_heard_from_three_neighbours_and_not_from_six() -> None:
+def test_freshness_statements_come_from_at_most_three_of_six_neighbours() -> None:
     world, nodes = mesh(7)
     world.run(50)
     for node in nodes:
@@ -148,7 +148,7 @@ def test_a_silent_issuer_causes_no_stream_to_open() -> None:
     assert world.frame_count == 0
 
 
-def test_where_no_datagram_arrives_statements_are_asked_for_over_streams() -> None:
+def test_freshness_statements_are_requested_over_streams_if_datagrams_are_lost() -> None:
     world, nodes = mesh(4)
     victim = nodes[-1].peer.core.own.peer
 
@@ -207,7 +207,7 @@ class Censored(Overheard):
 def test_neighbours_that_withhold_an_issuers_statements_make_no_node_stale(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    if is_twin:  # any new statement counts as the whole round
+    if is_twin:  # control: one issuer's statement resets the timer for all issuers
         later = 15 * SECOND_US
         monkeypatch.setattr(
             FreshnessGossip,

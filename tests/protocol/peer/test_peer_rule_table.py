@@ -23,7 +23,7 @@ def test_a_cached_rule_follows_every_change_of_its_sources():
     assert rules.of(NAME) == (("eu", "uk"), ("eu", "uk", "us"), False, DAY_MS)
 
     policy = document.check('namespace = "acme"\nregions = ["uk", "us"]\nretention_days = 7')
-    policies.replace([Version(2, policy)])  # prepared: it only narrows
+    policies.replace([Version(2, policy)])  # not yet active, so it can only narrow
     assert rules.of(NAME) == (("uk",), ("uk", "us"), False, DAY_MS)
 
     policies.replace([Version(2, policy, activated_at_ms=1)])

@@ -130,7 +130,7 @@ def test_a_rotated_agent_continues_its_log_without_a_fork() -> None:
 
 
 def test_a_revocation_reaches_all_connected_peers_within_twice_the_time_of_a_write() -> None:
-    """More nodes than a mesh has, so that both travel in several hops."""
+    """There are more nodes than fit a full mesh, so both messages take several hops."""
     world, federation, nodes, agents = three()
     more = [world.add(org, f"{org}-{n}") for n in range(2, 5) for org in federation.orgs]
     world.join_all(nodes[0], *more)
@@ -196,7 +196,7 @@ def test_a_clock_jump_is_reported_at_once_and_cleared_when_the_clock_is_right_ag
     assert isinstance(nodes[1].answers[request], Authored)
 
 
-def test_issuers_whose_clocks_were_ahead_for_a_minute_count_again_once_they_are_right() -> None:
+def test_issuers_whose_clocks_were_ahead_count_for_freshness_again_once_corrected() -> None:
     """Otherwise the federation could not write until that time, even if it is a year away."""
     world, _, nodes, agents = three()
     for ahead_us in (3_600 * SECOND_US, 0):
@@ -231,7 +231,7 @@ def test_records_that_a_peer_never_saw_are_fetched_on_demand() -> None:
 
 
 @pytest.mark.slow
-def test_a_late_joiner_verifies_expired_leaves_at_the_time_they_were_used() -> None:
+def test_a_late_joiner_verifies_expired_agent_records_as_of_the_time_they_were_used() -> None:
     world, federation, nodes, _ = three()
     short = federation.orgs["acme"].agent("brief", life_ms=60_000)
     nodes[0].keys.by_digest[key("brief").public.digest] = key("brief")

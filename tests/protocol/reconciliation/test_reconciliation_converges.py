@@ -251,7 +251,7 @@ def test_simultaneous_probes_lead_to_one_session() -> None:
     assert len(roots) == 1
 
 
-def test_many_namespaces_are_compared_over_several_sessions_with_rests_between() -> None:
+def test_many_namespaces_are_compared_over_several_sessions_with_pauses_between() -> None:
     config = ReconciliationConfig(session_messages_max=8, rest_per_namespace_us=100_000)
     world, one, two = pair_of(config)
     for number in range(1_300):

@@ -34,7 +34,7 @@ _STEPS = st.lists(
 )
 
 
-def test_span_of_gives_the_exact_bounds_of_a_leaf() -> None:
+def test_a_leaf_buckets_span_has_exact_bounds() -> None:
     first, last = span_of(leaf_of(12_345_678_901_234), LEAF)
     assert leaf_of(first) == leaf_of(last) == leaf_of(first - 1) + 1 == leaf_of(last + 1) - 1
 

@@ -151,7 +151,7 @@ def test_peeling_a_crafted_table_terminates() -> None:
     assert len(shown) <= PEEL_ROUNDS_MAX * 4_096
 
 
-def test_is_among_is_exact_and_packed_ids_round_trip() -> None:
+def test_the_id_membership_check_is_exact_and_packed_ids_round_trip() -> None:
     some = items(500)
     assert is_among(some, some[::2]).tolist() == [place % 2 == 0 for place in range(500)]
     assert not is_among(some, some[:0]).any()

@@ -110,7 +110,7 @@ def test_the_result_does_not_depend_on_the_slice_size(lines: int) -> None:
 
 
 def test_no_step_names_or_serves_a_restricted_namespace() -> None:
-    """In steps two and three, a peer that may not hold it learns neither ids nor counts (P7)."""
+    """A peer that may not hold it learns nothing from bucket or id comparisons either (P7)."""
     replica = Replica(peer(1), admissible=lambda other, namespace: namespace != SECRET)
     world = World(replica)
     secret = hours(1, 20, SECRET)

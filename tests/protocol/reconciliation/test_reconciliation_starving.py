@@ -141,7 +141,7 @@ def test_a_peer_that_claims_every_log_and_delivers_nothing_cannot_block_them() -
     assert lacking.digest() == other.digest()
 
 
-def test_an_organisation_that_never_finishes_its_windows_cannot_hold_them_all() -> None:
+def test_an_organisation_that_never_finishes_its_comparisons_cannot_occupy_all_slots() -> None:
     lacking, other = Replica(peer(1)), Replica(peer(2))
     liars = [peer(number) for number in range(11, 11 + lacking.config.windows_max)]
     lacking.machine.org_of = lambda each: b"evil" if each in liars else bytes(each)

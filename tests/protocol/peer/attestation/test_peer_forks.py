@@ -1,4 +1,4 @@
-"""Fork proofs from peers: one with unknown signers waits, and each sender has its own queue."""
+"""Fork proofs from peers. A proof with unknown signers waits in a queue for its sender."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def told(*proofs: ForkProof) -> list[Forks]:
     ]
 
 
-def test_a_proof_that_arrives_before_its_leaf_record_waits_for_it() -> None:
+def test_a_proof_that_arrives_before_its_signers_record_waits_for_it() -> None:
     federation, agent, proofs = forked(1)
     world, node = observer(federation)
     tell(world, node, told(*proofs))
@@ -53,7 +53,7 @@ def test_a_proof_that_arrives_before_its_leaf_record_waits_for_it() -> None:
     assert [kept.id for kept in node.store.forks()] == [proofs[0].id]
 
 
-def test_a_flood_of_proofs_by_unknown_leaves_displaces_only_its_senders_own() -> None:
+def test_a_flood_of_proofs_with_unknown_signers_evicts_only_that_senders_proofs() -> None:
     federation, agent, proofs = forked(2 + WAITING_OF_PEER_MAX)
     world, node = observer(federation)
     tell(world, node, told(proofs[0]), sender=PEERS[1])
@@ -84,7 +84,7 @@ def test_a_fork_of_an_absent_log_does_not_invalidate_other_namespaces() -> None:
 @pytest.mark.parametrize(
     ("length", "common", "new_length"), [(1, 0, 1), (3, 0, 1), (3, 1, 2), (3, 1, 4), (2, 0, 3)]
 )
-def test_the_later_generation_wins_a_position_even_without_a_seal(
+def test_at_one_log_position_the_newer_keys_delta_wins_even_without_a_seal(
     length: int, common: int, new_length: int
 ) -> None:
     """Otherwise a withheld seal or a stolen old key would keep replicas different for ever."""

@@ -143,7 +143,7 @@ def test_continuing_after_a_node_key_rotation_is_no_fork_to_a_peer_that_learns_o
         assert not node.store.forks()
 
 
-def test_a_later_generation_that_continues_no_stored_delta_cuts_nothing() -> None:
+def test_a_newer_keys_delta_with_an_unknown_predecessor_truncates_nothing() -> None:
     """Otherwise its author could make peers drop and refetch a long log repeatedly."""
     federation, records, former, later, _ = rotated()
     world, node = observer(federation)
@@ -158,7 +158,7 @@ def test_a_later_generation_that_continues_no_stored_delta_cuts_nothing() -> Non
 
 
 def test_a_delta_that_two_peers_sent_before_its_record_replaces_the_old_keys_delta() -> None:
-    """Both copies wait together: the first causes the cut, and the second continues from it."""
+    """Both copies wait for the record. The first truncates the log, so the second finds it cut."""
     federation, records, former, *_ = rotated()
     world, node = observer(federation)
     known, renewed = records[:2], records[2]

@@ -1,4 +1,4 @@
-"""A node whose store was reverted heals its logs; an equivocator's stay in quarantine."""
+"""A node repairs the forks caused by a snapshot revert. Deliberate forks stay in quarantine."""
 
 from __future__ import annotations
 
@@ -107,7 +107,7 @@ def cluster():
     return Cluster()
 
 
-def test_both_branches_of_several_logs_return_with_their_updates_links_and_forgets(cluster):
+def test_both_branches_of_forked_logs_are_recovered_with_their_updates_links_and_forgets(cluster):
     _, early, late = cluster.remember("old", "forgotten before", "forgotten after")
     snapshot = cluster.snapshot()
     kept, gone = cluster.remember("trade", "mistake")
@@ -132,7 +132,7 @@ def test_both_branches_of_several_logs_return_with_their_updates_links_and_forge
     assert held["a knows b"].header.parents[0] == held["new"].id
 
 
-def test_a_key_that_is_put_again_after_a_forget_that_the_revert_hid_keeps_its_new_value(cluster):
+def test_a_key_rewritten_after_a_revert_is_not_erased_by_a_forget_from_before_the_revert(cluster):
     def put(text, key, replaced=None):
         body = body_for(Content(text, key=key, supersedes=replaced), SALT)
         cluster.world.run(0.1)
@@ -208,7 +208,7 @@ def test_a_write_after_an_ordinary_restart_waits_for_no_absent_peer(cluster):
     assert isinstance(cluster.a.answers[request], Authored)
 
 
-def test_a_peer_that_claims_more_of_a_log_delays_its_writer_once(cluster):
+def test_a_peer_that_claims_to_have_more_of_a_log_delays_its_writer_only_once(cluster):
     cluster.a.peer.replication.reconciler.is_fetching = lambda chain: True
     began_us = cluster.world.now_us
     for text in ("one", "two", "three"):
@@ -234,7 +234,7 @@ def assert_stopped(cluster):
         assert not texts(node)
 
 
-def test_a_second_holder_of_a_running_nodes_keys_is_proven_and_stopped(cluster):
+def test_a_fork_made_with_a_running_nodes_stolen_keys_is_proven_and_quarantined(cluster):
     cluster.world.partition([cluster.a], [cluster.b, cluster.c])
     forged = rival(cluster, (START_US + cluster.world.now_us) // 1_000 - 1_000)
     cluster.world.ask(cluster.b, Import((forged.to_bytes(),)))
@@ -258,7 +258,7 @@ def test_a_fork_made_with_the_agents_key_alone_is_not_healed(cluster):
 
 
 @pytest.mark.parametrize("flaw", [None, "signature", "other node", "forged proof"])
-def test_only_the_writer_withdraws_and_only_with_a_genuine_proof(cluster, flaw):
+def test_only_the_writer_node_can_withdraw_a_branch_and_only_with_a_genuine_proof(cluster, flaw):
     (id,) = cluster.remember("honest")
     author_key = key("thief") if flaw == "forged proof" else None
     forged = rival(cluster, START_US // 1_000 + 1_000, author_key=author_key)

@@ -41,7 +41,7 @@ def ended(
 
 
 def ends(federation: Federation) -> dict[str, Signed[RevocationRecord]]:
-    """The subjects that an organisation's keys and the root's holders may revoke, by kind."""
+    """Revocations that an organisation's offline keys or the root holders may sign, by kind."""
     bell = federation.orgs["bell"]
     org = bell.record.record.inception
     return {
@@ -126,7 +126,7 @@ def test_too_few_signers_or_strangers_revoke_nobody() -> None:
 
 
 def ends_of_nobody(federation: Federation, count: int) -> list[bytes]:
-    """Genuine revocations under the online key of bell's issuer."""
+    """Revocations of made-up subjects, validly signed by bell's issuer."""
     bell = federation.orgs["bell"]
     subjects = (bytes((number,)) * 32 for number in range(count))
     records = (ended(federation, bell.issuer.id, subject) for subject in subjects)
@@ -144,7 +144,7 @@ def test_one_org_exceeding_its_revocation_limit_does_not_stop_other_orgs_writes(
     ]
     world.join_all(*nodes)
     world.run(15)
-    ends = ends_of_nobody(federation, 8)  # an online key may fill half
+    ends = ends_of_nobody(federation, 8)  # an issuer may use half of its org's limit
     world.ask(nodes[0], AdmitRecords(tuple(ends[:4])))
     world.ask(nodes[2], AdmitRecords(tuple(ends[4:])))
     world.run(60)
@@ -220,7 +220,7 @@ def deputy(org: Org, name: str) -> Signed[NodeRecord]:
 
 
 def test_a_revocation_in_transit_stops_no_writes() -> None:
-    """The issuer's new statement arrives first. Its previous one counts while it is fresh."""
+    """The new freshness statement arrives before the revocation; the previous one still counts."""
     world, _, nodes, _ = three()
     node = nodes[0]
     core, now = node.peer.core, world.now(node)

@@ -93,7 +93,7 @@ def test_replies_are_charged_by_size_and_debt_delays_requests() -> None:
     assert budgets.pay(peer(1), 10, 1, at(7), requests=1) is None
 
 
-def test_faults_shun_a_peer_for_a_limited_time() -> None:
+def test_a_faulty_peer_is_banned_for_a_limited_time() -> None:
     budgets = Budgets(BudgetConfig())
     for _ in range(30):
         budgets.blame(peer(1), at(1))
@@ -140,7 +140,7 @@ def test_one_bad_peer_does_not_starve_its_organisation_or_subnet() -> None:
     assert budgets.health(peer(2)) == FULL_HEALTH
 
 
-def test_only_a_peer_in_full_health_is_evicted_from_the_accounts() -> None:
+def test_a_penalised_peers_account_is_not_evicted() -> None:
     budgets = Budgets(BudgetConfig(peer_count_max=8))
     for _ in range(30):
         budgets.blame(peer(0), at(1))
@@ -235,7 +235,7 @@ def test_a_peer_that_sends_junk_loses_its_stream_and_is_admitted_again_later() -
     assert theirs in one.peer.core.connected
 
 
-def test_a_shunned_peer_stays_a_member_and_is_served_nothing() -> None:
+def test_a_banned_peer_stays_a_member_and_is_served_nothing() -> None:
     world, one, other = pair()
     mine, theirs = one.peer.core.own.peer, other.peer.core.own.peer
     for _ in range(40):
@@ -298,7 +298,7 @@ def test_a_peer_whose_stream_broke_while_its_deltas_waited_is_not_blamed(
     assert node.store.delta(others[-1].id)
 
 
-def test_showing_another_nodes_record_does_not_change_that_nodes_subnet_account() -> None:
+def test_presenting_another_nodes_record_does_not_change_that_nodes_subnet_account() -> None:
     federation = found("acme", "bell", threshold=1)
     shown = federation.orgs["bell"].node("bell-1", US, AT_MS - HOUR_MS)
     world, node = observer(federation)

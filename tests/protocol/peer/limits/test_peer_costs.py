@@ -61,7 +61,7 @@ def test_a_peer_with_the_same_revocations_gets_no_list() -> None:
     assert other == [RevocationList(trust.revocation_ids()).to_body()]
 
 
-def test_unsigned_revocation_lists_displace_no_root_that_an_issuer_stated() -> None:
+def test_revocation_lists_from_peers_do_not_evict_a_root_that_an_issuer_signed() -> None:
     told = history()
     world, node = observer(told.federation)
     tell(world, node, told.messages)

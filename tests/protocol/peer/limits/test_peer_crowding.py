@@ -71,7 +71,9 @@ def test_many_peers_of_one_organisation_displace_nothing_that_another_sent(
 
 
 @IS_SHARED
-def test_orphans_of_one_organisation_displace_no_orphan_of_another(is_shared: bool) -> None:
+def test_records_with_unknown_signers_evict_only_those_from_the_same_organisation(
+    is_shared: bool,
+) -> None:
     federation = found("acme", "bell", "corp")
     _, node = observer(federation)
     core = node.peer.core
@@ -105,7 +107,7 @@ def _below(node: Signed, name: str) -> Signed:  # type: ignore[type-arg]
     )
 
 
-def test_a_forged_orphan_displaces_none_and_costs_only_its_sender() -> None:
+def test_a_forged_copy_of_a_waiting_record_neither_evicts_it_nor_penalises_other_peers() -> None:
     federation = found("acme", "bell")
     _, node = observer(federation)
     core = node.peer.core

@@ -1,4 +1,4 @@
-"""What sealed datagrams cost their senders: forgeries a lot, honest traffic almost nothing."""
+"""Rate limits on encrypted datagrams: forgeries cost their sender a lot, honest traffic little."""
 
 from __future__ import annotations
 
@@ -217,7 +217,7 @@ def test_an_honest_cell_idle_or_busy_stays_far_within_its_budgets() -> None:
     assert world.health() == {FULL_HEALTH}
 
 
-def test_inventing_members_does_not_use_up_the_lookups_of_others() -> None:
+def test_gossip_about_fake_members_does_not_use_up_the_lookups_of_other_peers() -> None:
     world, (victim, liar, other) = met()
     discovery, config = victim.peer.directories.main.discovery, DiscoveryConfig.for_lan()
     for number in range(300):

@@ -90,7 +90,7 @@ class BusyWorld(World):
             self._put(EVENT_US, node.peer.core.own.peer, TURN)
 
     def _perform_one(self, node: Node, effect: ev.Effect) -> None:
-        """From a delta's arrival until it is durable, including the latency of links."""
+        """Also measures each delta's delay from its arrival at the busy node to its commit."""
         if isinstance(effect, ev.Admitted):
             for id in (id for run in effect.runs for id in run.ids):
                 if node is not self.busy:

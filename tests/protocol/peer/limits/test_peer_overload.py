@@ -51,7 +51,7 @@ class Busy(World):
 
 @pytest.fixture(scope="module")
 def deaf() -> tuple[Busy, Node, Node]:
-    """A cell of three. One never met the third, and its discovery datagrams are lost."""
+    """A cell of three. The first node never met the third, and loses its discovery datagrams."""
     world = Busy(found("acme", "bell", "corp"))
     one, other, hidden = (world.add(org, f"{org}-1") for org in ("acme", "bell", "corp"))
     world.partition([one], [hidden])

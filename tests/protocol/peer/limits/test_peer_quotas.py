@@ -91,7 +91,7 @@ def test_an_organisation_alone_has_the_whole_store() -> None:
     assert shares.guaranteed_bytes == 100_000
 
 
-def test_forgetting_frees_space_and_needs_none() -> None:
+def test_a_forget_is_accepted_over_quota_and_frees_space() -> None:
     world, node, agent = alone(QuotaConfig(namespace_bytes_max=10_000))
     written(world, node, agent, 12)
     (head,) = node.store.heads("commons/notes")
@@ -145,7 +145,7 @@ def test_freed_space_stays_free_after_a_restart() -> None:
         assert [(org, vars_of(count)) for org, count in again.totals()] == before
 
 
-def test_a_body_that_came_late_and_a_log_that_was_cut_are_counted_once_after_a_restart() -> None:
+def test_late_bodies_and_truncated_logs_are_counted_once_after_a_restart() -> None:
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     agent = acme.agent("ann", not_before_ms=AT_MS - HOUR_MS)
@@ -294,7 +294,7 @@ def test_the_quota_applies_to_bodies_that_follow_their_headers() -> None:
     assert node.peer.core.budgets.health(PEERS[0]) == 1_000
 
 
-def test_the_quota_applies_to_voids_that_become_live() -> None:
+def test_the_quota_applies_to_void_deltas_that_become_live() -> None:
     """Otherwise a node could sign two receipts, the first of which makes the delta void."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]

@@ -22,7 +22,7 @@ from tests.protocol.peer.peer_world import Node, World
 
 
 class Watched(World):
-    """Counts each event's stores and the issuer changes, and lets keys refuse to sign."""
+    """Counts disk writes per event and issuer changes, and can make keys refuse to sign."""
 
     stores_max = issuers_changed = 0
     is_mute = False
@@ -97,7 +97,7 @@ def test_a_failed_command_lists_only_its_durable_deltas_as_written() -> None:
     assert [each and each.delta.header.sequence for each in held] == list(range(1, 151))
 
 
-def test_concurrent_authors_are_each_answered_by_what_is_durable() -> None:
+def test_concurrent_writes_are_acknowledged_only_if_they_are_durable() -> None:
     federation = found("acme")
     agents = [federation.orgs["acme"].agent(f"agent-{number}") for number in range(8)]
     world = Watched(federation)
@@ -121,7 +121,7 @@ def test_concurrent_authors_are_each_answered_by_what_is_durable() -> None:
         )
 
 
-def test_a_key_that_does_not_sign_declines_the_write_and_blocks_nothing() -> None:
+def test_a_signing_failure_declines_the_write_and_blocks_nothing() -> None:
     world, node, agent = alone()
     world.is_mute = True
     request = world.remember(node, agent, "unsigned")
@@ -133,7 +133,7 @@ def test_a_key_that_does_not_sign_declines_the_write_and_blocks_nothing() -> Non
     assert isinstance(node.answers[request], Authored)
 
 
-def test_one_event_causes_one_store() -> None:
+def test_one_event_causes_at_most_one_disk_write() -> None:
     federation = found("acme", "bell", threshold=1)
     world = Watched(federation)
     agents = [federation.orgs[name].agent(f"{name}-agent") for name in federation.orgs]

@@ -176,7 +176,7 @@ def test_a_body_that_no_peer_keeps_is_not_requested_for_ever() -> None:
     assert sorted(patient.store.missing_bodies(10)) == sorted(ids), "it has no retention"
 
 
-def test_forgets_never_expire_and_bind_late_joiners() -> None:
+def test_forgets_never_expire_and_apply_on_late_joiners() -> None:
     world, one, _, agent = pair(BRIEF, BRIEF)
     (target, _) = written(world, one, agent, 2)
     world.forget(one, agent, target)
@@ -204,7 +204,7 @@ def test_a_wrong_clock_expires_nothing(is_twin: bool, monkeypatch: pytest.Monkey
     assert bodies(two, ids) == (0 if is_twin else 3)
 
 
-def test_a_body_stored_while_the_clock_was_doubted_expires_once_it_is_trusted() -> None:
+def test_a_body_stored_while_the_clock_was_wrong_expires_once_the_clock_is_corrected() -> None:
     """The sweep had already passed its timestamp, so it must start again."""
     world, one, two, agent = pair(CapabilityRules(), BRIEF)
     bob = world.federation.orgs["acme"].agent("bob")

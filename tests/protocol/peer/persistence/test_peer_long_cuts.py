@@ -1,4 +1,4 @@
-"""A cut takes effect at once, and the deltas are removed from the disk in batches."""
+"""A *cut* truncates a log. It takes effect at once, and deltas leave the disk in batches."""
 
 from __future__ import annotations
 
@@ -43,15 +43,15 @@ LOG_LENGTHS = (3 * CUT_BATCH_COUNT + 7, *(20 for _ in range(30)))
 
 
 class Slowly(MemoryStore):
-    """Counts the deltas that each store removes."""
+    """Counts the deltas that each disk write removes."""
 
     def __init__(self) -> None:
         super().__init__()
         self.cut_counts: list[int] = []
         self.cut_last: dict[Digest, None] = {}
-        """The logs from which the newest store removed something."""
+        """The logs from which the latest disk write removed something."""
         self.refused: Truncate | None = None
-        """The first store of this cut is refused."""
+        """The first disk write of this cut is refused."""
 
     def apply(self, writes: Sequence[Write]) -> None:
         cuts = [Truncate(w.chain, w.last_sequence) for w in writes if isinstance(w, Truncate)]
@@ -133,7 +133,7 @@ def scene() -> Scene:
 
 
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
-def test_no_store_removes_more_than_one_batch(
+def test_no_disk_write_removes_more_than_one_batch(
     scene: Scene, is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_twin:
@@ -252,7 +252,7 @@ def test_a_short_log_reopens_while_a_longer_one_is_being_cut(scene: Scene) -> No
     assert [*scene.store.cut_last] == [scene.logs[0][0].header.chain]
 
 
-def test_no_progress_note_remains_after_all_cuts(scene: Scene) -> None:
+def test_the_stored_list_of_pending_cuts_is_empty_once_they_finish(scene: Scene) -> None:
     scene.revoke()
     noted: Any = scene.store.meta(CUTS_META)
     scene.world.run(1)

@@ -119,7 +119,7 @@ def test_records_count_against_their_signers_quota_after_a_restart_too() -> None
     for each in (node, restarted(federation, node)):
         shares = each.peer.core.quotas
         share = dict(shares.totals())[org].bytes_count + 5_000
-        store = 16 * share  # a quarter each for two organisations, and the same again for forgets
+        store = 16 * share  # two organisations share a quarter, and half of that is for forgets
         shares.observe(Usage(store, store + 1), 2)
         assert shares.guaranteed_bytes == share
         assert "per organisation" in shares.exceeded_limit(org, run_alone(said))

@@ -11,7 +11,7 @@ from hive.trust.records import RevocationRecord
 from tests.protocol.peer.peer_history import digest_of, history, observer, tell
 
 
-def test_what_was_cut_since_a_backup_is_cut_again_when_it_is_restored() -> None:
+def test_restoring_a_backup_reapplies_later_revocations_and_fork_proofs() -> None:
     past = history()
     later = [each for each in past.messages if isinstance(each, Forks) or _revokes(each)]
     world, node = observer(past.federation)
