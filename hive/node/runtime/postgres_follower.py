@@ -194,7 +194,8 @@ class PostgresFollower(StoreFollower):
             yield
 
     async def _connect(self) -> None:
-        """Applies missed erasures and copies one batch. A backfill must not delay a command."""
+        """Applies missed erasures and copies only one batch, so that a short-lived command does not
+        wait for the whole backfill."""
         try:
             await self._step(self._add)  # while closed, a step only opens the database
             await self.apply_erasures()

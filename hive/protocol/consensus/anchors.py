@@ -100,7 +100,7 @@ class Anchors(Record):
 @record("governance-close", 1, bytes_max=64)
 @dataclass(frozen=True, slots=True)
 class Close(Record):
-    """The payload of a `close` command: the new frontier."""
+    """The payload of a `close` command: the time up to which as-of answers become final."""
 
     at_ms: Number
 

@@ -238,7 +238,8 @@ class CutOffKeeper:
             for each in (id, *self._core.reader.copies_of(id)):
                 writes.update(dict.fromkeys(self._erasure_of_copy(each)))
             if self._core.reader.forgets_of(id):
-                self._is_sweep_requested = True  # later versions and drops are not indexed
+                # Only a sweep finds the later versions and the `drop_target` that it also erases.
+                self._is_sweep_requested = True
             if header := self._forgotten_header(id):
                 writes.update(dict.fromkeys(self._erasure_of_predecessors(header)))
         return tuple(writes)

@@ -27,7 +27,7 @@ ChargeWork = Callable[[int], bool]
 """Charges lines of work to the peer that caused them. Returns False if its budget is used up."""
 
 WALK_ITEMS: Final = 16_384
-"""Items encoded in one step. A lower value needs more calls; a higher one lengthens slices."""
+"""Items encoded in one step. Fewer need more calls, and more block other work for longer."""
 
 _HASHED_COST: Final = 2
 """The cost of hashing one line to a session id, in lines."""

@@ -84,14 +84,16 @@ class Freshness:
         self._trust = trust
         self._latest: dict[Inception, _Received] = {}
         self._previous: dict[Inception, _Received] = {}
-        """Each issuer's last statement that counted, used while its newest does not count yet."""
+        """Each issuer's last statement whose revocations this node holds. It is used while some
+        revocations of the newest statement are missing."""
         self._covered: dict[Digest, None] = {}
         self._lacking: dict[Inception, dict[RecordId, None]] = {}  # from each issuer's last list
         self._unstorable: dict[RecordId, RecordId] = {}  # revocation -> the record that it lacks
         self._own_issuers: tuple[Inception, ...] = ()
 
     def own(self, issuers: tuple[Inception, ...]) -> None:
-        """Sets the issuers whose keys this node holds. Their statements cannot check its clock."""
+        """Sets the issuers whose keys this node holds. Their statements are dated by the local
+        clock, so `is_clock_ahead` ignores them."""
         self._own_issuers = issuers
 
     def hear(self, statement: Signed[FreshnessRecord], now: Now) -> bool:

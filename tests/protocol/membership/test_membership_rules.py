@@ -137,7 +137,7 @@ def test_batched_statements_apply_separately_and_share_one_verification() -> Non
     assert lone.standing(victims[4]) == Standing.ALIVE
 
 
-def test_a_statement_with_no_verdict_is_ignored_and_can_be_resent() -> None:
+def test_a_statement_whose_signature_check_has_no_result_is_ignored_and_can_be_resent() -> None:
     lone = Lone(("p0", "p1", "p2"))
     accuser, victim, _ = lone.others
     said = accuser.says(victim.peer, Standing.SUSPECT, 1)

@@ -150,7 +150,7 @@ def test_a_penalised_peers_account_is_not_evicted() -> None:
     assert budgets.account_count <= 8 + 1 + 8
 
 
-def test_only_a_peer_that_spent_or_was_blamed_has_an_account() -> None:
+def test_rate_limit_state_is_dropped_once_a_peer_has_recovered() -> None:
     budgets = Budgets(POOR)
     for number in range(50):
         org = ACME if number else BELL
