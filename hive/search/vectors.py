@@ -3,6 +3,10 @@
 A snapshot writes new files, replaces the manifest and then deletes the old files, so a crash leaves
 the old set whole. A damaged graph is rebuilt from its columns; damaged columns mean a replay from
 row 0. Graphs grow in the background (about 0.5 ms a row), and rows not yet added are scanned.
+
+A namespace has a file of its own, unless many small ones are saved at once. Those share *packs*,
+because creating and syncing a file costs far more than their few rows. When one namespace of a pack
+changes, all of them are saved again, so that the old pack and its forgotten rows can be deleted.
 """
 
 from __future__ import annotations
@@ -12,9 +16,11 @@ import heapq
 import json
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
+from typing import NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
@@ -37,6 +43,10 @@ FORMATS_READ = (FORMAT,)
 """A snapshot in any other format is discarded, and the index is rebuilt from the store."""
 FORGOTTEN_MIN = 1_024
 """Forgotten rows of a namespace that are not worth the trouble of making its columns anew."""
+PACKED_ROWS_MAX = 64
+PACK_COUNT_MIN = 16
+PACK_COUNT_MAX = 256
+"""Namespaces of at most `PACKED_ROWS_MAX` rows in one pack."""
 Notice = Callable[[str], None]
 
 
@@ -59,6 +69,12 @@ class _Namespace:
         self.graph: HnswGraph | None = None
         self.graphed_count = 0
         self.saved: _Saved | None = None
+        self.pack = ""
+        """The pack that has the last saved state, even if that is out of date."""
+
+    @property
+    def is_small(self) -> bool:
+        return self.graph is None and self.columns.count <= PACKED_ROWS_MAX
 
     @property
     def is_graphed(self) -> bool:
@@ -71,12 +87,14 @@ class _Namespace:
         return is_due and not self.is_graphed
 
 
-@dataclass(frozen=True, slots=True)
-class _Saved:
+class _Saved(NamedTuple):
     columns_file: str
     columns_digest: str
     graph_file: str
     graph_digest: str
+    start: int = 0
+    end: int | None = None
+    """The range of bytes in a pack."""
 
 
 class VectorIndex:
@@ -214,19 +232,30 @@ class VectorIndex:
         """Saves what changed; `stamp` names this state (embedder and format)."""
         directory.mkdir(parents=True, exist_ok=True)
         self._drop_forgotten()
-        changed = [each for each in self._namespaces.items() if each[1].saved is None]
-        write_side_by_side([partial(self._save, directory, *each) for each in changed])
+        self._save_changed(directory)
         sync_directory(directory)
         entries = [
-            [name, each.columns_file, each.columns_digest, each.graph_file, each.graph_digest]
-            for name, held in self._namespaces.items()
-            if (each := held.saved) is not None
+            [name, *held.saved] for name, held in self._namespaces.items() if held.saved is not None
         ]
         manifest = json.dumps([FORMAT, stamp, self.last_row, entries]).encode()
         write_checked(directory / MANIFEST, [manifest])
         kept = {MANIFEST, *(entry[1] for entry in entries), *(entry[3] for entry in entries)}
         for name in sorted(set(os.listdir(directory)) - kept):
             (directory / name).unlink()
+
+    def _save_changed(self, directory: Path) -> None:
+        outdated = {held.pack for held in self._namespaces.values() if held.saved is None} - {""}
+        for held in self._namespaces.values():
+            if held.pack in outdated:
+                held.saved, held.pack = None, ""
+        changed = [each for each in self._namespaces.items() if each[1].saved is None]
+        small = [each for each in changed if each[1].is_small]
+        if len(small) >= PACK_COUNT_MIN:
+            # In this thread only: packing needs the GIL, and more threads would starve the others.
+            for at in range(0, len(small), PACK_COUNT_MAX):
+                self._save_pack(directory, small[at : at + PACK_COUNT_MAX])
+        alone = [each for each in changed if each[1].saved is None]
+        write_side_by_side([partial(self._save, directory, *each) for each in alone])
 
     def _drop_forgotten(self) -> None:
         """Gives back the room of forgotten rows where they outnumber those that live.
@@ -268,11 +297,14 @@ class VectorIndex:
             raise SnapshotBroken(f"unsupported format {saved_format}")
         if saved_stamp != stamp:
             raise SnapshotBroken(f"made by {saved_stamp}, not {stamp}")
+        read_pack = cache(read_checked)
         for name, *files in entries:
             saved = _Saved(*files)
-            content = read_checked(directory / saved.columns_file, saved.columns_digest)
+            read = read_checked if saved.end is None else read_pack
+            whole = read(directory / saved.columns_file, saved.columns_digest)
+            content = whole[saved.start : saved.end]
             held = self._admit(name, _Namespace(Columns.from_bytes(content, self._dimensions)))
-            held.saved = saved
+            held.saved, held.pack = saved, "" if saved.end is None else saved.columns_file
             if saved.graph_file:
                 self._load_graph(directory, held, saved, notice)
         self._places = Places.of([held.columns for _, held in self._numbered])
@@ -298,23 +330,38 @@ class VectorIndex:
             return
         held.graph, held.graphed_count = graph, graph.slots_count
 
-    def _save(self, directory: Path, name: str, held: _Namespace) -> None:
-        """Leaves nothing on a disk that does not take all of it."""
+    @contextmanager
+    def _new_stem(self, directory: Path, name: str) -> Iterator[str]:
+        """An unused name for the files of a namespace. They are deleted if writing fails."""
         stem = hashlib.sha256(name.encode()).hexdigest()[:32] + f"-{self.last_row}"
         while (directory / f"{stem}.columns").exists():
             stem += "x"
-        graph_file = graph_digest = ""
         try:
+            yield stem
+        except OSError:
+            for path in directory.glob(f"{stem}.*"):
+                path.unlink()
+            raise
+
+    def _save_pack(self, directory: Path, members: Sequence[tuple[str, _Namespace]]) -> None:
+        parts = [b"".join(held.columns.chunks()) for _, held in members]
+        with self._new_stem(directory, members[0][0]) as stem:
+            pack = f"{stem}.columns"
+            digest = write_checked(directory / pack, [b"".join(parts)], syncs_name=False)
+        start = 0
+        for (_, held), part in zip(members, parts, strict=True):
+            held.saved, held.pack = _Saved(pack, digest, "", "", start, start + len(part)), pack
+            start += len(part)
+
+    def _save(self, directory: Path, name: str, held: _Namespace) -> None:
+        graph_file = graph_digest = ""
+        with self._new_stem(directory, name) as stem:
             if held.graph is not None:
                 graph_file = f"{stem}.graph"
                 held.graph.save(directory / graph_file)
                 graph_digest = file_digest(directory / graph_file)
             chunks = held.columns.chunks()
             digest = write_checked(directory / f"{stem}.columns", chunks, syncs_name=False)
-        except OSError:
-            for path in directory.glob(f"{stem}.*"):
-                path.unlink()
-            raise
         held.saved = _Saved(f"{stem}.columns", digest, graph_file, graph_digest)
 
     def _extend(self, held: _Namespace, count_max: int) -> int:

@@ -412,3 +412,28 @@ def test_a_snapshot_of_the_first_format_is_discarded(
         index_of(GRAPHED, ["a"], 100).snapshot(tmp_path, "s")
     loaded, notices = load(tmp_path, GRAPHED)
     assert (loaded.last_row, len(notices)) == (0, 1)
+
+
+def test_many_small_namespaces_share_files_that_keep_no_forgotten_row(tmp_path: Path) -> None:
+    names, stored = [f"n{number}" for number in range(600)], vectors(1_200)
+    index_of(SCANNED, names, 1_200).snapshot(tmp_path, "s")
+    before = set(tmp_path.glob("*.columns"))
+    assert len(before) == 3
+
+    loaded, notices = load(tmp_path, SCANNED)
+    assert notices == []
+    assert any(stored[6].tobytes() in path.read_bytes() for path in before)
+    assert loaded.forget(7)
+    loaded.snapshot(tmp_path, "s")
+    after = set(tmp_path.glob("*.columns"))
+    assert (len(after), len(after & before)) == (3, 2)
+    assert not any(stored[6].tobytes() in path.read_bytes() for path in after)
+
+    again, notices = load(tmp_path, SCANNED)
+    assert notices == []
+    for row, vector in enumerate(stored, 1):
+        assert (rows(again, vector, [names[row % 600]], 1) == [row]) == (row != 7)
+
+    min(after).write_bytes(min(after).read_bytes()[1:])
+    damaged, notices = load(tmp_path, SCANNED)
+    assert (damaged.last_row, len(notices)) == (0, 1)

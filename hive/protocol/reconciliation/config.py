@@ -30,9 +30,9 @@ class ReconciliationConfig:
     """
     round_jitter_us: int = 5 * SECOND_US
     """Random addition to each interval, so that peers do not synchronise."""
-    rest_per_namespace_us: int = 2 * MILLISECOND_US
+    rest_per_namespace_us: int = 4 * MILLISECOND_US
     """The pause per namespace after comparing more than `FEW_NAMESPACES` with a peer. Comparing one
-    takes about 50 µs, so this limits the load to a few per cent of a core."""
+    takes 50 to 150 µs, so this limits the load to a few per cent of a core."""
     round_peers: int = 3
     """Random connected peers probed per round. Higher values repair faster. 1–8."""
     greeting_us: int = 500 * MILLISECOND_US
