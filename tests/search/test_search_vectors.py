@@ -260,12 +260,12 @@ def test_a_graph_that_only_lacks_what_was_forgotten_is_not_written_again(tmp_pat
     assert {path.name for path in tmp_path.iterdir()} == before
 
 
-def test_many_namespaces_are_saved_side_by_side(
+def test_many_large_namespaces_are_saved_side_by_side(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """No search is answered meanwhile: 3,000 of them, one after another, took 24 s."""
     names = [f"n{number}" for number in range(20)]
-    index, fsync = index_of(SCANNED, names, 100), os.fsync
+    index, fsync = index_of(SCANNED, names, 2_000), os.fsync
     waiting: dict[int, None] = {}
     met = threading.Event()
 
@@ -281,7 +281,7 @@ def test_many_namespaces_are_saved_side_by_side(
     loaded, notices = load(tmp_path, SCANNED)
     assert (sorted(loaded.namespaces), loaded.live_count(names), notices) == (
         sorted(names),
-        100,
+        2_000,
         [],
     )
 

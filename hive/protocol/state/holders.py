@@ -11,7 +11,6 @@ from __future__ import annotations
 from typing import Final, cast
 
 from hive.memory.namespaces import COMMONS, prefixes_of
-from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.state.rule_table import RuleTable
 from hive.trust.capability import covers_namespace
 from hive.trust.records import OrgRecord
@@ -31,7 +30,7 @@ class Holders:
         self._rules = rules
         self._version = -1
         self._owners: dict[str, list[Inception]] = {}
-        self._cache: BoundedMap[str, tuple[Inception, ...]] = BoundedMap(CACHED_COUNT_MAX)
+        self._cache: dict[str, tuple[Inception, ...]] = {}
 
     def owners(self, namespace: str) -> tuple[Inception, ...]:
         """The known organisations that own the namespace, sorted."""
@@ -41,7 +40,9 @@ class Holders:
         if found is None:
             prefixes = (*prefixes_of(namespace), "")
             found = tuple(sorted({org for each in prefixes for org in self._owners.get(each, ())}))
-            cache.put(namespace, found)
+            if len(cache) >= CACHED_COUNT_MAX:
+                cache.clear()  # in one step, because reports call this from worker threads
+            cache[namespace] = found
         return found
 
     def of(self, namespace: str) -> tuple[Inception, ...]:
@@ -87,4 +88,4 @@ class Holders:
             for prefix in record.namespaces:
                 owners.setdefault(prefix, []).append(Inception(org))
         # Replaced, not mutated: reports read these from worker threads.
-        self._owners, self._cache, self._version = owners, BoundedMap(CACHED_COUNT_MAX), version
+        self._owners, self._cache, self._version = owners, {}, version

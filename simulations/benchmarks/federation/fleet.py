@@ -213,8 +213,7 @@ def _resume(federation: Federation) -> None:
         for org, region in nodes:
             name = f"{org}-{number}"
             federation.members.append(Member(org, name, region, federation.folder / name))
-    _launch(federation.members)
-    federation.wait(_is_ready, federation.members, "to connect", PATIENCE_S, 0.5)
+    _launch(federation.members)  # calls are retried until the nodes have connected
 
 
 def _start(federation: Federation) -> None:
