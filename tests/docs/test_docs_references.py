@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import ast
+import json
 import re
-import runpy
 import subprocess
+import sys
 
 import click
 import pytest
@@ -17,12 +18,17 @@ each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
 
 
 def test_generated_pages_are_current():
-    script = runpy.run_path(str(ROOT / "docs" / "generate.py"))
-    generated = script["pages"]()
+    # In a new process, because click caches a command's help option from its first use.
+    source = (
+        "import json, runpy; script = runpy.run_path('docs/generate.py'); "
+        "table = script['CLIENT_TABLE_FILE'].read_text(); "
+        "print(json.dumps([script['pages'](), table, script['client_table']()]))"
+    )
+    output = subprocess.check_output([sys.executable, "-P", "-c", source], cwd=ROOT)
+    generated, table, expected_table = json.loads(output)
     stale = [name for name, text in generated.items() if PAGES[ROOT / "docs" / name] != text]
     assert not stale, "run: python docs/generate.py"
-    table = script["CLIENT_TABLE_FILE"].read_text()
-    assert table == script["client_table"](), "run: python docs/generate.py"
+    assert table == expected_table, "run: python docs/generate.py"
 
 
 def unknown_words(arguments):
