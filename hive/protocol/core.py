@@ -18,6 +18,7 @@ from hive.protocol.ports import EpochPort, StoreReader
 from hive.protocol.refusals import Refusal
 from hive.protocol.state.access_policy import AccessPolicy
 from hive.protocol.state.contacts import Contacts
+from hive.protocol.state.formats import Formats
 from hive.protocol.state.freshness import Freshness
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
@@ -114,6 +115,7 @@ class Core:
     policies: PolicyTable
     access: AccessPolicy
     stream: Stream
+    formats: Formats = field(default_factory=Formats)
     tokens: Tokens = field(default_factory=Tokens)
     connected: dict[PeerId, None] = field(default_factory=dict)
     """The peers with an open link, in the order in which they connected."""

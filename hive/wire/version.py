@@ -43,5 +43,8 @@ AGGREGATES: Final = 6
 RECOVERY: Final = 7
 """The first version whose nodes help each other to recover from an operator's mistake."""
 
+NEW_FORMATS: Final = 7
+"""The version whose records and log commands are written only after `hive upgrade`."""
+
 OWN: Final = Versions(4, 7)
 """The versions that this code speaks."""

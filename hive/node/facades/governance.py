@@ -54,6 +54,11 @@ class Governance:
     def is_enabled(self) -> bool:
         return self._log.is_enabled
 
+    @property
+    def is_upgraded(self) -> bool:
+        """Whether the formats of protocol 7 are switched on, with or without a log."""
+        return self._core.formats.is_upgraded
+
     def status(self) -> LogStatus:
         log, ledger = self._log, self._log.ledger
         return LogStatus(

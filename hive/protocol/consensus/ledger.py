@@ -21,7 +21,7 @@ from hive.protocol.limits.bounded import BoundedMap
 from hive.trust.state import TrustState
 from hive.wire.codec import Array, Flag, Integer, Octets
 from hive.wire.schema import Many, Part, Record, part, record
-from hive.wire.version import EXTENSIONS, OWN
+from hive.wire.version import EXTENSIONS, NEW_FORMATS, OWN
 
 COMMAND_LIFE_ENTRIES: Final = 128
 STATE_BYTES_MAX: Final = 256 * 1024 * 1024
@@ -99,6 +99,11 @@ class Ledger:
         """The oldest wire protocol that understands every entry; see `upgrades`."""
         self.version = 0
         """Increases with every change."""
+
+    @property
+    def is_upgraded(self) -> bool:
+        """Whether an applied entry has switched on the formats of protocol 7."""
+        return self.protocol >= NEW_FORMATS
 
     @property
     def index(self) -> int:

@@ -73,3 +73,4 @@ class Upgrades(Application):
 
     def _set(self, protocol: int) -> None:
         self._ledger.protocol = self._core.policies.protocol = protocol
+        self._core.formats.raise_to(protocol)
