@@ -13,6 +13,7 @@ from typing import TypeAlias
 from hive.trust import links
 from hive.trust.capability import Capability, are_narrower, are_within, is_narrower_place
 from hive.trust.envelope import Signed
+from hive.trust.head_tree import seal_root
 from hive.trust.keys import PublicKey, verify
 from hive.trust.links import DATED, IDENTITIES, Case, Requirement
 from hive.trust.records import (
@@ -25,7 +26,6 @@ from hive.trust.records import (
     RootRecord,
     inception,
 )
-from hive.trust.revocation import seal_root
 from hive.wire.clock import HLC_AHEAD_MS_MAX
 from hive.wire.ids import Inception
 from hive.wire.schema import Record

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from hive.trust.envelope import Signed
+from hive.trust.head_tree import seal_root
 from hive.trust.records import (
     AgentRecord,
     IssuerRecord,
@@ -25,8 +26,6 @@ from hive.trust.records import (
     SessionRecord,
 )
 from hive.trust.verdicts import GOOD, Sealed, Standing
-from hive.wire import merkle
-from hive.wire.codec import encode
 from hive.wire.ids import Digest, FederationId, Inception, RecordId
 from hive.wire.schema import Record
 
@@ -43,11 +42,6 @@ _SUBJECTS: Final[dict[type[Record], tuple[str, ...]]] = {
     NodeRecord: (AgentRecord.LABEL, SessionRecord.LABEL),
 }
 """Which kinds of subject a revocation reaches, by the kind of record that signed it."""
-
-
-def seal_root(entries: Iterable[SealEntry]) -> Digest:
-    """The Merkle root over the entries' canonical bytes, in their order."""
-    return merkle.root([encode(entry.to_plain()) for entry in entries])
 
 
 def make_revocation(
