@@ -4,28 +4,61 @@ from __future__ import annotations
 
 import shutil
 from pathlib import Path
+from typing import Any
 
 import click
 
 from hive import system
 from hive.importers.marks import marks_file
 
+from ..backups import BACKUP_FD, staging
 from ..command import command
 from ..output import outline
 from ..session import Session
 
 
-@command("backup", example="hive backup /backups/hive-monday")
+@command("backup", example="hive backup /backups/hive-monday --encrypt")
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False))
 @click.option(
     "--allow-damage", is_flag=True, help="Keep the copy although some entries are damaged."
 )
-def backup(session: Session, directory: Path, allow_damage: bool = False) -> None:
+@click.option(
+    "--encrypt", is_flag=True, help="Encrypt it with a passphrase; --backup-passphrase-fd does too."
+)
+@BACKUP_FD
+def backup(
+    session: Session,
+    directory: Path,
+    allow_damage: bool = False,
+    encrypt: bool = False,
+    backup_passphrase_fd: int | None = None,
+) -> None:
     """Back up the store to a new directory and verify the copy.
 
     The node can keep running. The backup includes the settings and import history, but not the
     keys: use `hive keys backup` for those.
+
+    An encrypted backup needs room for a temporary copy of the store in the home. It cannot be
+    restored without its passphrase.
     """
+    if encrypt or backup_passphrase_fd is not None:
+        from hive.node import clocks
+        from hive.node.home import Home
+        from hive.store.backup import encrypt_backup, require_empty
+
+        Home(session.home).settings()  # says that there is no home
+        require_empty(directory)
+        passphrase = session.secret(backup_passphrase_fd, "Backup passphrase", is_new=True)
+        with staging(session.home) as plain:
+            done = _back_up(session, plain, allow_damage)
+            encrypt_backup(plain, directory.absolute(), passphrase, clocks.entropy)
+        done |= {"path": str(directory.absolute()), "encrypted": True}
+    else:
+        done = _back_up(session, directory, allow_damage)
+    session.emit(done, outline(done))
+
+
+def _back_up(session: Session, directory: Path, allow_damage: bool) -> dict[str, Any]:
     marks = marks_file(session.home)
     # Read first, so that the store's copy has every memory that the marks name.
     imported = marks.read_bytes() if system.exists(marks) else b""
@@ -33,4 +66,4 @@ def backup(session: Session, directory: Path, allow_damage: bool = False) -> Non
     done = session.call("backup", path=str(directory.absolute()), **options)
     shutil.copyfile(session.home / "config.toml", directory / "config.toml")
     (directory / marks.name).write_bytes(imported)
-    session.emit(done, outline(done))
+    return done

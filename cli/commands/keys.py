@@ -11,6 +11,7 @@ import click
 from hive.custody.folder import is_keyring
 from hive.errors import StateError
 
+from ..backups import BACKUP_FD
 from ..command import command, group
 from ..custody import CUSTODY, call_with_custody, pass_secrets
 from ..flags import warn_ignored
@@ -30,12 +31,6 @@ _DIRECTORY = click.option(
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
     help="Use this founder's keyring instead of the home's.",
-)
-_BACKUP_FD = click.option(
-    "--backup-passphrase-fd",
-    type=click.IntRange(min=0),
-    metavar="FD",
-    help="Read the backup's passphrase from this file descriptor instead of prompting.",
 )
 _ONLY = click.option(
     "--only",
@@ -131,7 +126,7 @@ def session_(session: Session, name: str) -> None:
 @click.argument("file", type=NEW_FILE)
 @_DIRECTORY
 @_ONLY
-@_BACKUP_FD
+@BACKUP_FD
 def backup(
     session: Session,
     file: Path,
@@ -188,7 +183,7 @@ def reseed(session: Session) -> None:
 @click.argument("file", type=OLD_FILE)
 @_DIRECTORY
 @_ONLY
-@_BACKUP_FD
+@BACKUP_FD
 def recover(
     session: Session,
     file: Path,

@@ -10,7 +10,9 @@ import click
 
 from hive.errors import DamagedMetadata, StateError, StoreError
 
+from ..backups import BACKUP_FD, plain_backup
 from ..command import command
+from ..flags import warn_ignored
 from ..output import outline
 from ..session import Session
 
@@ -62,6 +64,7 @@ UNREPAIRED_HINT: Final = (
     metavar="NAME",
     help="Rebuild the store without the damaged metadata that an error named. Repeatable.",
 )
+@BACKUP_FD
 def repair(
     session: Session,
     dry_run: bool,
@@ -70,6 +73,7 @@ def repair(
     peers: tuple[str, ...],
     listen: str,
     discard: tuple[str, ...],
+    backup_passphrase_fd: int | None = None,
 ) -> None:
     """Check the store, and fetch damaged or missing entries from peers.
 
@@ -79,6 +83,11 @@ def repair(
     If the store does not open, is empty or is gone, it is rebuilt from what is intact and from
     peers. The old store is moved aside, and the node gets a new identity.
     """
+    if backup is None:
+        warn_ignored("without --from", "--backup-passphrase-fd")
+    else:
+        opened = plain_backup(session, backup, backup_passphrase_fd)
+        backup = click.get_current_context().with_resource(opened)
     arguments = {
         "dry_run": dry_run,
         "wait_s": wait,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -12,6 +13,7 @@ import click
 from hive.errors import HiveError, StateError
 from hive.importers.marks import Marks, marks_file
 
+from ..backups import BACKUP_FD, plain_backup
 from ..command import command
 from ..output import outline
 from ..partial_writes import rolled_back
@@ -25,12 +27,19 @@ if TYPE_CHECKING:
 @command("restore", example="hive restore /backups/hive-monday")
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False, exists=True))
 @click.option("--allow-damage", is_flag=True, help="Accept a backup with damaged entries.")
-def restore(session: Session, directory: Path, allow_damage: bool = False) -> None:
+@BACKUP_FD
+def restore(
+    session: Session,
+    directory: Path,
+    allow_damage: bool = False,
+    backup_passphrase_fd: int | None = None,
+) -> None:
     """Replace this home's store with a verified backup.
 
     The node must be stopped. The existing store is moved aside. If it is still readable, forgets
     and revocations made since the backup are preserved: each log is kept up to its last forget. The
-    node gets a new identity for its logs before it writes again.
+    node gets a new identity for its logs before it writes again. An encrypted backup needs its
+    passphrase.
 
     In an empty home the settings are restored too; recover the keys with `hive keys recover`.
     Importing the same files again adds what the backup lacks, except for forgotten memories.
@@ -39,15 +48,17 @@ def restore(session: Session, directory: Path, allow_damage: bool = False) -> No
     if session.is_node_running():
         raise StateError("the node is running", hint="stop it first: `hive down`")
     fresh, old = home / "store.restored", _free_name(home / "store.before")
-    with rolled_back(home):
-        home.mkdir(mode=0o700, parents=True, exist_ok=True)
-        contents = _restore(session, directory, fresh, store, allow_damage)
-    shutil.rmtree(home / "recall", ignore_errors=True)  # first: its rows are those of the old store
-    if store.exists():
-        store.rename(old)
-    fresh.rename(store)  # nothing that may fail stands between the two
-    _take_along(directory / "config.toml", home / "config.toml")
-    _take_along(directory / marks_file(home).name, marks_file(home))
+    with ExitStack() as stack:
+        with rolled_back(home):
+            home.mkdir(mode=0o700, parents=True, exist_ok=True)
+            plain = stack.enter_context(plain_backup(session, directory, backup_passphrase_fd))
+            contents = _restore(session, plain, fresh, store, allow_damage)
+        shutil.rmtree(home / "recall", ignore_errors=True)  # first: it has the old store's rows
+        if store.exists():
+            store.rename(old)
+        fresh.rename(store)  # nothing that may fail stands between the two
+        _take_along(plain / "config.toml", home / "config.toml")
+        _take_along(plain / marks_file(home).name, marks_file(home))
     if old.exists():
         session.say(f"The previous store was moved to {old}.")
     data = {"home": str(home), "deltas": contents[0], "bytes": contents[1]}

@@ -67,8 +67,8 @@ class Home:
 
     @property
     def replaced_stores(self) -> list[Path]:
-        """Old or unfinished stores that a restore left. Forgets and expiry do not erase them."""
-        found = (self.path.glob(f"store.{each}*") for each in ("before-", "restored"))
+        """Stores that a restore or a killed backup left. Forgets and expiry do not erase them."""
+        found = (self.path.glob(f"store.{each}*") for each in ("before-", "restored", "staging"))
         return sorted(path for paths in found for path in paths)
 
     @property

@@ -39,6 +39,7 @@ from hive.protocol.ports import (
 )
 from hive.protocol.state.rule_table import merge_stored_regions
 from hive.protocol.state.withdrawn import stored_withdrawals
+from hive.store.encrypted_backup import ENCRYPTED_FILE, encrypt, is_encrypted
 from hive.store.errors import DAMAGED_HINT, fault_of
 from hive.store.lmdb.compaction import copy_entries, sweep
 from hive.store.lmdb.consistency import check
@@ -97,6 +98,24 @@ def back_up(store: LmdbStore, destination: Path, *, allow_damage: bool = False) 
     finally:
         shutil.rmtree(partial, ignore_errors=True)
     return contents
+
+
+def encrypt_backup(
+    plain: Path, destination: Path, passphrase: bytes, entropy: Callable[[int], bytes]
+) -> None:
+    """Writes an encrypted copy of a backup into a new directory; a failure leaves nothing there."""
+    partial = _require_free(destination)
+    try:
+        partial.mkdir(parents=True, mode=0o700)
+        encrypt(plain, partial / ENCRYPTED_FILE, passphrase, entropy)
+        _settle(partial, destination)
+    except OSError as error:
+        raise StoreError(
+            f"{destination} cannot be written: {error.strerror}",
+            hint="free space there or choose another directory; the store is unchanged",
+        ) from None
+    finally:
+        shutil.rmtree(partial, ignore_errors=True)
 
 
 def compact(
@@ -158,6 +177,9 @@ def _sweep(copy: Path, config: LmdbStoreConfig, without: Collection[str] = ()) -
 def opened_backup(backup: Path) -> Iterator[LmdbReader]:
     """A reader of a backup whose pages are sound. Its entries are not checked."""
     data = backup / DATA_FILE
+    if is_encrypted(backup):
+        hint = "give it to `hive restore` or `hive repair --from`, which ask for its passphrase"
+        raise StoreError(f"{backup} is encrypted", hint=hint)
     if not data.is_file():
         raise StoreError(
             f"{backup} contains no backup", hint="specify a directory created by `hive backup`"
@@ -336,13 +358,18 @@ def _in_portions(writes: Iterator[Write]) -> Iterator[list[Write]]:
         yield portion
 
 
-def _require_free(directory: Path) -> Path:
-    """The directory to work in beside an absent or empty one; what a kill left there goes."""
+def require_empty(directory: Path) -> None:
+    """Raises `StateError` unless the directory is absent or empty."""
     if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
         raise StateError(
             f"{directory} is not empty",
             hint="choose a new directory; existing files are never overwritten",
         )
+
+
+def _require_free(directory: Path) -> Path:
+    """The directory to work in beside an absent or empty one; what a kill left there goes."""
+    require_empty(directory)
     partial = directory.with_name(directory.name + ".partial")
     shutil.rmtree(partial, ignore_errors=True)
     return partial

@@ -19,6 +19,8 @@ SALT_BYTES: Final = 16
 NONCE_BYTES: Final = 24
 KEY_BYTES: Final = 32
 BOX_OVERHEAD_BYTES: Final = 16
+STREAM_HEADER_BYTES: Final = 24
+STREAM_OVERHEAD_BYTES: Final = 17
 
 _OPERATIONS_MAX: Final = 16
 _MEMORY_BYTES_MAX: Final = 1 << 30
@@ -70,3 +72,35 @@ def open_secret(key: bytes, nonce: bytes, untrusted_box: bytes) -> bytes | None:
     except (CryptoError, ValueError, TypeError):
         return None
     return opened
+
+
+class StreamSealer:
+    """Encrypts a sequence of messages with libsodium's secretstream, which draws its own nonce."""
+
+    def __init__(self, key: bytes) -> None:
+        self._state = sodium.crypto_secretstream_xchacha20poly1305_state()
+        self.header: bytes = sodium.crypto_secretstream_xchacha20poly1305_init_push(
+            self._state, key
+        )
+
+    def seal(self, message: bytes, *, is_last: bool = False) -> bytes:
+        tag = sodium.crypto_secretstream_xchacha20poly1305_TAG_FINAL if is_last else 0
+        return sodium.crypto_secretstream_xchacha20poly1305_push(self._state, message, tag=tag)
+
+
+class StreamOpener:
+    """Decrypts the messages of a `StreamSealer`. The stream is whole only once `has_ended`."""
+
+    def __init__(self, key: bytes, header: bytes) -> None:
+        self._state = sodium.crypto_secretstream_xchacha20poly1305_state()
+        sodium.crypto_secretstream_xchacha20poly1305_init_pull(self._state, header, key)
+        self.has_ended = False
+
+    def open(self, untrusted: bytes) -> bytes | None:
+        """The next message; None if it was changed, is out of order or has another key."""
+        try:
+            message, tag = sodium.crypto_secretstream_xchacha20poly1305_pull(self._state, untrusted)
+        except CryptoError:
+            return None
+        self.has_ended = tag == sodium.crypto_secretstream_xchacha20poly1305_TAG_FINAL
+        return message
