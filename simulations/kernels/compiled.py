@@ -12,6 +12,7 @@ and what it kept for `hive.simulations` does not load in a program that says `si
 
 from __future__ import annotations
 
+import functools
 import hashlib
 from collections.abc import Callable
 from pathlib import Path
@@ -21,6 +22,7 @@ from hive.errors import ConfigError, StateError
 
 try:
     import numba
+    import numba.extending
 except ImportError:
     raise ConfigError(
         "the kernels need numba", hint="run `pip install '.[kernels]'` in hive's source directory"
@@ -50,5 +52,19 @@ _SETTINGS.CACHE_DIR = _cache()
 
 
 def compiled(function: Kernel) -> Kernel:
-    """The function, compiled at its first call and kept for the next process."""
-    return cast(Kernel, numba.njit(cache=True, nogil=True, error_model="numpy")(function))
+    """Compiles the function at its first call, and caches the result for the next process.
+
+    A call from another kernel uses an overload. Unlike a call from Python, it needs no code to
+    unpack its arguments, and constant arguments do not each get their own compiled copy.
+    """
+    entry = numba.njit(cache=True, nogil=True, error_model="numpy")(function)
+    if not IS_COMPILED:
+        return cast(Kernel, entry)
+
+    @functools.wraps(function)
+    def call(*arguments: Any, **keywords: Any) -> Any:
+        return entry(*arguments, **keywords)
+
+    implements = numba.extending.overload(call, jit_options={"error_model": "numpy"}, strict=False)
+    implements(lambda *arguments, **keywords: function)
+    return cast(Kernel, call)
