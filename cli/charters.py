@@ -12,7 +12,7 @@ import click
 
 from hive.errors import MalformedFrame, NotPermitted, StateError
 from hive.federation.governance_files import LOG_TITLE, CharterFile, read_lines, verify_log
-from hive.protocol.consensus.charter import VOTERS, check_voters
+from hive.protocol.consensus.charter import UPGRADE_ACTION, VOTERS, check_voters
 from hive.protocol.consensus.quorum import quorum_size
 from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX
 
@@ -37,10 +37,7 @@ def draft(
             file = _require_signed(file.signed_by(keyring, present_ms()), directory)
         shown = _describe(file)
         if output is not None:
-            write_made(session, output, file.to_text(), shown)
-            session.say(
-                "Next: `hive governance sign` by each holder, then `hive governance apply`."
-            )
+            write_charter(session, output, file)
             return
         if len(shown["signed_by"]) < shown["signatures_needed"]:
             raise NotPermitted(
@@ -50,12 +47,33 @@ def draft(
         _report(session, file, client.call("governance_apply", charter=file.to_text().decode()))
 
 
+def write_charter(session: Session, output: Path, file: CharterFile) -> None:
+    """Writes a charter for the holders to sign."""
+    write_made(session, output, file.to_text(), _describe(file))
+    last = "upgrade FILES" if file.signed.charter.action == UPGRADE_ACTION else "governance apply"
+    session.say(f"Next: `hive governance sign` by each holder, then `hive {last}`.")
+
+
+def upgrade_charter(
+    session: Session, paths: Sequence[Path], directories: Sequence[Path]
+) -> CharterFile:
+    """The merged copies of an upgrade's charter, or a new one, signed with the keys at hand."""
+    if paths:
+        file = reduce(CharterFile.merged, map(_read, paths))
+    else:
+        file = CharterFile.read(session.call("upgrade_draft")["charter"].encode())
+    for directory in directories:
+        file = _require_signed(file.signed_by(opened(session, directory), present_ms()), directory)
+    return file
+
+
 def sign_file(
     session: Session, path: Path, directory: Path, output: Path, *, is_agreed: bool
 ) -> None:
     """Shows a charter, asks a person at a terminal, and writes a signed copy."""
     file = _read(path)
-    check_voters(file.signed.charter.voters, file.signed.charter.faults)
+    if file.signed.charter.action != UPGRADE_ACTION:
+        check_voters(file.signed.charter.voters, file.signed.charter.faults)
     session.say(outline(_describe(file)))
     if not is_agreed and sys.stdin.isatty():
         click.confirm("Sign this charter?", abort=True, err=True)
@@ -87,10 +105,12 @@ def _require_signed(file: CharterFile | None, directory: Path) -> CharterFile:
 
 def _describe(file: CharterFile) -> dict[str, Any]:
     charter, root = file.signed.charter, file.root(present_ms())
+    what = {"action": charter.action, "federation": root.name, "drafted": moment(charter.at_ms)}
+    signers = {"signed_by": file.signed.holders(root), "signatures_needed": root.threshold}
+    if charter.action == UPGRADE_ACTION:
+        return {**what, "effect": "nodes of older releases are refused for good", **signers}
     return {
-        "action": charter.action,
-        "federation": root.name,
-        "drafted": moment(charter.at_ms),
+        **what,
         "after_entry": charter.index,
         "head": charter.head.hex(),
         "voters": [
@@ -101,8 +121,7 @@ def _describe(file: CharterFile) -> dict[str, Any]:
         "faults": charter.faults,
         "quorum": quorum_size(len(charter.voters), charter.faults),
         "new_freshness_issuers": [each.hex()[:16] for each in charter.issuers],
-        "signed_by": file.signed.holders(root),
-        "signatures_needed": root.threshold,
+        **signers,
     }
 
 

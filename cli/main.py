@@ -48,7 +48,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
     ),
     "Simulate": ("simulate",),
     "Permissions and keys": ("agent", "token", "workload", "capabilities", "keys", "revoke"),
-    "Federation": ("found", "org", "governance", "policy"),
+    "Federation": ("found", "org", "governance", "policy", "upgrade"),
     "Shell": ("completion",),
 }
 _LOCATIONS: Final = {

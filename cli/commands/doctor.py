@@ -20,6 +20,8 @@ def doctor(session: Session) -> None:
     """
     found = session.call("doctor")
     session.emit(found, "\n\n".join(_shown(finding) for finding in found["findings"]))
+    for advice in found.get("advice", ()):
+        session.say(f"Advice: {advice}")
     if found["refuses_writes"]:
         session.say("This node refuses writes.")
     if any(each["severity"] == "error" for each in found["findings"]):

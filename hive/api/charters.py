@@ -10,7 +10,14 @@ from hive.federation.governance_files import CharterFile, roots_of
 from hive.node import clocks, signing
 from hive.node.labels import full_label
 from hive.node.node import Node
-from hive.protocol.consensus.charter import ENABLE, VOTERS, Charter, SignedCharter, check_voters
+from hive.protocol.consensus.charter import (
+    ENABLE,
+    UPGRADE_ACTION,
+    VOTERS,
+    Charter,
+    SignedCharter,
+    check_voters,
+)
 from hive.protocol.consensus.entries import Voter
 from hive.trust.chain import Chain
 from hive.trust.records import KEY_COUNT_MAX, IssuerRecord, NodeRecord, OrgRecord
@@ -50,6 +57,24 @@ def draft_charter(
         voters=chosen,
         faults=faults,
         issuers=_issuers(node, issuers) or target.issuers,
+    )
+    file = CharterFile(SignedCharter(charter), roots_of(node.trust))
+    return file.signed_by(node.keyring, now_ms) or file
+
+
+def draft_upgrade(node: Node) -> CharterFile:
+    """A charter that switches on the new formats, signed if the node holds a root key."""
+    root, now_ms = node.trust.root, signing.now_ms()
+    assert root is not None
+    charter = Charter(
+        action=UPGRADE_ACTION,
+        root=root.id,
+        generation=0,
+        index=0,
+        head=node.trust.federation,
+        at_ms=now_ms,
+        voters=(),
+        faults=0,
     )
     file = CharterFile(SignedCharter(charter), roots_of(node.trust))
     return file.signed_by(node.keyring, now_ms) or file

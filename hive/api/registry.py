@@ -34,6 +34,7 @@ TOPICS: Final = (
     "admin.tokens",
     "credentials.workloads",
     "admin.governance",
+    "admin.upgrade",
     "policy.actions",
     "policy.policies",
     "aggregates.operations",

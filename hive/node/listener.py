@@ -186,7 +186,8 @@ class Listener:
         node, own = self._node, self._node.own
         chain = node.issuer_service.path_to(own.record)
         key = datagram_key(node.keyring.signer(DATAGRAM))
-        return OwnIdentity(own.peer, key, chain[-1], tuple(reversed(chain[:-1])), own.boot)
+        above, versions = tuple(reversed(chain[:-1])), node.peer.core.formats.versions
+        return OwnIdentity(own.peer, key, chain[-1], above, own.boot, versions)
 
     async def _watch_address(self, links: Links) -> None:
         """Announces a changed address and closes the links that used the old one.

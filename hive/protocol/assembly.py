@@ -22,6 +22,7 @@ from hive.protocol.config import PeerConfig, PeerPorts
 from hive.protocol.connections.handshake import Handshakes, KnownPeer, home_of
 from hive.protocol.connections.metering import Metering
 from hive.protocol.consensus.service import Governance
+from hive.protocol.consensus.upgrade_gossip import UpgradeGossip
 from hive.protocol.core import Core, OwnNode
 from hive.protocol.directory import Directories
 from hive.protocol.discovery.records import SignedRecord
@@ -50,6 +51,7 @@ from hive.protocol.reach.routing import Routing
 from hive.protocol.recovery.head_collection import HeadCollection
 from hive.protocol.recovery.healing import Healing
 from hive.protocol.recovery.repair import Repairs
+from hive.protocol.recovery.version_survey import VersionSurvey
 from hive.protocol.replication import Replication
 from hive.protocol.state.access_policy import AccessPolicy
 from hive.protocol.state.contacts import Contacts
@@ -110,6 +112,8 @@ class Assembly:
             self.erasure,
             self.repairs,
             self.governance,
+            UpgradeGossip(self.governance),
+            self.version_survey,
             self.head_collection,
             self.policy,
             self.policy.handover,
@@ -248,6 +252,7 @@ class Assembly:
         )
         log = self.governance.log
         self.head_collection = HeadCollection(core, log.members, pins)
+        self.version_survey = VersionSurvey(core, log.members, pins)
         placement = Placement(core, self.handshakes, log.members)
         self.receipts = ReceiptCollector(
             core,

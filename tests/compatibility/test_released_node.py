@@ -1,8 +1,10 @@
 """A released node and a current one run in one federation."""
 
+import contextlib
+
 import pytest
 
-from hive import connect
+from hive import StateError, connect
 from simulations.benchmarks.fixtures.homes import found_homes
 from tests.cli.shell import done
 from tests.compatibility.release import CURRENT, PROTOCOL_6, RELEASES, Federation, eventually, since
@@ -105,6 +107,21 @@ def test_a_released_node_votes_signs_receipts_and_answers_queries(release, tmp_p
         # The release's command line and client, against the current node.
         assert release.hive("recall otter --home acme")["hits"]
 
+        # The upgrade goes through the log, once the released voter runs this release too.
+        with pytest.raises(StateError, match="bell/bell runs an older release"):
+            call("acme", "upgrade")
+        assert not call("acme", "doctor")["advice"]
+        nodes.stop("bell")
+        nodes.start("bell")
+        eventually(lambda: call("acme", "governance_status")["available"])
+        eventually(lambda: "hive upgrade" in str(call("acme", "doctor")["advice"]))
+        assert call("acme", "upgrade", wait_s=90)["upgraded"]
+        eventually(lambda: call("bell", "governance_status")["protocol"] == 7)
+        call("bell", "remember", text="a later otter", namespace="bell/open")
+        nodes.stop("bell")
+        with pytest.raises(AssertionError, match="needs protocol 7"):
+            release.hive("recall otter --home bell")
+
 
 @pytest.mark.parametrize("release", [PROTOCOL_6], indirect=True)
 def test_a_released_node_carries_keys_and_expires_memories_once_upgraded(
@@ -132,3 +149,29 @@ def test_a_released_node_carries_keys_and_expires_memories_once_upgraded(
     eventually(lambda: state("bell", brief) == "expired")
     assert nodes.hive("bell", "get -n commons --key boat --org acme")["text"] == "ferry"
     assert state("acme", brief) == "expired"
+
+    # Without a log the root's holders sign the upgrade. Only bell knows its stopped, older node.
+    nodes.hive("bell", "invite spare -o spare.invite")
+    release.hive("join spare.invite --home spare", cwd=nodes.folder)
+    nodes.hive("bell", "invite late -o late.invite")
+    with contextlib.chdir(nodes.folder):
+        done("upgrade --dir acme-founder -o upgrade.charter --home acme")
+        done("governance sign upgrade.charter --dir bell-founder -o signed.charter --yes")
+    signed = (nodes.folder / "signed.charter").read_text()
+    with connect(nodes.home("acme"), opens_store=False) as acme:
+        eventually(lambda: "spare" in str(acme.call("upgrade_status", wait_s=2)))
+        with pytest.raises(StateError, match="bell/spare did not answer"):
+            acme.call("upgrade", charter=signed, wait_s=5)
+        assert acme.call("upgrade", charter=signed, without=["bell/spare"], wait_s=5)["upgraded"]
+    with connect(nodes.home("bell"), opens_store=False) as bell:
+        eventually(lambda: bell.call("upgrade_status", wait_s=1)["upgraded"])
+
+    with pytest.raises(AssertionError, match="upgrade hive"):
+        release.hive("join late.invite --home late", cwd=nodes.folder)
+    nodes.start("spare", release)
+    with connect(nodes.home("spare"), opens_store=False) as spare:
+        eventually(lambda: "supports protocol version 7," in str(spare.call("doctor")))
+        assert not spare.call("status")["peers"]["connected"]
+    nodes.stop("bell")
+    with pytest.raises(AssertionError, match="needs protocol 7"):
+        release.hive("list --home bell", cwd=nodes.folder)

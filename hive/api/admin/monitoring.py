@@ -18,6 +18,10 @@ from hive.protocol.durability.commands import MeasureLag
 
 FIRST_STATEMENT_LOOKS: Final = 50
 LOOK_S: Final = 0.01
+UPGRADE_ADVICE: Final = (
+    "Every known node runs this release. `hive upgrade` switches on its formats, which scale "
+    "further and stop backdating; older releases can then no longer join."
+)
 
 
 async def becomes_fresh(call: Call) -> bool:
@@ -77,7 +81,8 @@ async def doctor(call: Call) -> View:
     await await_first_lease(call.node)
     await call.node.driver.ask(MeasureLag(may_connect=True))
     writes = reports.write_findings(call.node)
-    return await trio.to_thread.run_sync(reports.doctor, call.node, writes)
+    advice = [UPGRADE_ADVICE] if call.node.governance.is_ready_to_upgrade() else []
+    return {**await trio.to_thread.run_sync(reports.doctor, call.node, writes), "advice": advice}
 
 
 @operation(read_only=True)

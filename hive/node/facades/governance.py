@@ -17,7 +17,9 @@ from hive.protocol.consensus.quorum import Configuration
 from hive.protocol.consensus.reconfiguration import Target
 from hive.protocol.consensus.service import RequestClose
 from hive.protocol.recovery.head_collection import known_nodes
-from hive.wire.ids import PeerId
+from hive.trust.records import OrgRecord
+from hive.wire.ids import PeerId, peer_id
+from hive.wire.version import NEW_FORMATS
 
 CLOSE_WAIT_S: Final = 1.0
 
@@ -112,6 +114,22 @@ class Governance:
     def known_nodes(self) -> list[Member]:
         """The nodes registered in the log, and those known only from their trust records."""
         return known_nodes(self._core, self._log.members)
+
+    def orgs_without(self, nodes: Iterable[Member]) -> list[str]:
+        """The names of the other valid organisations that have none of these nodes."""
+        core, now = self._core, clocks.read()
+        known = {core.own.org, *(each.org for each in nodes)}
+        chains = (core.live_chain(each.id, now) for each in core.trust.records_of(OrgRecord))
+        return sorted({each.org_name for each in chains if each and each.org not in known})
+
+    def is_ready_to_upgrade(self) -> bool:
+        """Whether the new formats are off although every known node was last seen to read them."""
+        if self.is_upgraded:
+            return False
+        core, nodes = self._core, self._driver.peer.version_survey.nodes(clocks.read())
+        peers = (peer_id(each.node, each.org) for each in nodes if each.node != core.own.inception)
+        are_new = all(core.contacts.speaks(peer, NEW_FORMATS) for peer in peers)
+        return are_new and not self.orgs_without(nodes)
 
     def entry(self, index: int) -> Certified | None:
         return self._log.entry(index)

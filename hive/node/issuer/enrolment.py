@@ -40,7 +40,7 @@ from hive.node.home import (
 from hive.node.issuer.client import exchange
 from hive.node.issuer.messages import EnrolmentLetter, EnrolmentReply
 from hive.node.placement import CELL, ZONE, require_place
-from hive.protocol.policy.vouching import ENFORCES_POLICIES
+from hive.protocol.policy.vouching import ENFORCES_POLICIES, READS_NEW_FORMATS
 from hive.trust.armour import armour
 from hive.trust.capability import ISSUE_AGENT, without_assertions
 from hive.trust.envelope import Signed, parse_untrusted
@@ -225,7 +225,7 @@ def _node_request(
         region=invite.region,
         zone=zone,
         cell=cell,
-        storage_backends=("lmdb", ENFORCES_POLICIES),
+        storage_backends=("lmdb", ENFORCES_POLICIES, READS_NEW_FORMATS),
         custody_class=keyring.custody_class,
         possession=prove_possession(invite.secret, held.key),
     )

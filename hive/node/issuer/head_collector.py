@@ -43,9 +43,7 @@ class HeadCollector:
         An offline node asks nobody.
         """
         ends_at = trio.current_time() + wait_s
-        if self._is_online() and not self._has_joined() and self._peers.greeted:
-            with trio.move_on_after(wait_s / 2):  # a node that has just started knows few holders
-                await self._until_joined()
+        await self.await_peers(wait_s / 2)
         left_us = max(1, int((ends_at - trio.current_time()) * SECOND_US))
         command = CollectHeads(
             Inception(subject.inception),
@@ -63,6 +61,12 @@ class HeadCollector:
                 "warning", "seal_incomplete", subject=subject_id, reason=warnings
             )
         return answer
+
+    async def await_peers(self, wait_s: float) -> None:
+        """Gives a node that has just started, and so knows few others, time to find them."""
+        if self._is_online() and not self._has_joined() and self._peers.greeted:
+            with trio.move_on_after(wait_s):
+                await self._until_joined()
 
     async def _until_joined(self) -> None:
         while True:

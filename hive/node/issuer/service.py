@@ -37,7 +37,7 @@ from hive.node.issuer.rate_limit import IssuanceLimit, IssuanceLimitConfig
 from hive.node.placement import ZONE, cell_for, require_place
 from hive.node.signers import Signers
 from hive.protocol.core import OwnNode
-from hive.protocol.policy.vouching import ENFORCES_POLICIES, Vouching
+from hive.protocol.policy.vouching import Vouching
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.trust.capability import Capability
 from hive.trust.checks import Rank
@@ -344,8 +344,8 @@ class IssuerService:
         request: EnrolmentRequest,
     ) -> Signed[NodeRecord]:
         now_ms, place = signing.now_ms(), self._place(invite, request)
-        if self.vouching and ENFORCES_POLICIES not in request.storage_backends:
-            self.vouching.check_legacy_node(now_ms)
+        if self.vouching:
+            self.vouching.check_joiner(request.storage_backends, now_ms)
         return issue_node(
             issuer,
             held,

@@ -1,4 +1,5 @@
-"""Charters: decisions of the root's key holders to enable the log, change its voters or reset it.
+"""Charters: decisions of the root's key holders to enable the log, change its voters or reset it,
+or to upgrade a federation without a log.
 
 A charter is not a trust record. Nodes that predate governance never receive one, and signing one
 does not rotate the root keys.
@@ -30,10 +31,13 @@ from hive.trust.state import TrustState
 from hive.wire.codec import Integer, Text
 from hive.wire.ids import Digest, RecordId
 from hive.wire.schema import Many, Record, record
+from hive.wire.version import NEW_FORMATS
 
 ENABLE: Final = "enable"
 VOTERS: Final = "voters"
 RESET: Final = "reset"
+UPGRADE_ACTION: Final = f"upgrade-to-{NEW_FORMATS}"
+"""Switches on the new formats where there is no log. Its charter names no voters or position."""
 
 
 @record("governance-charter", 1, bytes_max=CHARTER_BYTES_MAX)
@@ -122,6 +126,26 @@ def check_voters(voters: tuple[Voter, ...], faults: int) -> None:
 def verify_charter(signed: SignedCharter, trust: TrustState) -> None:
     """Raises `StateError` or `ConfigError` unless the root's threshold signed a usable charter."""
     charter = signed.charter
+    if charter.action == UPGRADE_ACTION:
+        raise StateError("the charter is an upgrade", hint="pass it to `hive upgrade`")
+    root = _root_of(charter, trust)
+    is_first = (charter.generation, charter.index, charter.head) == (1, 0, trust.federation)
+    if charter.action not in (ENABLE, VOTERS, RESET) or is_first != (charter.action == ENABLE):
+        raise StateError("the charter's action does not fit its position", hint="make a new one")
+    check_voters(charter.voters, charter.faults)
+    if not all(trust.is_sound(each.key) for each in charter.voters):
+        raise StateError("a voter's key is not a valid public key", hint="make a new charter")
+    _require_threshold(signed, root)
+
+
+def verify_upgrade(signed: SignedCharter, trust: TrustState) -> None:
+    """Raises `StateError` unless the root's threshold signed a charter that upgrades."""
+    if signed.charter.action != UPGRADE_ACTION:
+        raise StateError("the charter is not an upgrade", hint="use `hive governance apply`")
+    _require_threshold(signed, _root_of(signed.charter, trust))
+
+
+def _root_of(charter: Charter, trust: TrustState) -> RootRecord:
     root = trust.signed(RecordId(charter.root))
     if root is None or not isinstance(root.record, RootRecord):
         raise StateError(
@@ -131,16 +155,14 @@ def verify_charter(signed: SignedCharter, trust: TrustState) -> None:
     end_ms = min(root.record.not_after_ms, trust.reign_ends_ms(root.id))
     if not root.record.not_before_ms <= charter.at_ms < end_ms:
         raise StateError("the charter's root was not in force at its date", hint="make a new one")
-    is_first = (charter.generation, charter.index, charter.head) == (1, 0, trust.federation)
-    if charter.action not in (ENABLE, VOTERS, RESET) or is_first != (charter.action == ENABLE):
-        raise StateError("the charter's action does not fit its position", hint="make a new one")
-    check_voters(charter.voters, charter.faults)
-    if not all(trust.is_sound(each.key) for each in charter.voters):
-        raise StateError("a voter's key is not a valid public key", hint="make a new charter")
-    holders = signed.holders(root.record)
-    if len(holders) < root.record.threshold:
-        absent = [each.holder for each in root.record.keys if each.holder not in holders]
+    return root.record
+
+
+def _require_threshold(signed: SignedCharter, root: RootRecord) -> None:
+    holders = signed.holders(root)
+    if len(holders) < root.threshold:
+        absent = [each.holder for each in root.keys if each.holder not in holders]
         raise StateError(
-            f"the charter has {len(holders)} of {root.record.threshold} required root signatures",
+            f"the charter has {len(holders)} of {root.threshold} required root signatures",
             hint=f"run `hive governance sign` as one of: {', '.join(absent)}",
         )

@@ -18,6 +18,7 @@ from hive.protocol.consensus.entries import Certified, Command, Entry, Id, Name,
 from hive.protocol.consensus.quorum import Configuration
 from hive.protocol.consensus.storage import PREFIX, Storage
 from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.state.formats import Formats
 from hive.trust.state import TrustState
 from hive.wire.codec import Array, Flag, Integer, Octets
 from hive.wire.schema import Many, Part, Record, part, record
@@ -86,8 +87,8 @@ class _UpgradedPosition(Record):
 class Ledger:
     """Verifies, stores and applies certified entries."""
 
-    def __init__(self, storage: Storage, trust: TrustState) -> None:
-        self._storage, self._trust = storage, trust
+    def __init__(self, storage: Storage, trust: TrustState, formats: Formats | None = None) -> None:
+        self._storage, self._trust, self._formats = storage, trust, formats or Formats()
         self.applications: list[Application] = []
         self.by_kind: dict[str, Application] = {}
         self.position = Position()
@@ -176,12 +177,18 @@ class Ledger:
         if stored.protocol > OWN.newest:
             problem = f"the governance log needs protocol {stored.protocol}"
             raise StoreError(problem, hint="upgrade hive")
+        self._formats.raise_to(stored.protocol)
         return stored.position
+
+    def save_protocol(self) -> None:
+        """Stores an upgrade that no entry holds, so that older releases refuse this store."""
+        self._move(self.position)
 
     def _move(self, position: Position) -> None:
         self.position = position
-        upgraded = _UpgradedPosition(self.protocol, position)
-        self._storage.put("position", upgraded if self.protocol > EXTENSIONS else position)
+        protocol = max(self.protocol, self._formats.protocol)
+        upgraded = _UpgradedPosition(protocol, position)
+        self._storage.put("position", upgraded if protocol > EXTENSIONS else position)
         self.version += 1
 
     def mark_synced(self) -> None:

@@ -47,7 +47,7 @@ class GovernanceLog:
     ) -> None:
         self.core, self.config, self.admit_records = core, config, admit_records
         self.storage = Storage(core.reader)
-        self.ledger = Ledger(self.storage, core.trust)
+        self.ledger = Ledger(self.storage, core.trust, core.formats)
         self.sync = Sync(core, config, self.storage, self.ledger)
         self.requests = Requests(core, config, self.storage, self.ledger)
         self.propose, self.read = self.requests.propose, self.requests.read
@@ -55,7 +55,7 @@ class GovernanceLog:
         self.voter: VoterRole | None = None
         self.members = Members(core, config, self.ledger, self.requests)
         self.reconfiguration = Reconfiguration(core, config, self.ledger, self.requests)
-        self.upgrades = Upgrades(core, self.ledger, self.members, self.reconfiguration)
+        self.upgrades = Upgrades(core, self.ledger, self.members, self.reconfiguration, self)
         for application in (self.members, self.reconfiguration, self.upgrades, Probe()):
             self.register(application)
         self.is_copy = is_copy

@@ -14,7 +14,7 @@ from hive.protocol.consensus import messages as m
 from hive.protocol.consensus.anchoring import Anchoring
 from hive.protocol.consensus.application import Done, Outcome
 from hive.protocol.consensus.archive import restore_page
-from hive.protocol.consensus.charter import VOTERS, SignedCharter
+from hive.protocol.consensus.charter import UPGRADE_ACTION, VOTERS, SignedCharter
 from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.consensus.storage import SignRequest
@@ -147,6 +147,10 @@ class Governance(Component):
     def deadline(self) -> MonotonicUs | None:
         return MonotonicUs(0) if self._is_due else self.log.deadline
 
+    def wake(self) -> None:
+        """Makes the next tick advance the log, which another component has changed."""
+        self._is_due = True
+
     def ticked(self, now: Now) -> Effects:
         deadline = self.deadline
         return [] if deadline is None or deadline > now.monotonic_us else self._advance(now)
@@ -193,7 +197,10 @@ class Governance(Component):
             if signed.charter.action == VOTERS:
                 self.log.propose(VOTERS, untrusted, now, done)
                 return
-            self.log.start_generation(signed)
+            if signed.charter.action == UPGRADE_ACTION:
+                self.log.upgrades.adopt(signed)
+            else:
+                self.log.start_generation(signed)
         except (LocalError, MalformedFrame) as error:
             done(Outcome(refusal=str(error)))
         else:

@@ -4,24 +4,41 @@ A node of protocol 5 skips a command or a policy that it cannot parse, and keeps
 it had applied it. So an `upgrade` command is committed before any entry that needs a newer
 protocol. From then on, older nodes receive no governance frames. They see a network partition,
 which policies already tolerate.
+
+An upgrade to `NEW_FORMATS` concerns the whole federation: it also switches on new trust records,
+and older nodes are then refused at the handshake. Without a log, the root's holders decide it with
+a charter. A log that is enabled or reset later repeats the decision as a command.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, Protocol
 
-from hive.protocol.consensus.application import Application, Applied, Validation
+from hive.protocol.consensus.application import Application, Applied, Outcome, Validation
+from hive.protocol.consensus.charter import SignedCharter, verify_upgrade
 from hive.protocol.consensus.entries import Command
 from hive.protocol.consensus.ledger import Ledger
 from hive.protocol.consensus.members import Members
 from hive.protocol.consensus.reconfiguration import Reconfiguration
+from hive.protocol.consensus.requests import Requests
+from hive.protocol.consensus.storage import Storage
 from hive.protocol.core import Core
-from hive.wire.clock import Now
+from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import RecordId, peer_id
-from hive.wire.version import EXTENSIONS, OWN
+from hive.wire.version import EXTENSIONS, NEW_FORMATS, OWN
 
 UPGRADE: Final = "upgrade"
 """The payload is the protocol version, as one byte."""
+CHARTER_NAME: Final = "upgrade-charter"
+RETRY_US: Final = 5 * SECOND_US
+
+
+class _Log(Protocol):
+    storage: Storage
+    requests: Requests
+
+    @property
+    def is_leader(self) -> bool: ...
 
 
 class Upgrades(Application):
@@ -31,10 +48,43 @@ class Upgrades(Application):
     kinds = (UPGRADE,)
 
     def __init__(
-        self, core: Core, ledger: Ledger, members: Members, reconfiguration: Reconfiguration
+        self,
+        core: Core,
+        ledger: Ledger,
+        members: Members,
+        reconfiguration: Reconfiguration,
+        log: _Log | None = None,
     ) -> None:
-        self._core, self._ledger = core, ledger
+        self._core, self._ledger, self._log = core, ledger, log
         self._members, self._reconfiguration = members, reconfiguration
+        self._is_proposing = False
+
+    @property
+    def charter(self) -> SignedCharter | None:
+        """The root holders' decision to upgrade, if this node has it."""
+        log = self._log if self._core.formats.is_upgraded else None
+        return log.storage.get(CHARTER_NAME, SignedCharter) if log else None
+
+    def adopt(self, untrusted: SignedCharter) -> None:
+        """Switches on the new formats. Raises `StateError` unless the root's holders signed it."""
+        if self._log and not self._core.formats.is_upgraded:
+            verify_upgrade(untrusted, self._core.trust)
+            self._core.formats.raise_to(NEW_FORMATS)
+            self._log.storage.put(CHARTER_NAME, untrusted)
+            self._ledger.save_protocol()
+
+    def poll(self, now: Now) -> None:
+        log, protocol = self._log, self._core.formats.protocol
+        if log is None or protocol <= self._ledger.protocol:
+            self.deadline = None
+        elif now.monotonic_us >= (self.deadline or 0):
+            self.deadline = now.monotonic_us + (RETRY_US if log.is_leader else SECOND_US)
+            if log.is_leader and not self._is_proposing:
+                self._is_proposing = True
+                log.requests.propose(UPGRADE, bytes([protocol]), now, self._proposed)
+
+    def _proposed(self, outcome: Outcome) -> None:
+        self._is_proposing = False
 
     def outdated(self, protocol: int, now: Now) -> list[str]:
         """The valid nodes that are known to use the log with an older protocol."""
@@ -50,7 +100,7 @@ class Upgrades(Application):
         if len(command.payload) != 1 or not EXTENSIONS < command.payload[0] <= OWN.newest:
             return "the voters do not support this protocol"
         core, protocol = self._core, command.payload[0]
-        if not check.is_leader or protocol <= self._ledger.protocol:
+        if not check.is_leader or protocol <= max(self._ledger.protocol, core.formats.protocol):
             return ""
         # Every node keeps a stream to the leader. A voter whose version the leader does not know
         # may be too old.

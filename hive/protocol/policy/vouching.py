@@ -24,9 +24,12 @@ from hive.trust.capability import REGION_COUNT_MAX
 from hive.trust.records import NodeRecord
 from hive.wire.clock import Now
 from hive.wire.ids import RecordId
+from hive.wire.version import NEW_FORMATS
 
 ENFORCES_POLICIES: Final = "policies"
 """The tag by which an enrolment request shows that its sender is newer than release 0.1."""
+READS_NEW_FORMATS: Final = f"protocol:{NEW_FORMATS}"
+"""The same for a sender that may join after `hive upgrade`."""
 UPGRADE_REQUIRED: Final = "a policy applies to this organisation, and hive 0.1 cannot enforce it"
 _EPOCH_TAG: Final = re.compile(r"epoch:([0-9]+)@([0-9]+)")
 
@@ -48,7 +51,8 @@ class Vouching:
     def tagged(self, backends: Sequence[str], not_before_ms: int) -> tuple[str, ...]:
         """The `storage_backends` of a new record. Pass the signed record to `signed`."""
         log, own = self._log, self._core.trust.signed(self._core.own.record)
-        kept = [b for b in backends if b != ENFORCES_POLICIES and not _EPOCH_TAG.fullmatch(b)]
+        tags = ENFORCES_POLICIES, READS_NEW_FORMATS
+        kept = [b for b in backends if b not in tags and not _EPOCH_TAG.fullmatch(b)]
         told = vouched_epoch(own.record) if own and isinstance(own.record, NodeRecord) else None
         if not log.is_enabled and told is None:
             return tuple(kept)
@@ -67,6 +71,15 @@ class Vouching:
         org = live_orgs(core.trust, at_ms).get(core.own.org)
         is_bound = any(org and binding(org, name).is_owner for name in core.policies.prefixes)
         return is_bound or self._log.is_catching_up
+
+    def check_joiner(self, tags: Sequence[str], at_ms: int) -> None:
+        """Raises `NotPermitted` if the sender of an enrolment request runs too old a release."""
+        if self._core.formats.is_upgraded and READS_NEW_FORMATS not in tags:
+            raise NotPermitted(
+                f"this federation needs protocol {NEW_FORMATS}: upgrade hive on the joining node"
+            )
+        if ENFORCES_POLICIES not in tags:
+            self.check_legacy_node(at_ms)
 
     def check_legacy_node(self, at_ms: int) -> None:
         """Raises `NotPermitted` if a node of release 0.1 could bypass a policy."""

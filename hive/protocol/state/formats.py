@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hive.wire.version import NEW_FORMATS, OWN
+from hive.wire.version import NEW_FORMATS, OWN, Versions
 
 
 @dataclass(slots=True)
@@ -24,6 +24,11 @@ class Formats:
         and the log's `validate` and `apply` ask `Ledger.is_upgraded`, which is replicated state.
         """
         return self.protocol >= NEW_FORMATS
+
+    @property
+    def versions(self) -> Versions:
+        """The protocols that this node accepts in a handshake."""
+        return Versions(self.protocol, OWN.newest)
 
     def raise_to(self, protocol: int) -> None:
         """Notes an upgrade. One to an earlier protocol than `NEW_FORMATS` affects only the log."""

@@ -1,0 +1,159 @@
+"""Finds out whether every node of the federation is running and speaks protocol 7.
+
+Without a governance log no node knows all others, but an issuer knows those that it enrolled. So
+each node that answers lists the nodes that it knows, and these are asked too. The lists are not
+verified: a false entry can only delay an upgrade, and the operator can exclude it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from itertools import islice
+from typing import Annotated, Final, Literal, TypeAlias
+
+from hive.protocol.commands import Answer, BackgroundCommand, Command
+from hive.protocol.component import Component, Cost
+from hive.protocol.connections.pins import StreamPins
+from hive.protocol.consensus.members import EXPIRED_KEPT_MS, Member, Members
+from hive.protocol.core import Core, Effects
+from hive.protocol.events import Reply, RequestId
+from hive.protocol.machine import earliest
+from hive.protocol.recovery.head_collection import known_nodes
+from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
+from hive.wire.framing import FRAME_BYTES_MAX
+from hive.wire.ids import PeerId, RecordId, peer_id
+from hive.wire.schema import Many, Record, record
+from hive.wire.version import NEW_FORMATS
+
+NODE_COUNT_MAX: Final = 8_192
+"""Nodes in one answer, and nodes that one survey takes from answers."""
+PARALLEL_COUNT: Final = 128
+RETRY_US: Final = SECOND_US
+LIST_CHECKS: Final = 50
+"""What a request costs its sender, in signature checks."""
+
+Readiness: TypeAlias = Literal["ready", "old_protocol", "no_answer"]
+
+
+@record("want-known-nodes", 1, bytes_max=64)
+@dataclass(frozen=True, slots=True)
+class WantKnownNodes(Record):
+    """Asks for `KnownNodes`."""
+
+
+@record("known-nodes", 1, bytes_max=FRAME_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class KnownNodes(Record):
+    """The nodes that the sender knows, except revoked and long expired ones."""
+
+    nodes: Annotated[tuple[Member, ...], Many(NODE_COUNT_MAX)]
+
+
+@dataclass(frozen=True, slots=True)
+class SurveyVersions(BackgroundCommand):
+    """Asks every node; answered by `Surveyed`."""
+
+    timeout_us: int
+
+
+@dataclass(frozen=True, slots=True)
+class Surveyed(Answer):
+    """Every other node with its state."""
+
+    nodes: tuple[tuple[Member, Readiness], ...]
+
+
+@dataclass(slots=True)
+class _Survey:
+    ends_at_us: int
+    members: dict[PeerId, Member] = field(default_factory=dict)
+    states: dict[PeerId, Readiness] = field(default_factory=dict)
+    waiting: dict[PeerId, None] = field(default_factory=dict)
+
+
+class VersionSurvey(Component):
+    """Runs `SurveyVersions`, and answers the surveys of other nodes."""
+
+    version = NEW_FORMATS
+    frames = (WantKnownNodes, KnownNodes)
+    commands = (SurveyVersions,)
+
+    def __init__(self, core: Core, members: Members, pins: StreamPins) -> None:
+        super().__init__(core)
+        self._members, self._pins = members, pins
+        self._surveys: dict[RequestId, _Survey] = {}
+        self._retry_at_us = 0
+
+    def nodes(self, now: Now) -> list[Member]:
+        """The known nodes that may still take part in the federation."""
+        oldest_ms = now.wall_us // MILLISECOND_US - EXPIRED_KEPT_MS
+        known = known_nodes(self.core, self._members)
+        return [each for each in known if each.not_after_ms >= oldest_ms and self._counts(each)]
+
+    def _counts(self, member: Member) -> bool:
+        trust = self.core.trust
+        is_revoked = trust.is_ever_revoked(member.org, member.node)
+        return not is_revoked and not self.core.is_known_revoked(RecordId(member.record))
+
+    def cost(self, message: Record) -> Cost:
+        return (LIST_CHECKS, 1) if isinstance(message, WantKnownNodes) else (1, 0)
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        if isinstance(message, WantKnownNodes):
+            return self.send(sender, KnownNodes(tuple(self.nodes(now)[:NODE_COUNT_MAX])))
+        assert isinstance(message, KnownNodes)
+        for survey in self._surveys.values():
+            if sender in survey.waiting:
+                del survey.waiting[sender]
+                survey.states[sender] = "ready"
+                room = max(0, NODE_COUNT_MAX - len(survey.members))
+                self._add(survey, list(filter(self._counts, message.nodes)), room)
+        return self.ticked(now)
+
+    def _add(self, survey: _Survey, members: list[Member], count_max: int) -> None:
+        found = {peer_id(each.node, each.org): each for each in members}
+        new = (peer for peer in found if peer not in survey.members and peer != self.core.own.peer)
+        for peer in list(islice(new, count_max)):
+            survey.members[peer], survey.waiting[peer] = found[peer], None
+
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
+        assert isinstance(command, SurveyVersions)
+        survey = self._surveys[request] = _Survey(now.monotonic_us + command.timeout_us)
+        nodes, self._retry_at_us = self.nodes(now), 0
+        self._add(survey, nodes, len(nodes))
+        return self.ticked(now)
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        if not self._surveys:
+            return None
+        return earliest(self._retry_at_us, *(each.ends_at_us for each in self._surveys.values()))
+
+    def connected(self, peer: PeerId, now: Now) -> Effects:
+        is_awaited = any(peer in each.waiting for each in self._surveys.values())
+        return self.send(peer, WantKnownNodes()) if is_awaited else []
+
+    def ticked(self, now: Now) -> Effects:
+        if not self._surveys:
+            return []
+        effects: Effects = []
+        for request, survey in list(self._surveys.items()):
+            for peer in [peer for peer in survey.waiting if self._is_old(peer)]:
+                del survey.waiting[peer]
+                survey.states[peer] = "old_protocol"
+            if not survey.waiting or now.monotonic_us >= survey.ends_at_us:
+                del self._surveys[request]
+                states, members = survey.states, survey.members.items()
+                found = tuple((each, states.get(peer, "no_answer")) for peer, each in members)
+                effects.append(Reply(request, Surveyed(found)))
+        waiting = {peer: None for each in self._surveys.values() for peer in each.waiting}
+        asked = list(islice(waiting, PARALLEL_COUNT))
+        self._pins.keep(self, asked)
+        if now.monotonic_us >= self._retry_at_us:
+            self._retry_at_us = now.monotonic_us + RETRY_US
+            effects += [effect for peer in asked for effect in self.send(peer, WantKnownNodes())]
+        return effects
+
+    def _is_old(self, peer: PeerId) -> bool:
+        contact = self.core.contacts.get(peer)
+        return contact is not None and 0 < contact.version < self.version
