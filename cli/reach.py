@@ -22,6 +22,7 @@ _EXPLANATIONS: Final = {
     "agent_not_valid": "refused: the agent is revoked, expired or on another organisation's node",
     "confidential": "not asked about names from a namespace that its holders may not see",
     "not_held": "does not keep it",
+    "not_recorded": "the holder cannot write its read log",
     "no_lease": "the holder cannot confirm the current policy",
     "stale": "the holder's revocations are out of date",
     "clock_skew": "the clocks differ by more than 5 minutes",

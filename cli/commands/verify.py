@@ -55,12 +55,15 @@ def verify(
     Omissions are detectable only as gaps within a log: a bundle cannot show later writes, forgets
     or revocations. A bundle from `hive export --lineage` must also hold every ancestor.
 
+    A read log from `hive audit log --output` must have every record that its signed manifest lists.
+
     FILE may also be the --json output of a write or of `hive wait`. Its storage receipts are then
     checked against the durability class that it states.
     """
     if root is not None and federation is not None:
         raise click.UsageError("use --root or --federation, not both")
     trusted = _digest(root) if root is not None else _of_file(federation)
+    from hive.memory import read_log_file
     from hive.memory.bundle import FILE_BYTES_MAX, LINEAGE_MAGIC, verify_bundle
     from hive.memory.lineage import verify_lineage
     from hive.memory.storage_receipts import verify_acknowledgement
@@ -71,6 +74,9 @@ def verify(
     known, lineage = _known(revocations, now_ms), None
     if (acknowledgement := _acknowledgement(content)) is not None:
         _report_receipts(session, verify_acknowledgement(acknowledgement, trusted, now_ms, known))
+        return
+    if content.startswith(read_log_file.MAGIC):
+        _report_read_log(session, read_log_file.verify_read_log(content, trusted, now_ms, known))
         return
     if content.startswith(LINEAGE_MAGIC):
         report, lineage = verify_lineage(content, trusted, now_ms, known)
@@ -114,6 +120,18 @@ def _report_receipts(session: Session, report: dict[str, Any]) -> None:
         click.get_current_context().exit(FAILED)
     if not report["is_root_trusted"]:
         session.say("No trusted root was given: the receipts were checked only against their own.")
+
+
+def _report_read_log(session: Session, report: dict[str, Any]) -> None:
+    shown = {name: value for name, value in report.items() if name not in ("records", "problems")}
+    session.emit(report, outline(shown))
+    for problem in report["problems"][:_AUTHORS_SHOWN]:
+        session.say(problem)
+    if not report["is_valid"]:
+        session.say("The read log does not verify.")
+        click.get_current_context().exit(FAILED)
+    if not report["is_root_trusted"]:
+        session.say("No trusted root was given: the file was checked only against its own root.")
 
 
 def _known(revocations: tuple[Path, ...], now_ms: int) -> list[bytes]:

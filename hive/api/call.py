@@ -6,7 +6,7 @@ counts and id lookups are built on it, so that unreadable data looks the same as
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Final
@@ -172,6 +172,12 @@ class Call:
         self.stored: list[DeltaId] = []
         self.warnings: list[str] = []
         """Added to the result, whose type must then extend `Warned`."""
+        self.disclosed: dict[str, list[bytes]] = {}
+        """For the read log, by namespace: see `disclose`."""
+        self.copied: set[str] = set()
+        """Those of `disclosed` that were copied as a whole."""
+        self.denied: dict[str, list[bytes]] = {}
+        """By namespace, the ids that the caller named and may not read."""
         self._destinations: set[str] = set()
         self.authorise()
 
@@ -249,7 +255,17 @@ class Call:
         held = self.node.store.delta(DeltaId(id))
         if held and is_damaged(held.delta):
             self.node.scrubber.request(id)
-        return held if held and self.may_read(held.delta.header.namespace) else None
+        if held is None or held.delta.header.kind == Kind.READS:
+            return None
+        return held if self.may_read(held.delta.header.namespace) else None
+
+    def disclose(
+        self, namespace: str, ids: Iterable[bytes] = (), *, is_whole: bool = False
+    ) -> None:
+        """Tells the read log of content that the result carries without naming its ids."""
+        self.disclosed.setdefault(namespace, []).extend(ids)
+        if is_whole:
+            self.copied.add(namespace)
 
     def find(self, prefix: str, *, or_own: bool = False) -> Held:
         """The one readable delta whose id starts with these hex digits; raises `NotFound`.
@@ -264,7 +280,11 @@ class Call:
         if or_own and not found:
             unread = filter(None, map(self.node.store.delta, ids))
             found = [held for held in unread if self._is_own(held.delta.header)]
-        if self.sees_everything and len(found) < len(ids):
+        hidden = [] if len(found) == len(ids) else list(map(self.node.store.delta, ids))
+        for held in filter(None, () if found else hidden):
+            if held.delta.header.kind != Kind.READS:
+                self.denied.setdefault(held.delta.header.namespace, []).append(held.delta.id)
+        if self.sees_everything and not all(hidden):
             raise StoreError(
                 f"{prefix} is corrupted on disk and cannot be decoded", hint=DAMAGED_HINT
             )

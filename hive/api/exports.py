@@ -21,6 +21,7 @@ from hive.memory.bundle import (
 )
 from hive.memory.delta import Delta
 from hive.memory.log import Held, State
+from hive.memory.reads import is_read_log
 from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol.ports import StoreReader, binding_forgets
@@ -56,6 +57,8 @@ def part_of(reader: StoreReader, namespace: str, place: str = "") -> Part:
     forgets: list[Held] = []
     bytes_count = damaged_count = 0
     for head in (head for head in reader.heads(namespace) if head.chain >= chain):
+        if is_read_log(head):  # `hive audit log` exports these
+            continue
         for at in range(first if head.chain == chain else 1, head.sequence + 1, PAGE_COUNT):
             page = reader.chain_slice(head.chain, at, PAGE_COUNT)
             beside = forgets_of(reader, page)

@@ -19,6 +19,7 @@ from hive.api.results import Change, Changes, Entry, Provenance, Warned
 from hive.api.schema import Range
 from hive.errors import ConfigError
 from hive.memory.bodies import ForgetBody, LinkBody, LinkBodyV2, searchable_text
+from hive.memory.delta import Kind
 from hive.memory.log import Held
 from hive.node import views
 from hive.protocol.ports import Row
@@ -197,6 +198,7 @@ async def _scan(
         names = {held.delta.header.namespace for held in page}
         names = {name for name in names if covers_namespace(prefix, name) and call.may_read(name)}
         readable = [held for held in page if held.delta.header.namespace in names]
+        readable = [held for held in readable if held.delta.header.kind != Kind.READS]
         events = await watch.relevant(readable) if watch else [Event(x, "") for x in readable]
         for event in events:
             found.append(_change(call, event))

@@ -46,6 +46,11 @@ class Operation:
         return tuple(inspect.signature(self.handler).parameters.values())[1:]
 
     @cached_property
+    def is_feed(self) -> bool:
+        """Whether clients poll it, so that most results are empty."""
+        return any(each.name == "wait_s" for each in self.parameters)
+
+    @cached_property
     def place(self) -> str:
         """The parameter that says where an agent's operation works: `prefix`, `namespace` or ""."""
         names = {each.name for each in self.parameters} & {"prefix", "namespace"}

@@ -38,6 +38,8 @@ TOPICS: Final = (
     "policy.actions",
     "policy.policies",
     "aggregates.operations",
+    "audit.operations",
+    "audit.access",
     "admin.dashboard",
     "admin.clock",
     "admin.repair",

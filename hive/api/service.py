@@ -8,6 +8,7 @@ from functools import partial
 from typing import Any, Final, cast
 from weakref import WeakKeyDictionary
 
+from hive.api.audit.recording import record_answer, record_failure
 from hive.api.call import OPERATOR, Call, Caller, SharedState, find_agent
 from hive.api.durability import acknowledge
 from hive.api.memories.scoping import resolve_scope
@@ -16,7 +17,7 @@ from hive.api.operation import Operation
 from hive.api.registry import find_operation, operations
 from hive.api.schema import ECHO_MAX
 from hive.api.tokens import token_hash
-from hive.errors import ConfigError, DeltaTooLarge, NotPermitted, StateError
+from hive.errors import ConfigError, DeltaTooLarge, HiveError, NotPermitted, StateError
 from hive.node import clocks
 from hive.node.credentials.task_scope import TaskScope
 from hive.node.credentials.task_tokens import TASK_TOKEN_PREFIX
@@ -96,6 +97,23 @@ class Api:
             raise ConfigError(
                 f"unknown operation {str(verb)[:ECHO_MAX]!r}", hint=f"one of {', '.join(known)}"
             )
+        calls: list[Call] = []
+        try:
+            return await self._run(found, arguments, caller, calls.append)
+        except HiveError as error:
+            if self.node.access.policies.audited and isinstance(arguments, Mapping):
+                call = calls[0] if calls else None
+                await record_failure(self.node, caller, call, found, arguments, error)
+            raise
+
+    async def _run(
+        self,
+        found: Operation,
+        arguments: Mapping[str, Any],
+        caller: Caller,
+        began: Callable[[Call], None],
+    ) -> View:
+        verb = found.name
         if not (found.agents or caller.is_operator):
             raise NotPermitted(
                 f"only the node's operator may call {verb}",
@@ -115,13 +133,17 @@ class Api:
         if found.agents:
             await self.prepare(caller, agent)
         call = Call(self.node, self._shared, caller, agent, found.read_only)
+        began(call)
         try:
-            result = cast("View", await found.handler(call, **resolve_scope(call, found, named)))
+            resolved = resolve_scope(call, found, named)
+            result = cast("View", await found.handler(call, **resolved))
         except (ConfigError, DeltaTooLarge) as error:  # both promise that nothing was written
             if not call.stored:
                 raise
             told = f"{error}; {len(call.stored)} earlier writes of this request were stored"
             raise StateError(told, hint=error.hint) from None
+        if self.node.access.policies.audited:
+            await record_answer(call, found, resolved, result)
         if found.place == "prefix" or verb == "log":
             prefix = named.get("prefix") or named.get("namespace")
             call.warnings += namespace_warnings(call, prefix, result)

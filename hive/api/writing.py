@@ -144,6 +144,7 @@ async def remembered(call: Call, namespace: Namespace = None) -> Digests:
     # The operator also resumes imports for agents that may write but not read.
     if not (call.caller.is_operator or call.may_read(where)):
         return {"texts": []}
+    call.disclose(where)
     return {"texts": await trio.to_thread.run_sync(views.content_digests, store, author, where)}
 
 

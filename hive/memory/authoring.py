@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from hive.memory.bodies import Body, parse_body_untrusted
-from hive.memory.delta import BATCH_COUNT_MAX, Delta, Kind
+from hive.memory.delta import BATCH_COUNT_MAX, PERMANENT_KINDS, Delta, Kind
 from hive.memory.joined import RUN_BYTES_MAX, Columns, Common, Joined, join
 from hive.memory.log import Head
 from hive.memory.run import Run, alone
@@ -133,7 +133,7 @@ def attach(unsigned: Unsigned, signature: bytes) -> tuple[Delta, ...]:
 def sign_off(unsigned: Unsigned, signature: bytes) -> tuple[Run, ...]:
     """The same as runs: one where they may travel joined, else each alone."""
     run = unsigned.run.signed(signature)
-    may_join = run.count > 1 and Kind.FORGET not in run.kinds
+    may_join = run.count > 1 and not any(kind in run.kinds for kind in PERMANENT_KINDS)
     if may_join and len(run.envelope) + _RECEIPT_ROOM <= RUN_BYTES_MAX:
         return (run,)
     return tuple(alone(delta) for delta in run.deltas)

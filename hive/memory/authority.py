@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import TypeAlias
 
 from hive.errors import MalformedFrame
-from hive.memory.delta import Header, Kind
+from hive.memory.delta import PERMANENT_KINDS, Header
 from hive.trust import links
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import SessionRecord
@@ -29,7 +29,7 @@ def may_amend(
 
     An unknown organisation has no authority. Capabilities are checked separately.
     """
-    is_amendable = namespace == target.namespace and target.kind != Kind.FORGET
+    is_amendable = namespace == target.namespace and target.kind not in PERMANENT_KINDS
     return is_amendable and bool(actor_org) and actor_org == target_org
 
 

@@ -14,9 +14,10 @@ from hive.memory.attributes import ATTRIBUTES
 from hive.memory.delta import BODY_BYTES_MAX, SALT_BYTES, Kind
 from hive.memory.metadata import METADATA_BYTES_MAX
 from hive.memory.metadata import PRIORITY_MAX as PRIORITY_MAX
+from hive.memory.reads import ReadsBody
 from hive.wire.codec import Array, Flag, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId
-from hive.wire.schema import Record, record, version_of_untrusted
+from hive.wire.schema import Part, Record, record, version_of_untrusted
 
 TEXT_BYTES_MAX: Final = 64 * 1_024
 NAME_TEXT_BYTES_MAX: Final = 1_024
@@ -242,6 +243,7 @@ Body = (
     | SupersedeBody
     | SupersedeBodyV2
     | ForgetBody
+    | ReadsBody
 )
 
 BODY_OF: Final[dict[int, type[Body]]] = {
@@ -251,6 +253,7 @@ BODY_OF: Final[dict[int, type[Body]]] = {
     Kind.ENTITY: EntityBody,
     Kind.SUPERSEDE: SupersedeBody,
     Kind.FORGET: ForgetBody,
+    Kind.READS: ReadsBody,
 }
 BODY_V2_OF: Final[dict[int, type[Body]]] = {
     Kind.MEMORY: MemoryBodyV2,
@@ -336,6 +339,8 @@ def fields_of(body: Body) -> dict[str, object]:
 def _plain(value: object) -> object:
     if isinstance(value, bytes):
         return value.hex()
+    if isinstance(value, Part):
+        return {name: _plain(getattr(value, name)) for name in type(value)._NAMES}
     if isinstance(value, tuple):
         return [_plain(item) for item in value]
     return value
@@ -352,5 +357,5 @@ def searchable_text(body: Body) -> str:
             return f"{body.subject} {body.relation} {body.object}"
         case EntityBody():
             return " ".join((body.name, *body.aliases))
-        case InvalidateBody() | ForgetBody():
+        case InvalidateBody() | ForgetBody() | ReadsBody():
             return ""

@@ -17,6 +17,7 @@ from typing import Annotated, Final, NamedTuple
 
 from hive.errors import MalformedFrame
 from hive.trust.capability import (
+    ALL_ACTIONS,
     ENTITY,
     FORGET_OWN,
     INVALIDATE,
@@ -62,7 +63,11 @@ class Kind(IntEnum):
     ENTITY = 4
     SUPERSEDE = 5
     FORGET = 6
+    READS = 7
 
+
+PERMANENT_KINDS: Final = (Kind.FORGET, Kind.READS)
+"""The kinds that nobody can forget or amend. They are never joined into runs."""
 
 ACTION_OF: Final[dict[int, int]] = {
     Kind.MEMORY: REMEMBER,
@@ -71,6 +76,7 @@ ACTION_OF: Final[dict[int, int]] = {
     Kind.ENTITY: ENTITY,
     Kind.SUPERSEDE: SUPERSEDE,
     Kind.FORGET: FORGET_OWN,
+    Kind.READS: ALL_ACTIONS + 1,  # no capability has it: only a node signs these
 }
 """The action a leaf needs for a kind; a forget of others' deltas needs `FORGET_ANY` beside it."""
 
@@ -97,7 +103,7 @@ class Header(Record):
     epochs: Annotated[tuple[int, ...], Array(Integer(), EPOCH_COUNT_MAX)]
     lease: _Number
     residency: Annotated[tuple[str, ...], Array(Text(NAME_BYTES_MAX), REGION_COUNT_MAX)]
-    kind: Annotated[int, Integer(Kind.MEMORY, Kind.FORGET)]
+    kind: Annotated[int, Integer(Kind.MEMORY, Kind.READS)]
     parents: Annotated[
         tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), PARENT_COUNT_MAX)
     ]

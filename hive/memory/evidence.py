@@ -17,9 +17,10 @@ from typing import Final, TypeAlias
 from hive.errors import MalformedFrame
 from hive.memory.authority import has_authority
 from hive.memory.bodies import Body, ForgetBody, fields_of, parse_body_untrusted, searchable_text
-from hive.memory.delta import ACTION_OF, Delta, Kind, commitment_of
+from hive.memory.delta import ACTION_OF, PERMANENT_KINDS, Delta, Kind, commitment_of
 from hive.memory.fork import ForkProof, fork_proof
 from hive.memory.namespaces import is_namespace
+from hive.memory.reads import is_signed_by_its_node
 from hive.memory.receipt import Receipt, ReceiptProof, parse_receipt_untrusted
 from hive.trust.capability import FORGET_ANY
 from hive.trust.chain import Chain
@@ -119,6 +120,8 @@ def _is_covered(case: _Case) -> bool:
     header, leaf, writer = case.delta.header, case.leaf, case.writer
     if leaf is None or writer is None:
         return False
+    if is_signed_by_its_node(header, leaf):
+        return True
     if leaf.kind not in ("agent", "session") or leaf.identity != header.author:
         return False
     action = ACTION_OF[header.kind]
@@ -251,7 +254,7 @@ class _Forgets:
     def bind(self, delta: Delta, trust: TrustState) -> bool:
         """Another organisation's forget never hides a body. It does explain an absent one, because
         nodes of protocol 4 carried such forgets out."""
-        if delta.header.kind == Kind.FORGET:
+        if delta.header.kind in PERMANENT_KINDS:
             return False
         return any(
             forget.header.namespace == delta.header.namespace

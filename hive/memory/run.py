@@ -13,10 +13,10 @@ from typing import Any, Final, Protocol
 
 from hive.errors import MalformedFrame
 from hive.memory.delta import (
+    PERMANENT_KINDS,
     Claim,
     Delta,
     Header,
-    Kind,
     Undecoded,
     commitment_of,
     decode_delta_typed,
@@ -336,7 +336,7 @@ def joined(deltas: Sequence[Delta]) -> Joined | None:
         return None
     for at, (delta, found) in enumerate(zip(deltas, receipts, strict=True)):
         is_same = found is not None and (found.body, found.index) == (proof.body, at)
-        if not is_same or not delta.body or delta.header.kind == Kind.FORGET:
+        if not is_same or not delta.body or delta.header.kind in PERMANENT_KINDS:
             return None
     signatures = _signatures(deltas)
     if not signatures:

@@ -22,6 +22,7 @@ from hive.memory.expiry import expires_at_ms, has_expired
 from hive.memory.fork import ForkProof
 from hive.memory.log import Head, Held, State
 from hive.memory.metadata import parse_metadata
+from hive.memory.reads import is_read_log
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.reissue import cited_parents
 from hive.memory.tasks import task_of
@@ -134,7 +135,7 @@ def newest_in(
 ) -> list[Held]:
     """Like `newest`, in exactly these namespaces."""
     if wanted is None:
-        heads = [head for name in names for head in reader.heads(name)]
+        heads = [head for name in names for head in reader.heads(name) if not is_read_log(head)]
     else:
         heads = [h for author in wanted for h in reader.heads_of(author) if h.namespace in names]
     found: list[Held] = []

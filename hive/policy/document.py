@@ -234,6 +234,7 @@ SETTINGS: Final[dict[str, Reader]] = {
     "owner_threshold": lambda v: v.integer(1, 256),
     "approval": _approval,
     "custody": _custody,
+    "audit_reads": Value.flag,
     "rules": Value.text,
     "aggregates": _aggregates,
     "tests": lambda v: v.tables(TEST_COUNT_MAX),

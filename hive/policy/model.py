@@ -21,7 +21,7 @@ from hive.policy.grants import Grant
 from hive.policy.regions import intersect
 from hive.trust.records import DAY_MS
 from hive.wire.ids import Inception
-from hive.wire.version import AGGREGATES, EXTENSIONS
+from hive.wire.version import AGGREGATES, EXTENSIONS, RECOVERY
 
 ACTION_NAMES: Final[dict[int, str]] = {
     Kind.MEMORY: "remember",
@@ -47,7 +47,7 @@ CUSTODY_CLASSES: Final = (
     "file-sealed",
     "file-unlock",
 )
-NEWER_SETTINGS: Final = {"aggregates": AGGREGATES, "custody": AGGREGATES}
+NEWER_SETTINGS: Final = {"aggregates": AGGREGATES, "custody": AGGREGATES, "audit_reads": RECOVERY}
 """The wire protocol that introduced each setting, if policies are older."""
 
 
@@ -120,6 +120,7 @@ class Policy:
     rules: str = ""
     aggregates: tuple[Grant, ...] = ()
     custody: tuple[str, ...] = ()
+    audit_reads: bool = False
 
     tests: tuple[Expectation, ...] = ()
     source: str = ""

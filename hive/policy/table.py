@@ -88,6 +88,17 @@ class NamespacePolicy:
         """Whether policy has replaced the node's `residency` setting and the signed regions."""
         return any(each.activated_at_ms and each.policy.regions for each in self.versions)
 
+    @cached_property
+    def audits_reads(self) -> bool:
+        """Whether the active or the prepared policy requires a read log."""
+        return any(each.values("audit_reads") for each in self.in_force)
+
+    def was_audited(self, epochs: tuple[int, ...]) -> bool:
+        """Whether these epochs were in force, and a policy had required a read log by then."""
+        return self.had(epochs) and any(
+            each.policy.audit_reads for each in self.versions if each.epoch <= epochs[-1]
+        )
+
     def signed_regions(self, epochs: tuple[int, ...]) -> tuple[str, ...] | None:
         """The regions in a header of these epochs; None if no policy had set any by then."""
         if not any(each.policy.regions for each in self.versions if each.epoch <= epochs[-1]):
@@ -130,6 +141,7 @@ class PolicyTable:
         "_by_namespace",
         "_by_prefix",
         "approved",
+        "audited",
         "has_log",
         "is_incomplete",
         "is_syncing",
@@ -166,6 +178,12 @@ class PolicyTable:
         self.prefixes = tuple(sorted({each.policy.namespace for each in self.versions}))
         self._by_prefix: dict[str, NamespacePolicy] = {}
         self._by_namespace: dict[str, NamespacePolicy] = {}
+        self.audited = tuple(
+            name
+            for name in sorted({v.policy.namespace for v in self.versions if v.policy.audit_reads})
+            if self.of(name).audits_reads
+        )
+        """Prefixes that together cover every namespace whose reads are recorded."""
         self.revision += 1
 
     @property

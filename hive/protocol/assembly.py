@@ -48,6 +48,7 @@ from hive.protocol.reach.asker import Asker
 from hive.protocol.reach.holder import Holder
 from hive.protocol.reach.kinds import GraphQuestion, RecallQuestion, WhereQuestion
 from hive.protocol.reach.routing import Routing
+from hive.protocol.read_log import ReadLog
 from hive.protocol.recovery.head_collection import HeadCollection
 from hive.protocol.recovery.healing import Healing
 from hive.protocol.recovery.repair import Repairs
@@ -93,6 +94,7 @@ class Assembly:
             Ingress(self.view, steps), config.waiting, self.core.tokens.fresh
         )
         self._build_storage_and_trust(config, ports)
+        self.read_log = ReadLog(self.core, self.authoring, seed)
         self._build_network(config, ports, seed)
         self.dispatcher: Dispatcher = Dispatcher(
             self.ingress, self.write_queue, self.authoring, self.fork_proofs, self.replication
@@ -128,6 +130,7 @@ class Assembly:
             self.reach_holder,
             self.aggregates,
             self.aggregate_asker,
+            self.read_log,
             self.dispatcher,
             self.write_queue,
         ]
@@ -268,8 +271,8 @@ class Assembly:
         kinds = {each.LABEL: reading for each in (RecallQuestion, WhereQuestion, GraphQuestion)}
         routing = Routing(core, self.handshakes, self.directories, self.replication)
         self.reach = Asker(core, kinds, routing, (sessions, agents))
-        self.reach_holder = Holder(core, kinds, self.write_queue.expiry)
-        self.aggregates = AggregateHolder(core, log, lambda: disseminator.interest)
+        self.reach_holder = Holder(core, kinds, self.write_queue.expiry, self.read_log)
+        self.aggregates = AggregateHolder(core, log, lambda: disseminator.interest, self.read_log)
         self.aggregate_asker = AggregateAsker(
             core, self.aggregates.budgets, routing, (sessions, agents)
         )

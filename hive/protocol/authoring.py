@@ -5,7 +5,8 @@ share a signature, up to 64 deltas. `Stored` releases the reply and `StoreFailed
 refusal. Under a policy, writes wait (are *parked*) while this node has no lease, until its renewal
 succeeds or fails, and the lease is checked again before the reply (see `write_gate`). A write also
 waits while its log is being fetched or repaired after a revert (see `recovery`); only the repair's
-own writes (`reissue`) go ahead.
+own writes (`reissue`) go ahead. The node itself is the author of its read logs, which need no lease
+(see `read_log`).
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from hive.memory.namespaces import is_namespace
 from hive.memory.run import Run
 from hive.policy.decisions import APPROVAL, DENY
 from hive.protocol import refusals
-from hive.protocol.commands import Author, Authored, Command, Declined
+from hive.protocol.commands import Answer, Author, Authored, Command, Declined
 from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, SignAs
@@ -83,6 +84,8 @@ class _Request:
     has_lost_lease: bool = False
     is_reissue: bool = False
     presigned: tuple[Unsigned, bytes] | None = None
+    done: Callable[[Answer], None] | None = None
+    """Takes the answer in place of a `Reply`."""
 
 
 @dataclass(slots=True)
@@ -192,9 +195,20 @@ class Authoring(Component):
             return [_declined(request, refusal)]
         if not command.drafts:
             return [Reply(request, Authored(()))]
+        queued = _Request(request, deque(command.drafts), presigned=command.presigned)
+        return self._enqueue(command, queued, now)
+
+    def write(self, command: Author, done: Callable[[Answer], None], now: Now) -> Effects:
+        """Like `asked`, for another component. `done` must not call this one again."""
+        if refusal := self._command_refusal(command, now):
+            done(Declined(refusal))
+            return []
+        return self._enqueue(command, _Request(_NOBODY, deque(command.drafts), done=done), now)
+
+    def _enqueue(self, command: Author, request: _Request, now: Now) -> Effects:
         key = (command.agent, command.namespace)
         job = self._jobs.setdefault(key, _Job(command.agent, command.namespace))
-        job.requests.append(_Request(request, deque(command.drafts), presigned=command.presigned))
+        job.requests.append(request)
         self._queued += len(command.drafts)
         return self._start_batch(job, now)
 
@@ -259,7 +273,7 @@ class Authoring(Component):
         """Checks the policy per request, because a refusal in ingress fails the whole batch."""
         core, name, at_ms = self.core, command.namespace, now.wall_us // MILLISECOND_US
         refusal = None
-        if not core.policies.of(name):
+        if not core.policies.of(name) or self._is_node(command.agent):
             return None
         chain = chain_digest(command.agent, core.own.inception, name)
         for kind in dict.fromkeys([each.kind for each in command.drafts]):
@@ -292,8 +306,13 @@ class Authoring(Component):
         erased = self.core.reader.meta(handed_over_meta(chain))
         return int.from_bytes(erased or b"") > (head.sequence if head else 0)
 
+    def _is_node(self, author: Inception) -> bool:
+        return author == self.core.own.inception
+
     def _leaf(self, agent: Inception, now: Now) -> Chain | None:
         """The trust chain of the agent's session if that is valid, else of the agent's record."""
+        if self._is_node(agent):
+            return self.core.live_chain(self.core.own.record, now)
         for leaves in self._leaves:
             record = leaves.get(agent)
             chain = self.core.live_chain(record, now) if record else None
@@ -317,7 +336,7 @@ class Authoring(Component):
         if not requests and self._must_wait(job.author, job.namespace, now):
             self._delayed[job.author, job.namespace] = job
             return []
-        if not self.core.access.gate.has_lease(job.namespace, now):
+        if not (self.core.access.gate.has_lease(job.namespace, now) or self._is_node(job.author)):
             return self._park(job, now)
         job.parked_until_us = 0
         drafts = [draft for request in requests or job.requests for draft in request.drafts][
@@ -363,7 +382,7 @@ class Authoring(Component):
             writer=self.core.own.inception,
             leaf=leaf.leaf,
             epochs=policy.epochs if policy else self.core.epochs.epochs(),
-            lease=self.core.access.gate.lease if policy else 0,
+            lease=self.core.access.gate.lease if policy and not self._is_node(job.author) else 0,
             residency=self.core.access.regions_to_sign(job.namespace),
         )
 
@@ -439,7 +458,7 @@ class Authoring(Component):
             touched[request.id] = (request, len(request.written))
             if not request.drafts:
                 job.requests.popleft()
-                if not admitted[0].first.lease:
+                if not (admitted[0].first.lease or request.done):
                     replies.append(Reply(request.id, Authored(tuple(request.written))))
         if admitted:
             ticket = Ticket(admitted[0].first, self.core.access.gate.lease_until_us)
@@ -462,7 +481,7 @@ class Authoring(Component):
             return []
         request.is_declined = True
         already = tuple(request.written[: request.durable_count])
-        return [Reply(request.id, Declined(refusal, already))]
+        return _answer(request, Declined(refusal, already))
 
     def stored(self, token: Token, now: Now) -> Effects:
         """Replies to the writes that needed a lease. `_assign_ids` has replied to the others."""
@@ -470,9 +489,11 @@ class Authoring(Component):
         gate = self.core.access.gate
         for request, count, ticket in self._storing.pop(token, ()):
             request.durable_count = count
-            if not ticket.header.lease or request.is_declined:
+            if not (ticket.header.lease or request.done) or request.is_declined:
                 continue
-            if not (gate.epochs_hold_at_ack(ticket) and gate.lease_holds_at_ack(ticket, now)):
+            if ticket.header.lease and not (
+                gate.epochs_hold_at_ack(ticket) and gate.lease_holds_at_ack(ticket, now)
+            ):
                 request.has_lost_lease = True
             if request.drafts or count < len(request.written):
                 continue
@@ -480,7 +501,7 @@ class Authoring(Component):
                 detail = "the lease ended during the disk write: stored, but not acknowledged"
                 effects += self._decline(request, Refusal(refusals.NO_LEASE, detail))
             else:
-                effects.append(Reply(request.id, Authored(tuple(request.written))))
+                effects += _answer(request, Authored(tuple(request.written)))
         return effects
 
     def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
@@ -510,6 +531,13 @@ def _no_lease(namespace: str) -> Refusal:
 def _is_ahead(stamp: int, now: Now) -> bool:
     """Whether a timestamp is further in the future than clock skew allows."""
     return hlc_wall_us(Hlc(stamp)) - now.wall_us > HLC_AHEAD_MS_MAX * MILLISECOND_US
+
+
+def _answer(request: _Request, answer: Answer) -> Effects:
+    if request.done is None:
+        return [Reply(request.id, answer)]
+    request.done(answer)
+    return []
 
 
 def _declined(request: RequestId, refusal: Refusal) -> Reply:

@@ -63,6 +63,11 @@ class Recall:
 
 
 @dataclass(frozen=True, slots=True)
+class ReadsRecorded(Answer):
+    """The entries of a `RecordReads` command are on disk."""
+
+
+@dataclass(frozen=True, slots=True)
 class Subscribe(Command):
     """Starts to replicate a prefix that an agent asked about and may read; answered by `Done`."""
 

@@ -12,7 +12,7 @@ from typing import Final, NewType, Protocol, TypeAlias, TypeVar
 
 from hive.errors import DamagedMetadata, MalformedFrame
 from hive.memory.authority import OrgOf, may_amend, org_in
-from hive.memory.delta import Delta, Header, Kind
+from hive.memory.delta import PERMANENT_KINDS, Delta, Header, Kind
 from hive.memory.log import Head, Held, State
 from hive.memory.reissue import origins_of
 from hive.memory.run import Run
@@ -60,11 +60,11 @@ class Forget:
         return self.is_any, self.is_any and not self.org
 
     def binds(self, header: Header, org_of: OrgOf = lambda leaf: None) -> bool:
-        """Whether it erases the target with this header. A forget cannot be forgotten.
+        """Whether it erases the target with this header. Forgets and read logs are never erased.
 
         Without `org_of`, deltas by other agents of the author's organisation are not matched.
         """
-        if self.namespace != header.namespace or header.kind == Kind.FORGET:
+        if self.namespace != header.namespace or header.kind in PERMANENT_KINDS:
             return False
         if self.author == header.author or (self.is_any and not self.org):
             return True

@@ -11,6 +11,7 @@ import trio
 
 from hive.api import exports
 from hive.api.arguments import Id
+from hive.api.audit.recording import record_copy
 from hive.api.call import Call
 from hive.api.drafts import refused
 from hive.api.operation import operation
@@ -34,7 +35,12 @@ async def bundle(
 ) -> View:
     """Export some deltas, or a namespace, as an evidence bundle that verifies offline."""
     wanted = None if namespace is None else call.namespace(namespace)
-    return await exports.export(call.node, await paced_map(call.find, ids), wanted, place)
+    named = await paced_map(call.find, ids)
+    for held in named:
+        call.disclose(held.delta.header.namespace, [held.delta.id])
+    if wanted is not None:
+        call.disclose(wanted, is_whole=True)
+    return await exports.export(call.node, named, wanted, place)
 
 
 @operation()
@@ -79,6 +85,7 @@ async def backup(
     allow_damage: Annotated[bool, "Keep the copy although some entries are damaged."] = False,
 ) -> View:
     """Write a consistent copy of the running store, and verify it."""
+    await record_copy(call, "backup", call.namespaces())
     contents = await trio.to_thread.run_sync(
         partial(back_up, call.node.store, Path(path), allow_damage=allow_damage)
     )

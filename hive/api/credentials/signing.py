@@ -114,6 +114,8 @@ async def _cited(call: Call, deltas: Sequence[Delta], arguments: Mapping[str, An
         found |= {delta.id: delta for delta in level}
         earlier = (id for delta in level for id in _earlier_versions(delta))
         wanted = {id: None for id in earlier if id not in found}
+    for delta in found.values():
+        call.disclose(delta.header.namespace, [delta.id])
     return [_encode(delta.to_bytes()) for delta in found.values()]
 
 

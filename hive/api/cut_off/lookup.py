@@ -19,6 +19,7 @@ from hive.errors import NotFound, NotPermitted, StateError
 from hive.memory.delta import Delta, Header
 from hive.memory.filters import RecallFilter
 from hive.memory.log import Held, State
+from hive.memory.reads import is_read_log
 from hive.memory.reissue import origins_of
 from hive.node import views
 from hive.protocol.persistence.cut_off import predecessors
@@ -33,7 +34,7 @@ PAGE_COUNT: Final = 256
 def is_visible(call: Call, header: Header) -> bool:
     """Whether this node's organisation wrote the delta, in a namespace that the caller may read."""
     is_own = call.node.trust.org_of(RecordId(header.leaf)) == call.node.own.org
-    return is_own and call.may_read(header.namespace)
+    return is_own and not is_read_log(header) and call.may_read(header.namespace)
 
 
 def as_held(kept: CutOff) -> Held:

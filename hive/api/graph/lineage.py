@@ -223,6 +223,8 @@ async def lineage_bundle(call: Call, id: Id) -> LineageBundle:
         )
     relatives = [Relative(held.delta.id, 0, held), *ancestors]
     items = await paced_map(lambda relative: _item(call, relative, []), relatives)
+    for ancestor in filter(None, (each.held for each in relatives)):
+        call.disclose(ancestor.delta.header.namespace, [ancestor.delta.id])
     made = await exports.export(call.node, [each.held for each in relatives if each.held], None, "")
     content = write_lineage(held.delta.id, await from_base64(made["bundle"]))
     return {

@@ -118,6 +118,8 @@ async def policy_action(call: Call, id: ActionId) -> ActionView:
         answer = await call.node.driver.ask(WantContent(action.id))
         assert isinstance(answer, PendingContent)
         found["content"] = [views.body_view(d.to_draft().body) for d in answer.drafts] or None
+        if found["content"]:
+            call.disclose(proposal.namespace)
     return found
 
 

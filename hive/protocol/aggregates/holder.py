@@ -8,6 +8,9 @@
 4. Have the driver compute the figures. Send them at the next multiple of `PAD_US`, to hide the
    exact duration of the computation.
 
+In an audited namespace, the query or its denial is recorded between steps 2 and 3. A holder that
+cannot record it therefore charges nothing, and the disk does not disturb the padding.
+
 The query runs on the data only after the charge. Otherwise an asker could time the computation any
 number of times for free, with a request that is then declined.
 """
@@ -19,6 +22,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
+from hive.memory.namespaces import is_namespace
 from hive.policy.decisions import ALLOW
 from hive.policy.grants import Grant, Loss
 from hive.protocol.aggregates.budgets import CHARGE, VOUCHER_LIFE_MS, PrivacyBudgets
@@ -46,6 +50,8 @@ from hive.protocol.reach.holder import (
     ORG_JOB_COUNT_MAX,
     POLL_US,
 )
+from hive.protocol.read_log import ReadLog
+from hive.protocol.refusals import Refusal
 from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
@@ -90,6 +96,8 @@ class _Job:
     outcome: Outcome | None = None
     computing_since_us: int | None = None
     result: Figures | str | None = None
+    recorded: tuple[str, ...] = ()
+    """The audited prefixes whose read logs have the query."""
 
 
 class AggregateHolder(Component):
@@ -100,10 +108,14 @@ class AggregateHolder(Component):
     version = AGGREGATES
 
     def __init__(
-        self, core: Core, log: GovernanceLog, interest: Callable[[], tuple[str, ...]]
+        self,
+        core: Core,
+        log: GovernanceLog,
+        interest: Callable[[], tuple[str, ...]],
+        read_log: ReadLog | None = None,
     ) -> None:
         super().__init__(core)
-        self._log, self._interest = log, interest
+        self._log, self._interest, self._read_log = log, interest, read_log
         self.budgets = PrivacyBudgets(core.policies)
         log.register(self.budgets)
         self._jobs: dict[int, _Job] = {}
@@ -159,10 +171,13 @@ class AggregateHolder(Component):
         return effects
 
     def _step(self, ticket: int, job: _Job, now: Now) -> Effects:
-        if job.trial is None:
-            return self._start(ticket, job, now)
         if isinstance(job.result, str):
             return self._decline(ticket, job.result)
+        if job.trial is None:
+            return self._start(ticket, job, now)
+        if job.result is None and (prefixes := self._unrecorded(job)):
+            job.recorded += prefixes
+            return self._record(job, prefixes, now, is_denied=False)
         if job.outcome is None:
             if now.monotonic_us - job.began_us >= job.request.wait_us:
                 return self._decline(ticket, "timeout")
@@ -196,9 +211,9 @@ class AggregateHolder(Component):
             return []
         agent = core.live_chain(leaf, now)
         if agent is None or not job.request.charge.is_signed_by(agent):
-            return self._decline(ticket, "not_permitted")
+            return self._refuse(ticket, job, "not_permitted", now)
         if reason := self._refusal(job, agent, now):
-            return self._decline(ticket, reason)
+            return self._refuse(ticket, job, reason, now)
         assert grant is not None
         terms = query, voucher.namespace, grant, voucher.cost
         job.trial = Compute(ticket, Query.LABEL, b"", (), agent, *terms, is_trial=True)
@@ -241,6 +256,37 @@ class AggregateHolder(Component):
             agent, namespace, at_ms, region, cross_region=is_remote
         )
         return bool(region) and decision.effect == ALLOW
+
+    def _unrecorded(self, job: _Job) -> tuple[str, ...]:
+        """The audited prefixes that the query covers, unless their read logs have it already."""
+        asked, log = job.request.query.namespace, self._read_log
+        if log is None or not self.core.policies.audited or not is_namespace(asked):
+            return ()
+        below = [each for each in self.core.policies.audited if covers_namespace(asked, each)]
+        names = dict.fromkeys((asked, *below))
+        return tuple(x for x in names if x not in job.recorded and log.is_audited_here(x))
+
+    def _record(
+        self, job: _Job, prefixes: tuple[str, ...], now: Now, *, is_denied: bool
+    ) -> Effects:
+        def done(refusal: Refusal | None, now: Now) -> Effects:
+            if refusal and job.result is None:
+                job.result = "failed"
+            job.due_us = 0
+            return []
+
+        log = self._read_log
+        assert log is not None
+        agent = self.core.trust.chain_of(RecordId(job.request.charge.voucher.leaf))
+        reads = [log.remote_read(job.asker, agent, "aggregate", x, now) for x in prefixes]
+        return log.record([replace(each, is_denied=is_denied) for each in reads], done, now)
+
+    def _refuse(self, ticket: int, job: _Job, reason: str, now: Now) -> Effects:
+        """Declines a query, after recording it if the agent lacks the right or the budget."""
+        if reason in ("not_permitted", "budget_spent") and (prefixes := self._unrecorded(job)):
+            job.result = reason
+            return self._record(job, prefixes, now, is_denied=True)
+        return self._decline(ticket, reason)
 
     def _decline(self, ticket: int, reason: str) -> Effects:
         job = self._jobs.pop(ticket)

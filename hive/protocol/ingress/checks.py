@@ -26,9 +26,10 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from hive.errors import MalformedFrame
-from hive.memory.delta import ACTION_OF, DELTA_BYTES_MAX, commitment_of
+from hive.memory.delta import ACTION_OF, DELTA_BYTES_MAX, Kind, commitment_of
 from hive.memory.log import Continuation, Head, State, continuation
 from hive.memory.namespaces import is_namespace
+from hive.memory.reads import is_signed_by_its_node
 from hive.memory.receipt import Receipt
 from hive.memory.run import Run, decode_run_typed, name_in_untrusted
 from hive.policy.decisions import APPROVAL, DENY
@@ -140,7 +141,8 @@ def policy_is_known(judgement: Judgement, view: View) -> Verdict | None:
     header = judgement.header
     if not judgement.is_own and view.access.policies.is_syncing():
         return Waiting(refusals.POLICY_UNKNOWN, until_us=judgement.now.wall_us + SECOND_US // 4)
-    if header.lease and max(header.epochs, default=0) > view.access.policies.newest_epoch:
+    is_governed = header.lease or header.kind == Kind.READS
+    if is_governed and max(header.epochs, default=0) > view.access.policies.newest_epoch:
         return Waiting(refusals.POLICY_UNKNOWN)
     return None
 
@@ -239,6 +241,8 @@ def leaf_covers(judgement: Judgement, view: View) -> Verdict | None:
     header = judgement.header
     leaf, writer = judgement.leaf, judgement.writer
     if leaf is None or writer is None:
+        return None
+    if is_signed_by_its_node(header, leaf):
         return None
     if leaf.kind not in ("agent", "session") or leaf.identity != header.author:
         return Refusal(refusals.NOT_COVERED, "the leaf is not a record of the author")
@@ -344,6 +348,8 @@ def epochs_are_in_force(judgement: Judgement, view: View) -> Verdict | None:
         if (receipt.epochs, receipt.lease) != (header.epochs, header.lease):
             return judgement.of_one(Voided(refusals.WRONG_EPOCH))
     gate, policy = view.access.gate, view.access.policies.of(header.namespace)
+    if header.kind == Kind.READS:  # the read has happened, whichever policy its node knew
+        return None if policy.was_audited(header.epochs) else Voided(refusals.WRONG_EPOCH)
     may_write = not (judgement.is_own and policy) or (
         gate.is_current(header) and gate.has_lease(header.namespace, judgement.now)
     )
@@ -364,7 +370,8 @@ def epochs_are_in_force(judgement: Judgement, view: View) -> Verdict | None:
 def is_fresh(judgement: Judgement, view: View) -> Verdict | None:
     if not judgement.is_own or view.freshness.is_fresh(judgement.now):
         return None
-    if view.may_write_stale(judgement.header.namespace, judgement.now):
+    header = judgement.header
+    if header.kind == Kind.READS or view.may_write_stale(header.namespace, judgement.now):
         return None
     return Refusal(refusals.NOT_FRESH, view.freshness.described(judgement.now))
 
@@ -474,7 +481,7 @@ def continues_log(judgement: Judgement, view: View) -> Verdict | None:
 
 def policy_allows(judgement: Judgement, view: View) -> Verdict | None:
     header, leaf = judgement.header, judgement.leaf
-    if not header.lease or judgement.void or leaf is None:
+    if not header.lease or judgement.void or leaf is None or header.kind == Kind.READS:
         return None
     access, at_ms = view.access, judgement.admitted_at_ms
     region = judgement.writer.region if judgement.writer else ""

@@ -14,7 +14,7 @@ from hive.memory.delta import Delta, Header
 from hive.memory.fork import parse_fork_untrusted
 from hive.memory.log import State
 from hive.memory.run import Run
-from hive.protocol.commands import Declined
+from hive.protocol.commands import Declined, ReadsRecorded
 from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Effect, IssuersChanged, Reply, RequestId, SignAs, Store
@@ -395,5 +395,5 @@ def _leaves_of(run: Run) -> dict[tuple[str, int], Hlc]:
 def _is_independent_of_store(effect: Effect) -> bool:
     """Whether an effect is valid even if the store fails."""
     if isinstance(effect, Reply):
-        return isinstance(effect.answer, Declined)
+        return isinstance(effect.answer, Declined | ReadsRecorded)
     return isinstance(effect, Verify | SignAs | IssuersChanged)

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from hive.memory.delta import Kind
 from hive.memory.log import State
 from hive.policy.table import STALE_AFTER_MS
 from hive.protocol.core import Core
@@ -40,7 +41,7 @@ def _scan(core: Core, namespace: str, first: Hlc) -> Iterator[tuple[Write, ...]]
         first, behind, cuts = page[-1].hlc, page[-1].id, []
         for summary in page:
             held = core.pending.held(summary.id)
-            if held is None or held.state is State.VOID:
+            if held is None or held.state is State.VOID or held.delta.header.kind == Kind.READS:
                 continue
             header = held.delta.header
             is_own = header.writer == core.own.inception  # cutting that log could fork it

@@ -3,16 +3,19 @@
 1. Fetch the agent's chain if it is unknown, and verify the chain and the agent's signature.
 2. Decide which namespaces may contribute, and have the driver evaluate the question over them.
 3. Decide again before sending: a revocation, policy or forget may have arrived meanwhile.
+4. If a namespace is audited, record the read or the denial, and go back to step 3.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Final
 
 from hive.memory.delta import Delta
 from hive.memory.namespaces import is_namespace
+from hive.memory.reads import Read
 from hive.protocol.commands import BackgroundCommand, Command, Done
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
@@ -26,11 +29,16 @@ from hive.protocol.reach.messages import (
     DELTA_COUNT_MAX,
     DELTAS_BYTES_MAX,
     PREFIX_COUNT_MAX,
+    REFUSED,
     SIGNED_LABEL,
     STATUS_OF,
     Question,
     Response,
+    enclosing,
 )
+from hive.protocol.read_log import ReadLog
+from hive.protocol.refusals import Refusal
+from hive.trust.capability import covers_namespace
 from hive.trust.keys import verify
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId, RecordId
@@ -71,6 +79,8 @@ class _Job:
     question: Question
     chain_due_us: int
     share: Share | None = None
+    recorded: dict[tuple[str, bool, bytes], None] = field(default_factory=dict)
+    """What the read log has of this question: namespace, whether it was denied, and id."""
 
 
 class Holder(Component):
@@ -80,8 +90,15 @@ class Holder(Component):
     frames = (Question,)
     commands = (Evaluated,)
 
-    def __init__(self, core: Core, kinds: Mapping[str, ReadAccess], expiry: Expiry) -> None:
+    def __init__(
+        self,
+        core: Core,
+        kinds: Mapping[str, ReadAccess],
+        expiry: Expiry,
+        read_log: ReadLog | None = None,
+    ) -> None:
         super().__init__(core)
+        self._read_log = read_log
         self._kinds = kinds
         self._expiry = expiry
         self._jobs: dict[int, _Job] = {}
@@ -132,6 +149,8 @@ class Holder(Component):
         if agent and any(STATUS_OF[each] == ANSWERED for each in share.reasons.values()):
             return [Evaluate(ticket, request.kind, request.payload, share.namespaces, agent)]
         del self._jobs[ticket]
+        if reads := self._unrecorded(job, (), now):
+            return self._record(ticket, job, reads, Findings(), now)
         return self.send(job.asker, Response(job.question.number, tuple(share.reasons.items())))
 
     def _authorise(self, job: _Job, now: Now) -> Share:
@@ -171,6 +190,7 @@ class Holder(Component):
             self._jobs[ticket] = job
             return self._start(ticket, job, now)
         envelopes: list[bytes] = []
+        sent: list[Delta] = []
         size, is_truncated = len(findings.payload), findings.is_truncated
         for delta in findings.deltas:
             if delta.header.namespace not in namespaces or not self._may_send(job.asker, delta):
@@ -181,9 +201,59 @@ class Holder(Component):
                 is_truncated = True
                 break
             envelopes.append(envelope)
+            sent.append(delta)
+        if reads := self._unrecorded(job, sent, now):
+            return self._record(ticket, job, reads, findings, now)
         self.core.budgets.served(job.asker, size, now.monotonic_us)
         found = tuple(share.reasons.items()), tuple(envelopes), findings.payload, is_truncated
         return self.send(job.asker, Response(job.question.number, *found))
+
+    def _unrecorded(self, job: _Job, sent: Sequence[Delta], now: Now) -> list[Read]:
+        """The entries that the read log needs before these deltas and the reasons are sent."""
+        core, log, request = self.core, self._read_log, job.question.request
+        if log is None or not core.policies.audited:
+            return []
+        assert job.share is not None
+        reasons = job.share.reasons
+        found: dict[tuple[str, bool], list[bytes]] = {}
+        for delta in sent:
+            if core.policies.of(delta.header.namespace).audits_reads:
+                found.setdefault((delta.header.namespace, False), []).append(delta.id)
+        asked = [prefix for prefix, is_selected in job.question.selection if is_selected]
+        for prefix in dict.fromkeys([*asked, *reasons]):
+            status = STATUS_OF[reasons.get(enclosing(reasons, prefix), "failed")]
+            has_hits = any(covers_namespace(prefix, name) for name, _ in found)
+            is_due = status == REFUSED or (status == ANSWERED and not has_hits)
+            if is_due and log.is_audited_here(prefix):
+                found[prefix, status == REFUSED] = []
+        agent, operation = core.trust.chain_of(RecordId(request.leaf)), f"reach:{request.kind}"
+        return [
+            replace(
+                log.remote_read(job.asker, agent, operation, name, now),
+                is_denied=is_denied,
+                ids=tuple(filter(None, new)),
+            )
+            for (name, is_denied), ids in found.items()
+            if (new := [id for id in ids or [b""] if (name, is_denied, id) not in job.recorded])
+        ]
+
+    def _record(
+        self, ticket: int, job: _Job, reads: list[Read], findings: Findings, now: Now
+    ) -> Effects:
+        assert self._read_log is not None
+        self._jobs[ticket] = job
+        for read in reads:
+            ids = (b"", *read.ids)
+            job.recorded |= dict.fromkeys((read.namespace, read.is_denied, id) for id in ids)
+        return self._read_log.record(reads, partial(self._recorded, ticket, findings), now)
+
+    def _recorded(
+        self, ticket: int, findings: Findings, refusal: Refusal | None, now: Now
+    ) -> Effects:
+        job = self._jobs.pop(ticket)
+        if refusal:
+            return self._decline(job, "not_recorded")
+        return self._respond(ticket, job, findings, now)
 
     def _may_send(self, asker: PeerId, delta: Delta) -> bool:
         header = delta.header

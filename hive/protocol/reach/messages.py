@@ -38,6 +38,7 @@ STATUS_OF: Final = {
     "busy": UNAVAILABLE,
     "unsupported": UNAVAILABLE,
     "failed": UNAVAILABLE,
+    "not_recorded": UNAVAILABLE,
     "unreachable": UNAVAILABLE,
     "no_holder": UNAVAILABLE,
     "unverified": "invalid",

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from hive.memory.delta import Delta, Kind, commitment_of
+from hive.memory.delta import PERMANENT_KINDS, Delta, commitment_of
 from hive.memory.log import Held, State
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.run import joined
@@ -92,7 +92,7 @@ def _without_corrupt_body(delta: Delta) -> Delta:
 
 def _covered_count(delta: Delta) -> int:
     """The number of deltas that share this one's receipt, or 1 if it must be sent alone."""
-    if not delta.receipt or not delta.body or delta.header.kind == Kind.FORGET:
+    if not delta.receipt or not delta.body or delta.header.kind in PERMANENT_KINDS:
         return 1
     return parse_receipt_untrusted(delta.receipt).receipt.count
 

@@ -1,0 +1,185 @@
+"""An access review: who can read a namespace now."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final, TypedDict
+
+from hive.api.arguments import require_namespace
+from hive.api.call import Call
+from hive.api.charters import org_names
+from hive.api.operation import operation
+from hive.api.pacing import paced_map
+from hive.api.results import Warned
+from hive.errors import StateError
+from hive.node.identity.agent_table import AgentFilter
+from hive.trust.capability import covers_namespace
+from hive.trust.chain import Chain
+from hive.trust.records import AgentRecord, NodeRecord
+from hive.wire.ids import Inception
+
+PAGE_COUNT: Final = 256
+AGENT_COUNT_MAX: Final = 10_000
+
+
+class OrgAccess(TypedDict):
+    """An organisation with rights in the namespace, or in a part of it."""
+
+    org: str
+    org_name: str
+    roles: Annotated[list[str], "Any of `owner`, `holder`, `reader` and `aggregates`."]
+    namespace: str
+
+
+class NodeAccess(TypedDict):
+    """A node that may store the namespace. Its operator can read all that it stores."""
+
+    node: str
+    node_name: str
+    org_name: str
+    region: str
+
+
+class AgentAccess(TypedDict):
+    """An agent that passes the read check."""
+
+    agent: str
+    agent_name: str
+    org_name: str
+    namespaces: Annotated[list[str], "The namespace, or the parts of it that the agent may read."]
+    assertions: list[str]
+    local: Annotated[bool, "It is an agent of this node."]
+
+
+class Access(Warned):
+    """Who can read a namespace. Agents of other nodes appear if this node has their records."""
+
+    namespace: str
+    audited: bool
+    orgs: list[OrgAccess]
+    nodes: list[NodeAccess]
+    agents: list[AgentAccess]
+    truncated: bool
+
+
+@operation(read_only=True)
+async def audit_access(call: Call, namespace: str) -> Access:
+    """List the organisations, nodes and agents that can read a namespace or a part of it."""
+    require_namespace(namespace)
+    node, access = call.node, call.node.access
+    if not access.may_hold(node.own.peer, namespace):
+        raise StateError(
+            f"this node may not hold {namespace}, so it cannot tell who can read it",
+            hint="check the name, and run this on a node of an owner, in a permitted region",
+        )
+    below = [name for name in access.rules.holder_prefixes() if covers_namespace(namespace, name)]
+    parts, nodes = sorted({namespace, *below}), _live_nodes(call)
+    holding = [
+        each
+        for each in nodes
+        if any(
+            each.org in access.holders.of(name) and access.may_be_in((each.region,), name)
+            for name in parts
+        )
+    ]
+    agents = await _agents(call, parts, nodes)
+    orgs = _orgs(call, parts)
+    if len(nodes) > 1:
+        call.warnings.append(
+            "agents of other nodes are listed only if this node has their records; "
+            "each organisation above can issue more"
+        )
+    return {
+        "namespace": namespace,
+        "audited": access.policies.of(namespace).audits_reads,
+        "orgs": orgs,
+        "nodes": [
+            NodeAccess(
+                node=each.identity.hex(),
+                node_name=each.name,
+                org_name=each.org_name,
+                region=each.region,
+            )
+            for each in sorted(holding, key=lambda each: (each.org_name, each.name))
+        ],
+        "agents": agents[:AGENT_COUNT_MAX],
+        "truncated": len(agents) > AGENT_COUNT_MAX,
+    }
+
+
+def _live_nodes(call: Call) -> list[Chain]:
+    node = call.node
+    chains = (node.records.live_chain(each.id) for each in node.trust.records_of(NodeRecord))
+    return list({each.identity: each for each in chains if each}.values())
+
+
+def _orgs(call: Call, parts: list[str]) -> list[OrgAccess]:
+    """Each organisation at the outermost part where it has its roles."""
+    access, names, found = call.node.access, org_names(call.node), list[OrgAccess]()
+    for name in parts:
+        policy = access.policies.of(name)
+        for org, org_name in sorted(names.items(), key=lambda each: each[1]):
+            has = {
+                "owner": org in access.holders.owners(name),
+                "holder": org in policy.holders,
+                "reader": all(org in each.readers for each in policy.in_force),
+                "aggregates": all(each.grant(org) for each in policy.in_force),
+            }
+            roles = [role for role, is_held in has.items() if is_held]
+            is_inherited = any(
+                (each["org"], each["roles"]) == (org.hex(), roles)
+                for each in found
+                if covers_namespace(each["namespace"], name)
+            )
+            if roles and not is_inherited:
+                found.append(
+                    OrgAccess(org=org.hex(), org_name=org_name, roles=roles, namespace=name)
+                )
+    return found
+
+
+async def _agents(call: Call, parts: list[str], nodes: list[Chain]) -> list[AgentAccess]:
+    node, found = call.node, dict[Inception, AgentAccess | None]()
+    after: str | None = ""
+    while after is not None:
+        page, following = await node.agents.page(AgentFilter(after=after), PAGE_COUNT)
+        for chain in filter(None, (node.trust.chain_of(each.signed.id) for each in page)):
+            found[chain.identity] = _agent(call, chain, parts, {node.own.region}, is_local=True)
+        after = following or None
+    local = set(found)
+    regions: dict[bytes, set[str]] = {}
+    for each in nodes:
+        regions.setdefault(each.org, set()).add(each.region)
+    records = node.trust.records_of(AgentRecord)
+    chains = await paced_map(lambda signed: node.records.live_chain(signed.id), records)
+    newest = {each.identity: each for each in chains if each and each.identity not in local}
+
+    def remote(chain: Chain) -> AgentAccess | None:
+        return _agent(call, chain, parts, regions.get(chain.org, set()), is_local=False)
+
+    listed = filter(None, (*found.values(), *await paced_map(remote, list(newest.values()))))
+    return sorted(listed, key=lambda each: (each["org_name"], each["agent_name"]))
+
+
+def _agent(
+    call: Call, chain: Chain, parts: list[str], regions: set[str], *, is_local: bool
+) -> AgentAccess | None:
+    """An idle agent's record expires, and its next call renews it. So it is judged as if valid."""
+    if call.node.trust.is_revoked(chain):
+        return None
+    at_ms, may_recall = min(call.now_ms, chain.not_after_ms), call.node.access.may_recall
+    own = (each.prefix for each in chain.capabilities if covers_namespace(parts[0], each.prefix))
+    readable: list[str] = []
+    for name in sorted({*parts, *own}):
+        is_new = not any(covers_namespace(each, name) for each in readable)
+        if is_new and any(may_recall(chain, name, at_ms, region) for region in regions):
+            readable.append(name)
+    if not readable:
+        return None
+    return {
+        "agent": chain.identity.hex(),
+        "agent_name": chain.name,
+        "org_name": chain.org_name,
+        "namespaces": readable,
+        "assertions": sorted({name for each in chain.capabilities for name in each.assertions}),
+        "local": is_local,
+    }
