@@ -148,15 +148,17 @@ def _propose_settings(session: Session, options: dict[str, Any]) -> None:
 
 @command("pending", example="hive policy pending")
 @click.argument("id", required=False)
-def pending(session: Session, id: str | None) -> None:
-    """List the open actions, or show any one action with its content."""
+@click.option("--agent", help="Show only what this agent may see.  [default: everything]")
+def pending(session: Session, id: str | None, agent: str | None) -> None:
+    """List the open actions, or show one with its content and what a forget would erase."""
+    viewer = {"agent": agent} if agent else {}
     if id is None:
-        found = session.call("policy_pending")
+        found = session.call("policy_pending", **viewer)
         session.emit(found, "\n\n".join(map(_action, found["actions"])) or "Nothing is pending.")
         return
-    found = session.call("policy_action", id=id)
+    found = session.call("policy_action", id=id, **viewer)
     details: dict[str, Any] = {
-        key: found[key] or "unavailable" for key in ("source", "content") if key in found
+        key: found[key] or "unavailable" for key in ("source", "content", "erases") if key in found
     }
     if "changes" in found:
         details["diff"] = found["changes"]["diff"]

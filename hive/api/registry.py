@@ -41,6 +41,7 @@ TOPICS: Final = (
     "audit.operations",
     "audit.access",
     "admin.dashboard",
+    "admin.dashboard_health",
     "admin.clock",
     "admin.repair",
 )

@@ -33,6 +33,7 @@ _SCHEMA: Final = """
 CREATE TABLE IF NOT EXISTS tokens (sha256 TEXT NOT NULL UNIQUE, agent TEXT, inception TEXT,
     label TEXT, created_at_ms INTEGER, expires_at_ms INTEGER);
 CREATE INDEX IF NOT EXISTS by_agent ON tokens (inception);
+CREATE INDEX IF NOT EXISTS by_expiry ON tokens (expires_at_ms) WHERE expires_at_ms > 0;
 """
 _COLUMNS: Final = ("sha256", "agent", "inception", "label", "created_at_ms", "expires_at_ms")
 _INSERT: Final = "INSERT OR IGNORE INTO tokens VALUES (?, ?, ?, ?, ?, ?)"
@@ -101,6 +102,11 @@ class TokenTable:
         """Oldest first; with `agent`, only the tokens of the agent with that inception in hex."""
         where, values = ("WHERE inception = ?", [agent]) if agent else ("", [])
         return self._select(f"{where} ORDER BY rowid LIMIT ? OFFSET ?", *values, count, offset)
+
+    def expiring(self, now_ms: int, count: int) -> list[StoredToken]:
+        """The valid tokens that expire next, soonest first."""
+        where = "WHERE expires_at_ms > 0 AND expires_at_ms > ?"  # the first term selects the index
+        return self._select(f"{where} ORDER BY expires_at_ms LIMIT ?", now_ms, count)
 
     def require(self, sha256: str) -> StoredToken:
         """The valid token with this hash; raises `Unauthenticated`."""

@@ -50,8 +50,10 @@ def test_every_read_of_healthcare_needs_the_assertion(org):
 
 def test_a_forget_waits_for_two_approvers_and_a_revoked_one_does_not_count(org):
     with connect(org.home) as client:
-        for name in ("legal", "privacy", "security"):
+        for name in ("legal", "privacy"):
             client.call("agent_issue", name=name)
+        elsewhere = [{"prefix": "org/security", "actions": ["recall"]}]
+        client.call("agent_issue", name="security", capabilities=elsewhere)
         source = Path(example("two-person-forget")).read_text()
         client.call("policy_propose", source=source, approve=True)
         id = client.call("remember", text="contract", namespace="org/records")["id"]
@@ -60,7 +62,11 @@ def test_a_forget_waits_for_two_approvers_and_a_revoked_one_does_not_count(org):
         action = re.search(r"pending action (\w+)", str(refused.value))[1]
         with pytest.raises(Refused, match=action):
             client.call("forget", ids=[id])
-    assert id in org.type("policy", "pending", action).stdout
+    shown = org.type("policy", "pending", action, "--agent", "legal").stdout
+    assert id in shown
+    assert "contract" in shown
+    blind = org.ask("policy", "pending", action, "--agent", "security")
+    assert (blind["content"], "erases" in blind) == (None, False)
     assert org.ask("policy", "approve", action, "--agent", "legal")["state"] == "pending"
     org.ask("revoke", "legal", "--yes")
     second = org.ask("policy", "approve", action, "--agent", "privacy")

@@ -17,6 +17,17 @@ approvers = ["acme/maintenance"]
 threshold = 1
 actions = ["remember"]
 """
+RECORDS = """namespace = "acme/records/*"
+[approval]
+approvers = ["acme/maintenance"]
+threshold = 1
+actions = ["forget"]
+
+[[aggregates]]
+org = "bell"
+rho = 0.1
+unit = "memory"
+"""
 POLICIES = Path(__file__).parents[2] / "examples/policies"
 LINKS = [
     ("acme", "Pump 7", "installed_at", "Lyon plant"),
@@ -97,6 +108,11 @@ def populate(federation):
     acme.call("policy_propose", source=REVIEWED, approve=True)
     with acme.connection() as client, pytest.raises(Refused, match="pending action"):
         client.remember(MARKUP, namespace="acme/reviewed")
+    acme.call("policy_propose", source=RECORDS, approve=True)
+    record = acme.call("remember", text=MARKUP, namespace="acme/records")["id"]
+    with acme.connection() as client, pytest.raises(Refused, match="pending action"):
+        client.forget([record])
+    acme.call("token_create", agent=AGENTS["acme"], expires_in_s=3 * 86_400, label=MARKUP)
     action = acme.call("policy_propose", source=POLICY, approve=True)["id"]
     bell.call("policy_approve", id=action, comment=MARKUP)
     return decision

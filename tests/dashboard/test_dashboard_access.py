@@ -67,9 +67,9 @@ def test_only_a_dashboard_token_reads(laptop, http):
             assert http.post(path, headers=headers).status_code == 401
     assert http.post("/v1/list", headers=bearer(agent_token)).status_code == 404
     with connect(laptop.home, token=agent_token) as agent:
-        for name in ("open", "close", "summary", "search", "namespaces"):
+        for name in (each for each in operations() if each.startswith("dashboard_")):
             with pytest.raises(NotPermitted):
-                agent.call(f"dashboard_{name}")
+                agent.call(name)
 
 
 def test_a_dashboard_token_calls_only_its_read_only_operations(laptop, http):

@@ -14,7 +14,7 @@ from playwright.sync_api import expect, sync_playwright
 from hive.testbed.federation import Federation
 from hive.testbed.loopback import free_addresses
 from tests.cli.shell import Laptop
-from tests.dashboard.dashboard_data import LINKS, MARKUP, PLANT, populate
+from tests.dashboard.dashboard_data import GRANT, LINKS, MARKUP, PLANT, populate
 
 CHROMIUM = shutil.which("chromium") or shutil.which("chromium-browser")
 FLAGS = [
@@ -241,6 +241,45 @@ def test_policies_approvals_and_voters(page):
     screenshot(page, "approval")
 
 
+def test_an_approver_sees_what_a_forget_would_erase(page):
+    visit(page, "governance")
+    row(page, "acme/records").get_by_role("link").click()
+    expect(page.locator("section", has_text="would erase")).to_contain_text(MARKUP)
+    expect(page.locator("main img, main script")).to_have_count(0)
+    screenshot(page, "forget")
+
+
+def test_health_names_causes_expiries_and_lag(page):
+    visit(page, "health")
+    expect(row(page, "not_covered")).to_contain_text("1 times")
+    expect(row(page, MARKUP)).to_contain_text(re.compile("3 days.*hive token create"))
+    expect(row(page, re.compile("^organisation"))).to_have_count(3)
+    expect(row(page, PLANT)).to_contain_text("3 of 3")
+    expect(page.locator("main img, main script")).to_have_count(0)
+    screenshot(page, "health")
+
+
+def test_agents_are_paged_and_filtered(page, federation):
+    items = [{"name": f"sensor-{n:03}", "capabilities": [GRANT]} for n in range(101)]
+    federation["acme-1"].call("agent_issue_many", items=items)
+    visit(page, "agents?name=sensor")
+    page.get_by_text("Next page").click()
+    expect(page.locator("tbody tr")).to_have_text([re.compile(f"sensor-100valid{PLANT}.*never")])
+    page.get_by_label("Name starts with").fill("main")
+    page.keyboard.press("Enter")
+    expect(page.locator("tbody tr")).to_have_text([re.compile("maintenance.*UTC")])
+    screenshot(page, "agents")
+
+
+def test_erasure_progress_and_privacy_budgets(page, federation):
+    visit(page, "privacy")
+    expect(page.locator("main")).to_contain_text("0 of 1 erased deltas")
+    expect(row(page, "acme/records")).to_contain_text("bell")
+    screenshot(page, "privacy")
+    federation["acme-1"].call("compact")
+    expect(page.locator("main")).to_contain_text("1 of 1 erased deltas")
+
+
 def test_peers_are_grouped_by_region_and_follow_a_crash(page, federation):
     visit(page, "peers")
     region, corp = page.locator("section", has_text="ap-south"), federation["corp-1"]
@@ -278,6 +317,9 @@ def test_an_empty_laptop_from_sign_in_to_shutdown(tab, tmp_path):
             "Namespaces": "stores nothing",
             "Refusals": "0 refusals",
             "Governance": "not enabled",
+            "Health": "stores nothing",
+            "Agents": "valid",
+            "Privacy": "No grants",
             "Peers": "No peers",
         }.items():
             tab.get_by_role("link", name=name).click()

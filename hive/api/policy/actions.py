@@ -13,9 +13,11 @@ from hive.api.call import Call
 from hive.api.drafts import bounded_text
 from hive.api.governance import propose, read_index
 from hive.api.operation import operation
+from hive.api.pacing import paced_map
 from hive.api.policy.changes import Changes, changes
 from hive.api.schema import Range
 from hive.errors import NotFound, NotPermitted, QuorumNotMet, StateError
+from hive.memory.bodies import ForgetBody
 from hive.node import views
 from hive.node.labels import NodeLabels
 from hive.policy.actions import COMMENT_BYTES_MAX, VOTE, WITHDRAW, Action, WriteRef, approver_of
@@ -55,6 +57,15 @@ class VoteView(TypedDict):
     signature: str
 
 
+class Target(TypedDict):
+    """A delta that a pending forget would erase. Only `id` is set if this node lacks it."""
+
+    id: str
+    kind: NotRequired[str]
+    author: NotRequired[str]
+    body: NotRequired[dict[str, Any]]
+
+
 class ActionView(TypedDict):
     """A policy change or a write. `waiting_for` lists nodes that have not confirmed a policy.
 
@@ -77,6 +88,7 @@ class ActionView(TypedDict):
     source: NotRequired[str]
     changes: NotRequired[Changes]
     content: NotRequired[list[dict[str, Any]] | None]
+    erases: NotRequired[list[Target]]
 
 
 class Actions(TypedDict):
@@ -104,7 +116,10 @@ async def policy_history(
 
 @operation(agents=True, read_only=True)
 async def policy_action(call: Call, id: ActionId) -> ActionView:
-    """Show one action with its policy text or content. `content` is null if it is unavailable."""
+    """Show one action with its policy text or content, and what a forget would erase.
+
+    `content` is null if it is unavailable, or if the caller may not read the namespace.
+    """
     await refresh(call)
     action = _find(call, id)
     found, proposal = await _view_with_ids(call, action), action.proposal
@@ -117,10 +132,22 @@ async def policy_action(call: Call, id: ActionId) -> ActionView:
     if action.is_open(call.now_ms) and call.may_read(proposal.namespace):
         answer = await call.node.driver.ask(WantContent(action.id))
         assert isinstance(answer, PendingContent)
-        found["content"] = [views.body_view(d.to_draft().body) for d in answer.drafts] or None
+        bodies = [each.to_draft().body for each in answer.drafts]
+        found["content"] = list(map(views.body_view, bodies)) or None
         if found["content"]:
             call.disclose(proposal.namespace)
+        if ids := [id for each in bodies if isinstance(each, ForgetBody) for id in each.targets]:
+            found["erases"] = await paced_map(partial(_target, call), ids)
     return found
+
+
+def _target(call: Call, id: bytes) -> Target:
+    held = call.get(id)
+    if held is None:
+        return {"id": id.hex()}
+    shown = call.node.render.delta(call.node.retention.as_of_now(held))
+    author = f"{shown['author_name']} of {shown['org_name']}"
+    return {"id": id.hex(), "kind": shown["kind"], "author": author, "body": shown["body"]}
 
 
 @operation(agents=True, destructive=True, tool="memory_pending_approve")

@@ -70,6 +70,11 @@ class Eraser:
         remote = erasure_backlog(self._store) if self._postgres or is_attached(self._store) else 0
         return max(remote, unscrubbed_count(self._store))
 
+    @property
+    def next_pass_s(self) -> int:
+        """Seconds until the pass for the pending erasures is due."""
+        return max(0, (self._due_us - clocks.read().monotonic_us) // SECOND_US)
+
     def progress(self, held: Held) -> Progress:
         """Whether a forgotten or expired body has left the home's files and Postgres."""
         is_postgres_behind = self.pending_count > unscrubbed_count(self._store)

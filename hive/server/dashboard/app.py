@@ -23,11 +23,17 @@ from hive.server.http.operations import read_arguments
 from hive.server.http.problems import JSON
 
 OPERATIONS: Final = (
+    "agents",
+    "aggregate_budget",
     "changes",
+    "dashboard_erasure",
+    "dashboard_expiries",
     "dashboard_namespaces",
+    "dashboard_replication",
     "dashboard_search",
     "dashboard_summary",
     "dependents",
+    "doctor",
     "governance_status",
     "kg_links",
     "kg_query",

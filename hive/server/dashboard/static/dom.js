@@ -46,6 +46,13 @@ export function time(value) {
   return isNaN(date) ? String(value) : `${date.toISOString().slice(0, -5).replace("T", " ")} UTC`;
 }
 
+/** A length of time in its largest unit, such as "3 days". */
+export function duration(ms) {
+  const units = [[86400e3, "day"], [3600e3, "hour"], [60e3, "minute"], [1e3, "second"]];
+  const [size, name] = units.find(([each]) => ms >= 2 * each) ?? units.at(-1);
+  return plural(Math.round(ms / size), name);
+}
+
 export function table(headings, rows) {
   const row = (tag, cells) => el("tr", cells.map((cell) => el(tag, cell)));
   const body = el("tbody", rows.map((cells) => row("td", cells)));

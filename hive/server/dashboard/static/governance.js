@@ -90,6 +90,17 @@ function voterTable(voters) {
   return table(["Node", "Organisation", "Region", "Role", "Stream"], voters.map(row));
 }
 
+function targetTable(targets) {
+  const filled = (body) => Object.entries(body).filter(([, value]) => value?.length);
+  const row = ({ id, kind, author, body }) => [
+    link(code(shortId(id)), "lineage", { id }),
+    kind,
+    author,
+    body ? describe(Object.fromEntries(filled(body))) : muted("Not stored on this node."),
+  ];
+  return table(["Id", "Kind", "Author", "Content"], targets.map(row));
+}
+
 async function review(page, id) {
   const action = await page.call("policy_action", { id });
   const vote = ({ by, approves, comment }) =>
@@ -110,5 +121,6 @@ async function review(page, id) {
     action.changes?.warnings.map((warning) => notice(warning)),
     card([`${action.kind} in ${action.namespace} `, stateBadge(action.state)], details),
     card("Proposed change", content),
+    action.erases && card("This forget would erase", targetTable(action.erases)),
   );
 }

@@ -1,15 +1,20 @@
 // Routes `#/VIEW?PARAMETERS` to a view: an async function that fills a `Page`.
 
+import { agents } from "./agents.js";
 import { call, signIn } from "./api.js";
 import { badge, el, fill, href, message } from "./dom.js";
 import { governance } from "./governance.js";
 import { graph } from "./graph.js";
+import { health } from "./health.js";
 import { lineage } from "./lineage.js";
 import { namespaces, peers, refusals } from "./monitoring.js";
+import { privacy } from "./privacy.js";
 import { search } from "./search.js";
 import { watch } from "./watch.js";
 
-const VIEWS = { search, watch, graph, lineage, namespaces, peers, refusals, governance };
+const VIEWS = {
+  search, watch, graph, lineage, namespaces, health, peers, refusals, governance, agents, privacy,
+};
 const POLL_MS = 5000;
 const main = document.querySelector("main");
 const banner = document.querySelector("#error");

@@ -1,0 +1,117 @@
+"""The dashboard's reports on expiries, replication lag and erasure. Each has a bounded size."""
+
+from __future__ import annotations
+
+from typing import Any, Final, TypedDict
+
+from hive.api.call import Call
+from hive.api.operation import operation
+from hive.federation.file import newest
+from hive.federation.renewal import ends_of, is_ending
+from hive.node.monitoring import erasure
+from hive.node.monitoring.status import REMEDIES
+from hive.node.runtime.replication_lag import replication_status
+from hive.store.lmdb.rewrite import erased_count
+from hive.trust.records import DAY_MS, OrgRecord
+
+ROW_COUNT_MAX: Final = 100
+TOKEN_WARNING_MS: Final = 7 * DAY_MS
+
+
+class Expiry(TypedDict):
+    """`is_near`: a record is in the last quarter of its life, or a token in its last week."""
+
+    kind: str
+    name: str
+    expires_at_ms: int
+    is_near: bool
+    remedy: str
+
+
+class Expiries(TypedDict):
+    """Soonest first."""
+
+    expiries: list[Expiry]
+    truncated: bool
+
+
+class Replication(TypedDict):
+    """`namespaces` are rows of `status`: the most writes at risk first, then the longest lag."""
+
+    namespaces: list[dict[str, Any]]
+    namespace_count: int
+    at_risk: int
+    lag_ms: int
+
+
+class Erasure(TypedDict):
+    """`pending` of the `total` erased deltas await a pass, which starts in `next_pass_s`."""
+
+    total: int
+    pending: int
+    within_s: int
+    next_pass_s: int | None
+    failure: str | None
+    cut_off_bytes: int
+
+
+@operation(read_only=True)
+async def dashboard_expiries(call: Call) -> Expiries:
+    """List the next 100 expiries of the root, organisations, this node's issuer and tokens."""
+    trust, now_ms = call.node.trust, call.now_ms
+    ends = list(ends_of(trust, call.node.own.record, now_ms))
+    for org in newest(call.node.org_requests.ledger.founded.orgs, now_ms):
+        chain = trust.chain_of(org.id)
+        if chain and chain.org != call.node.own.org and not trust.is_revoked(chain):
+            ends.append((org.record, chain.not_after_ms))
+    found = [
+        Expiry(
+            kind="organisation" if isinstance(record, OrgRecord) else record.LABEL,
+            name=(name := getattr(record, "name", "")),
+            expires_at_ms=end_ms,
+            is_near=is_ending(record, end_ms, now_ms),
+            remedy=REMEDIES[record.LABEL].replace("NAME", name),
+        )
+        for record, end_ms in ends
+    ]
+    found += [
+        Expiry(
+            kind="token",
+            name=f"{token['agent']} {token['label']}".strip(),
+            expires_at_ms=token["expires_at_ms"],
+            is_near=token["expires_at_ms"] - now_ms < TOKEN_WARNING_MS,
+            remedy=f"Create a new one: `hive token create --agent {token['agent']}`.",
+        )
+        for token in call.shared.tokens.expiring(now_ms, ROW_COUNT_MAX + 1)
+    ]
+    # Tokens must not push the few trust records out of the list.
+    found.sort(key=lambda each: (each["kind"] == "token", each["expires_at_ms"]))
+    shown = sorted(found[:ROW_COUNT_MAX], key=lambda each: each["expires_at_ms"])
+    return {"expiries": shown, "truncated": len(found) > ROW_COUNT_MAX}
+
+
+@operation(read_only=True)
+async def dashboard_replication(call: Call) -> Replication:
+    """Measure the replication lag, and list the 100 namespaces that are furthest behind."""
+    rows = await replication_status(call.node.driver)
+    rows.sort(key=lambda row: (-row["at_risk"], -row["lag_ms"], row["reachable"]))
+    return {
+        "namespaces": rows[:ROW_COUNT_MAX],
+        "namespace_count": len(rows),
+        "at_risk": sum(row["at_risk"] for row in rows),
+        "lag_ms": max((row["lag_ms"] for row in rows), default=0),
+    }
+
+
+@operation(read_only=True)
+async def dashboard_erasure(call: Call) -> Erasure:
+    """Report how much forgotten text still awaits an erasure pass on this node."""
+    eraser, report = call.node.eraser, erasure.status(call.node)
+    return {
+        "total": max(erased_count(call.node.store), report["pending"]),
+        "pending": report["pending"],
+        "within_s": report["within_s"],
+        "next_pass_s": eraser.next_pass_s if report["pending"] else None,
+        "failure": str(eraser.failure) if eraser.failure else None,
+        "cut_off_bytes": report["cut_off_bytes"],
+    }

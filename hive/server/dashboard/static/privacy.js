@@ -1,0 +1,47 @@
+// Erasure progress and privacy budgets.
+
+import { card, duration, el, facts, muted, notice, number, table } from "./dom.js";
+
+export function privacy(page) {
+  return page.live(async () => {
+    const names = ["dashboard_erasure", "aggregate_budget"];
+    const [erasure, budgets] = await Promise.all(names.map((name) => page.call(name)));
+    return [
+      card("Erasure on this node", erasureProgress(erasure)),
+      card("Privacy budgets", budgets.budgets.length ? budgetTable(budgets) : muted("No grants.")),
+    ];
+  });
+}
+
+function erasureProgress({ total, pending, within_s, next_pass_s, failure, cut_off_bytes }) {
+  const done = total - pending;
+  return [
+    failure && notice(`The last pass failed: ${failure}. Remove the cause and run \`hive compact\`.`),
+    facts({
+      "Off the disk": [
+        el("progress", { max: total || 1, value: total ? done : 1 }),
+        `${number(done)} of ${number(total)} erased deltas`,
+      ],
+      "Next pass": pending ? `in ${duration(1e3 * next_pass_s)}` : muted("not needed"),
+      Deadline: `${duration(1e3 * within_s)} after a forget arrives`,
+      "Cut off": cut_off_bytes > 0 && `${number(cut_off_bytes)} bytes are kept for restoring`,
+    }),
+  ];
+}
+
+function budgetTable({ budgets, current }) {
+  const epsilon = (loss) => `ε ${+loss.epsilon.toPrecision(3)}`;
+  const row = ({ namespace, org, unit, total, spent, remaining }) => [
+    namespace,
+    org,
+    unit,
+    epsilon(total),
+    [el("progress", { max: total.rho, value: spent.rho }), epsilon(spent)],
+    epsilon(remaining),
+  ];
+  const headings = ["Namespace", "Granted to", "Protects each", "Budget", "Spent", "Left"];
+  return [
+    !current && notice("No quorum answers, so recent charges may be missing."),
+    table(headings, budgets.map(row)),
+  ];
+}
