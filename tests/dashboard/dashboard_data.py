@@ -18,6 +18,7 @@ threshold = 1
 actions = ["remember"]
 """
 RECORDS = """namespace = "acme/records/*"
+audit_reads = true
 [approval]
 approvers = ["acme/maintenance"]
 threshold = 1

@@ -241,12 +241,17 @@ def test_policies_approvals_and_voters(page):
     screenshot(page, "approval")
 
 
-def test_an_approver_sees_what_a_forget_would_erase(page):
+def test_an_approver_sees_what_a_forget_would_erase_and_that_read_is_logged(page):
     visit(page, "governance")
     row(page, "acme/records").get_by_role("link").click()
     expect(page.locator("section", has_text="would erase")).to_contain_text(MARKUP)
     expect(page.locator("main img, main script")).to_have_count(0)
     screenshot(page, "forget")
+    visit(page, "reads?prefix=acme/records")
+    row(page, "policy_action").get_by_role("link").click()
+    expect(page.get_by_label("Or one memory's id")).not_to_be_empty()
+    expect(row(page, "policy_action")).to_contain_text("operator of acme through acme-1")
+    screenshot(page, "reads")
 
 
 def test_health_names_causes_expiries_and_lag(page):
@@ -320,6 +325,7 @@ def test_an_empty_laptop_from_sign_in_to_shutdown(tab, tmp_path):
             "Health": "stores nothing",
             "Agents": "valid",
             "Privacy": "No grants",
+            "Reads": "No reads",
             "Peers": "No peers",
         }.items():
             tab.get_by_role("link", name=name).click()

@@ -145,6 +145,7 @@ def _target(call: Call, id: bytes) -> Target:
     held = call.get(id)
     if held is None:
         return {"id": id.hex()}
+    call.disclose(held.delta.header.namespace, [id])
     shown = call.node.render.delta(call.node.retention.as_of_now(held))
     author = f"{shown['author_name']} of {shown['org_name']}"
     return {"id": id.hex(), "kind": shown["kind"], "author": author, "body": shown["body"]}

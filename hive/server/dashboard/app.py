@@ -25,6 +25,8 @@ from hive.server.http.problems import JSON
 OPERATIONS: Final = (
     "agents",
     "aggregate_budget",
+    "audit_log",
+    "audit_reads",
     "changes",
     "dashboard_erasure",
     "dashboard_expiries",

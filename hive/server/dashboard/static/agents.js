@@ -6,7 +6,7 @@ const PAGE_COUNT = 100;
 
 export async function agents(page) {
   const { name, assertion, after } = page.params;
-  const search = { ...page, params: { name, assertion }, go: (params) => page.go(params) };
+  const search = { params: { name, assertion }, go: (params) => page.go(params) };
   page.add(filters(search, "Show", [["name", "Name starts with"], ["assertion", "Assertion"]]));
   const found = await page.call("agents", { prefix: name, assertion, after, limit: PAGE_COUNT });
   const headings = ["Agent", "State", "Rights", "Assertions", "Key", "Last call"];

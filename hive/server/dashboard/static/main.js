@@ -9,11 +9,13 @@ import { health } from "./health.js";
 import { lineage } from "./lineage.js";
 import { namespaces, peers, refusals } from "./monitoring.js";
 import { privacy } from "./privacy.js";
+import { reads } from "./reads.js";
 import { search } from "./search.js";
 import { watch } from "./watch.js";
 
 const VIEWS = {
-  search, watch, graph, lineage, namespaces, health, peers, refusals, governance, agents, privacy,
+  search, watch, graph, lineage, namespaces,
+  health, peers, refusals, governance, agents, privacy, reads,
 };
 const POLL_MS = 5000;
 const main = document.querySelector("main");
