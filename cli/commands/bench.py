@@ -14,6 +14,7 @@ from hive.errors import ConfigError
 
 from ..command import command, group
 from ..flags import warn
+from ..interrupts import interruptible
 from ..output import FAILED
 from ..session import Session
 from ..simulation.options import module
@@ -137,7 +138,8 @@ def _made(name: str, sentence: str) -> click.Command:
                 hint="run them on a Linux host or virtual machine",
             )
         measure = module("benchmarks").find(name)
-        report = measure(**_arguments(measure, settings, LEAST.get(name, {})), **options)
+        with interruptible():
+            report = measure(**_arguments(measure, settings, LEAST.get(name, {})), **options)
         session.emit(report.as_dict(), report.text())
         if not report.goal_met:
             session.say("A goal was missed.")

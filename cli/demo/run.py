@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import signal
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from types import FrameType
 from typing import Final
 
 import click
@@ -15,6 +13,7 @@ import click
 from hive.errors import HiveError, StateError
 from hive.testbed.federation import Federation
 
+from ..interrupts import interruptible
 from ..output import as_json, plain
 from . import (
     attacking,
@@ -45,7 +44,7 @@ def run(keep: Path | None, json: bool) -> int:
         federation = Federation(folder)
         is_kept = False
         try:
-            with _interruptible():
+            with interruptible():
                 _play(stage, federation)
             is_kept = keep is not None
         except HiveError as error:
@@ -95,25 +94,6 @@ def _folder(keep: Path | None) -> Iterator[Path]:
         raise StateError(f"{keep} is not empty", hint="choose a new directory for the federation")
     keep.mkdir(mode=0o700, parents=True, exist_ok=True)
     yield keep.absolute()
-
-
-@contextmanager
-def _interruptible() -> Iterator[None]:
-    """SIGTERM ends the demo as Ctrl-C does: everything that it started is ended first.
-
-    SIGINT is taken too, since a shell's background job is born ignoring it.
-    """
-
-    def interrupt(number: int, frame: FrameType | None) -> None:
-        raise KeyboardInterrupt
-
-    numbers = (signal.SIGTERM, signal.SIGINT)
-    before = [signal.signal(number, interrupt) for number in numbers]
-    try:
-        yield
-    finally:
-        for number, handler in zip(numbers, before, strict=True):
-            signal.signal(number, handler)
 
 
 def _say_how_to_play(stage: Stage, federation: Federation) -> None:
