@@ -38,7 +38,7 @@ def list_(session: Session) -> None:
     rows = [
         (
             org["name"],
-            "revoked" if org["is_revoked"] else moment(org["expires_ms"]),
+            _standing(org),
             ", ".join(org["namespaces"]),
         )
         for org in found["organisations"]
@@ -47,7 +47,15 @@ def list_(session: Session) -> None:
     root = (
         f"The root is held by {holders}, with a threshold of {found['threshold']}, until {until}."
     )
-    session.emit(found, f"{table([('organisation', 'expires', 'namespaces'), *rows])}\n{root}")
+    notice = f"\n{unbroken(found['notice'])}" if "notice" in found else ""
+    listed = table([("organisation", "expires", "namespaces"), *rows])
+    session.emit(found, f"{listed}\n{root}{notice}")
+
+
+def _standing(org: dict[str, Any]) -> str:
+    if departure := org.get("departure"):
+        return f"revoked ({departure['kind']})"
+    return "revoked" if org["is_revoked"] else moment(org["expires_ms"])
 
 
 @command("requests", example="hive org requests")
@@ -132,7 +140,7 @@ def approve(
         else:
             vote = _vote_from(signature) if signature else ""
             done = client.call("org_approve", **which, vote=vote)
-    _report(session, done)
+    report(session, done)
 
 
 def _approve_with(
@@ -176,7 +184,7 @@ def _founded(client: Client) -> Founded:
     return read_envelopes([base64.b64decode(each) for each in records], present_ms())
 
 
-def _report(session: Session, done: dict[str, Any]) -> None:
+def report(session: Session, done: dict[str, Any]) -> None:
     session.emit(done, outline(done))
     if done.get("competes_with"):
         session.say(
@@ -204,7 +212,7 @@ def reject(session: Session, name: str, reason: str, fingerprint: str, at: str |
     A request fails once the remaining holders cannot reach the threshold.
     """
     which = {"name": name, "fingerprint": fingerprint, "at": at or ""}
-    _report(session, session.call("org_reject", reason=reason, **which))
+    report(session, session.call("org_reject", reason=reason, **which))
 
 
 @command("extend", example="hive org extend bell")
@@ -215,7 +223,34 @@ def extend(session: Session, name: str) -> None:
     Its keys and rights stay the same. On a node with a root key, this is also that holder's
     approval, so each holder can run the same command.
     """
-    _report(session, session.call("org_extend", name=name))
+    report(session, session.call("org_extend", name=name))
+
+
+@command("grant", example="hive org grant acme --assertion hipaa_compliant=true")
+@click.argument("name", type=NAMESPACE)
+@click.option(
+    "--assertion",
+    "assertions",
+    multiple=True,
+    help="Let it give agents this assertion (repeatable).",
+)
+@click.option("--region", "regions", multiple=True, help="Let it run nodes here (repeatable).")
+@click.option("--nodes", type=click.IntRange(1, 10**6), help="Raise its node quota to this.")
+def grant(
+    session: Session,
+    name: str,
+    assertions: tuple[str, ...],
+    regions: tuple[str, ...],
+    nodes: int | None,
+) -> None:
+    """Ask the root's holders to give an organisation more rights.
+
+    On a node with a root key, this is also that holder's approval, so each holder can run the same
+    command. The organisation's issuer then takes up the rights by itself. If the organisation's key
+    is kept offline, run `hive org renew` afterwards.
+    """
+    rights = {"assertions": list(assertions), "regions": list(regions), "nodes": nodes or 0}
+    report(session, session.call("org_grant", name=name, **rights))
 
 
 @command("holders", example="hive org holders acme bell corp --threshold 2")
@@ -233,7 +268,7 @@ def holders(session: Session, names: tuple[str, ...], threshold: int) -> None:
     ones agree; in round 2, those present holders sign. Each runs this same command, or `hive org
     approve root`, when the output names it.
     """
-    _report(session, session.call("org_holders", holders=list(names), threshold=threshold))
+    report(session, session.call("org_holders", holders=list(names), threshold=threshold))
 
 
 @command("export", example="hive org export -o federation.root")
@@ -250,4 +285,4 @@ def export(session: Session, output: Path) -> None:
     write_made(session, output, write_federation(founded, (), present_ms()), shown)
 
 
-COMMANDS = (list_, requests, approve, reject, extend, holders, export)
+COMMANDS = (list_, requests, approve, reject, extend, grant, holders, export)

@@ -54,7 +54,10 @@ def export(
     (`research-1.bundle` and so on). Each can be verified on its own; import them in order.
 
     JSON Lines holds current versions without proofs, and any hive can import it. Without IDS or a
-    namespace, it holds every memory that the home's agent may read.
+    namespace, it holds every memory on this node.
+
+    An export is made with the operator's rights: a policy's read rules, which bind agents, do not
+    limit it. For what one agent can read, use `hive list --agent NAME --json`.
     """
     if format == "jsonl" or (not format and output.suffix.lower() in (".jsonl", ".ndjson")):
         if lineage or (ids and namespace):

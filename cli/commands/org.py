@@ -12,6 +12,7 @@ from ..flags import refuse_flags, warn_ignored
 from ..inputs import NAME, NEW_FILE, OLD_FILE
 from ..org_requests import COMMANDS, FOUNDER_PASSPHRASE
 from ..session import Session
+from . import org_departures
 from .found import FEDERATION, FOUNDER, OUTPUT, sign_of
 from .revoke import WAIT
 
@@ -20,9 +21,9 @@ from .revoke import WAIT
 def org() -> None:
     """Enrol, renew or revoke an organisation.
 
-    Over the network, `hive invite --kind org`, `extend` and `holders` lead to a request, which the
-    root's holders approve or reject. Offline, the steps are propose, sign, combine and admit; a new
-    organisation first creates its card with `hive found card`.
+    Over the network, `hive invite --kind org`, `extend`, `grant`, `expel` and `holders` lead to a
+    request, which the root's holders approve or reject. Offline, the steps are propose, sign,
+    combine and admit; a new organisation first creates its card with `hive found card`.
     """
 
 
@@ -261,6 +262,7 @@ def admit(session: Session, file: Path) -> None:
 
 for _command in (
     *COMMANDS,
+    *org_departures.COMMANDS,
     propose,
     sign_of("org"),
     combine,

@@ -128,7 +128,7 @@ def propose(
         return
     with _reading(file, namespace) as source:
         found = session.call("policy_propose", source=source, **options)
-    session.emit(found, _action(found))
+    session.emit(found, describe_action(found))
 
 
 def _propose_settings(session: Session, options: dict[str, Any]) -> None:
@@ -142,7 +142,7 @@ def _propose_settings(session: Session, options: dict[str, Any]) -> None:
             except ConfigError as error:  # another owner's prefix, or one above a pending proposal
                 left[document.parse(source).namespace] = f"{error}; {error.hint}"
     notes = [unbroken(f"Not proposed for {name}: {reason}") for name, reason in left.items()]
-    text = "\n\n".join([*map(_action, made), *notes]) or "There are no settings to convert."
+    text = "\n\n".join([*map(describe_action, made), *notes]) or "There are no settings to convert."
     session.emit({"actions": made, "not_proposed": left}, text)
 
 
@@ -154,7 +154,9 @@ def pending(session: Session, id: str | None, agent: str | None) -> None:
     viewer = {"agent": agent} if agent else {}
     if id is None:
         found = session.call("policy_pending", **viewer)
-        session.emit(found, "\n\n".join(map(_action, found["actions"])) or "Nothing is pending.")
+        session.emit(
+            found, "\n\n".join(map(describe_action, found["actions"])) or "Nothing is pending."
+        )
         return
     found = session.call("policy_action", id=id, **viewer)
     details: dict[str, Any] = {
@@ -162,7 +164,7 @@ def pending(session: Session, id: str | None, agent: str | None) -> None:
     }
     if "changes" in found:
         details["diff"] = found["changes"]["diff"]
-    session.emit(found, f"{_action(found)}\n{outline(details)}")
+    session.emit(found, f"{describe_action(found)}\n{outline(details)}")
 
 
 @command("approve", example="hive policy approve 3fa85f6457174562")
@@ -173,7 +175,7 @@ def pending(session: Session, id: str | None, agent: str | None) -> None:
 def approve(session: Session, **arguments: Any) -> None:
     """Sign an approval of a policy change, write or forget."""
     found = session.call("policy_approve", **arguments)
-    session.emit(found, _action(found))
+    session.emit(found, describe_action(found))
 
 
 @command("reject", example="hive policy reject 3fa85f6457174562")
@@ -183,7 +185,7 @@ def approve(session: Session, **arguments: Any) -> None:
 def reject(session: Session, **arguments: Any) -> None:
     """Sign a rejection, which ends the action once too few approvers are left."""
     found = session.call("policy_reject", **arguments)
-    session.emit(found, _action(found))
+    session.emit(found, describe_action(found))
 
 
 @command("withdraw", example="hive policy withdraw 3fa85f6457174562")
@@ -191,7 +193,7 @@ def reject(session: Session, **arguments: Any) -> None:
 def withdraw(session: Session, id: str) -> None:
     """Withdraw a pending action that this node proposed."""
     found = session.call("policy_withdraw", id=id)
-    session.emit(found, _action(found))
+    session.emit(found, describe_action(found))
 
 
 @command("show", example="hive policy show acme/eu")
@@ -225,7 +227,9 @@ def explain(session: Session, namespace: str, **arguments: Any) -> None:
 def history(session: Session, namespace: str) -> None:
     """List policy versions and recent decisions, with who approved them."""
     found = session.call("policy_history", namespace=namespace.removesuffix("/*"))
-    session.emit(found, "\n\n".join(map(_action, found["actions"])) or "Nothing was proposed yet.")
+    session.emit(
+        found, "\n\n".join(map(describe_action, found["actions"])) or "Nothing was proposed yet."
+    )
 
 
 @contextmanager
@@ -258,13 +262,16 @@ def _warnings(changes: dict[str, Any]) -> list[str]:
     return [f"warning: {unbroken(each)}" for each in changes.get("warnings", ())]
 
 
-def _action(action: dict[str, Any]) -> str:
+def describe_action(action: dict[str, Any]) -> str:
+    """An action's state, votes and next step."""
     id, state = action["id"][:SHOWN_DIGITS], action["state"]
     epoch = f", epoch {action['epoch']}" if action["epoch"] else ""
     lines = [
         f"{id}  {action['kind']} in {action['namespace']}: {state}{epoch}",
         f"proposed by {action['proposer']}, {moment(action['proposed_at_ms'])}",
     ]
+    if departed := action.get("departed"):
+        lines.append(f"erases memories of {departed}, which is no longer a member")
     for vote in action["votes"]:
         comment = f": {vote['comment']}" if vote["comment"] else ""
         lines.append(f"{'approved' if vote['approves'] else 'rejected'} by {vote['by']}{comment}")
@@ -274,6 +281,8 @@ def _action(action: dict[str, Any]) -> str:
             for each in action["needs"]
         ]
         lines.append(f"to approve: hive policy approve {id}")
+        if gone := ", ".join(action.get("waits_for_departed", ())):
+            lines.append(f"still counts {gone}, which is no longer a member: run `hive upgrade`")
     elif state == "prepared":
         lines.append(f"not active yet; waiting for {', '.join(action['waiting_for']) or 'voters'}")
     elif state == "approved":

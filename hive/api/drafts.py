@@ -35,6 +35,7 @@ from hive.node.node import Node
 from hive.protocol.commands import Answer, Declined
 from hive.protocol.refusals import Refusal
 from hive.trust.capability import FORGET_ANY, FORGET_OWN
+from hive.trust.departures import departures
 from hive.wire.ids import DeltaId, Inception, RecordId
 
 
@@ -183,11 +184,13 @@ def require_sayable(draft: Draft) -> None:
 def require_authority(node: Node, leaf: RecordId, held: Held, action: str) -> None:
     """Raises `NotPermitted` if another organisation wrote the delta, as every peer would rule."""
     header = held.delta.header
-    if not has_authority(node.trust, leaf, header.namespace, header):
-        raise NotPermitted(
-            f"cannot {action} {held.delta.id.hex()[:12]}: another organisation wrote it",
-            hint="only the organisation that wrote a memory can change or forget it",
-        )
+    if has_authority(node.trust, leaf, header.namespace, header):
+        return
+    id, author = held.delta.id.hex()[:12], node.trust.org_of(RecordId(header.leaf))
+    hint = "only the organisation that wrote a memory can change or forget it"
+    if author and (gone := departures(node.trust).get(author)):
+        hint = f"{gone}; the remaining owners can forget it: `hive org forget {gone.name} {id}`"
+    raise NotPermitted(f"cannot {action} {id}: another organisation wrote it", hint=hint)
 
 
 def require_forgettable(node: Node, agent: Inception, leaf: RecordId, held: Held) -> None:

@@ -31,6 +31,7 @@ TOPICS: Final = (
     "admin.keys",
     "admin.trust",
     "admin.orgs",
+    "admin.departures",
     "admin.tokens",
     "credentials.workloads",
     "admin.governance",

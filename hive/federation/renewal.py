@@ -24,6 +24,7 @@ from hive.federation.file import (
     require_living_org,
     require_living_root,
 )
+from hive.federation.rights import with_gains
 from hive.trust.capability import FOREVER_MS
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.issuing import identity_of, renew_issuer
@@ -99,7 +100,7 @@ def revoked_issuers(trust: TrustState) -> tuple[bytes, ...]:
 
 
 def renewed_issuer(founded: Founded, keyring: Keyring, now_ms: int) -> Signed[IssuerRecord]:
-    """The issuer of the keyring's org under new dates: same key, same rights."""
+    """The issuer of the keyring's org under new dates, with any rights that were granted since."""
     founded.org_of(keyring)
     own, key = keyring.signer(ORG_KEY), keyring.signer(ISSUER_KEY).public
     org = next(org for org in reversed(newest(founded.orgs)) if own.public in org.record.keys)
@@ -111,7 +112,8 @@ def renewed_issuer(founded: Founded, keyring: Keyring, now_ms: int) -> Signed[Is
     require_living_org(founded, org, now_ms)
     for issuer in newest(founded.issuers):
         if issuer.record.key == key and issuer.record.org == org.record.inception:
-            return renew_issuer(org, (own,), issuer, not_before_ms=now_ms)
+            wider = with_gains(issuer, org.record, founded.orgs)
+            return renew_issuer(org, (own,), wider, not_before_ms=now_ms)
     successor = keyring.next_signer(ISSUER_KEY).public.digest
     return issuer_of(org, (own,), key, successor, now_ms)
 
@@ -162,7 +164,9 @@ def _named(founded: Founded, names: Sequence[str]) -> list[Signed[OrgRecord]]:
 
 def _issuers(founded: Founded, org: Signed[OrgRecord], now_ms: int) -> list[IssuerRecord]:
     return [
-        renew_issuer(org, (), issuer, not_before_ms=now_ms).record
+        renew_issuer(
+            org, (), with_gains(issuer, org.record, founded.orgs), not_before_ms=now_ms
+        ).record
         for issuer in newest(founded.issuers)
         if issuer.record.org == org.record.inception
     ]

@@ -24,31 +24,35 @@ from hive.federation.ceremony import (
     Ceremony,
     CeremonySignature,
     propose_enrolment,
+    propose_revocation,
     read_ceremony,
     sign_ceremony,
     write_proposal,
 )
-from hive.federation.file import Founded, newest, require_living_root
+from hive.federation.file import Founded, newest, require_living_root, what_rests_under
 from hive.federation.invites import Names, Namespaces
 from hive.federation.renewal import propose_succession, require_holders
+from hive.federation.rights import Rights
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
-from hive.trust.armour import unarmour
+from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, unarmour
 from hive.trust.capability import NAME_BYTES_MAX, covers_namespace
 from hive.trust.envelope import Signed
 from hive.trust.issuing import org_inception
 from hive.trust.keys import SIGNATURE_BYTES, is_sound, verify
-from hive.trust.records import DAY_MS, KEY_COUNT_MAX, RECORD_BYTES_MAX, OrgRecord, RootRecord
+from hive.trust.records import DAY_MS, KEY_COUNT_MAX, OrgRecord, RevocationRecord, RootRecord
+from hive.trust.revocation import COMPROMISED, RETIRED
 from hive.trust.roots import Partial
 from hive.trust.rotation import renew_org
 from hive.wire.codec import Array, Integer, Octets, Text, encode
 from hive.wire.ids import DIGEST_BYTES, Digest, Inception, digest
 from hive.wire.schema import Many, Part, Record, part, record
 
-JOIN, RENEW, ROOT = "join", "renew", "root"
+JOIN, RENEW, GRANT, EXPEL, ROOT = KINDS = ("join", "renew", "grant", "expel", "root")
 PENDING, APPROVED, REJECTED, EXPIRED = "pending", "approved", "rejected", "expired"
 REQUEST_LIFE_MS: Final = 7 * DAY_MS
 CLOCK_SKEW_MS_MAX: Final = 300_000
-REQUEST_BYTES_MAX: Final = 64 * 1_024
+TERMS_BYTES_MAX: Final = 384 * 1_024
+REQUEST_BYTES_MAX: Final = TERMS_BYTES_MAX + 64 * 1_024
 SIGNATURE_FILE_BYTES_MAX: Final = 1_024
 REASON_BYTES_MAX: Final = 200
 _FINGERPRINT_BYTES: Final = 15
@@ -79,7 +83,8 @@ class Request(Record):
     at_ms: Annotated[int, Integer()]
     """The proposal's date."""
     expires_ms: Annotated[int, Integer()]
-    card: Annotated[bytes, Octets(0, RECORD_BYTES_MAX)] = b""
+    card: Annotated[bytes, Octets(0, TERMS_BYTES_MAX)] = b""
+    """The newcomer's `Card`, the `Rights` of a grant, or the draft revocation of an expulsion."""
     shared: Namespaces = ()
     holders: Names = ()
     threshold: Annotated[int, Integer(0, KEY_COUNT_MAX)] = 0
@@ -96,7 +101,7 @@ class Request(Record):
         return digest("hive/org-request", encode(terms))
 
 
-@record("org-vote", 1, bytes_max=REQUEST_BYTES_MAX)
+@record("org-vote", 1, bytes_max=64 * 1_024)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Vote(Record):
     """A consent or a ceremony signature. With neither, the sender's organisation rejects."""
@@ -267,12 +272,16 @@ class Tally:
         request, founded = self.request, self._founded
         if request.kind == ROOT:
             return self._propose_root()
-        if request.holders or request.kind not in (JOIN, RENEW):
+        if request.holders or request.kind not in KINDS:
             raise MalformedFrame("the request is of an unknown kind", hint="upgrade this node")
-        if request.kind == RENEW:
+        if request.kind == EXPEL:
+            return self._propose_expulsion(sponsor)
+        if request.kind in (RENEW, GRANT):
             require_living_root(founded, request.at_ms)
             org = member(founded, request.name)
             renewed = renew_org(founded.root, org, not_before_ms=request.at_ms)
+            if request.kind == GRANT:
+                renewed = Rights.from_body_untrusted(request.card).added_to(renewed)
             return write_proposal(self._root, [renewed])
         card = Card.from_body_untrusted(request.card)
         require_available(founded, card.name, card.namespaces, request.shared, sponsor)
@@ -280,6 +289,28 @@ class Tally:
             hint = "join with a new home, which has new keys"
             raise NotPermitted("the card belongs to another organisation", hint=hint)
         return propose_enrolment(card, founded, request.at_ms)
+
+    def _propose_expulsion(self, sponsor: str) -> bytes:
+        """Takes the seal and the reason from the draft, and all else from our own records."""
+        request, founded = self.request, self._founded
+        require_living_root(founded, request.at_ms)
+        org, draft = member(founded, request.name), expulsion_of(request)
+        require_no_root_key(founded, request.name)
+        require_sponsoring_holder(founded, sponsor)
+        if draft.reason not in (RETIRED, COMPROMISED):
+            raise ConfigError("invalid reason", hint=f"use {RETIRED} or {COMPROMISED}")
+        revocation = replace(
+            draft,
+            federation=founded.state.federation,
+            org=org.record.inception,
+            signer_record=founded.root.id,
+            subject=org.record.inception,
+            generation=org.record.generation,
+            at_ms=request.at_ms,
+        )
+        # Not the organisation's record: nodes may know different renewals of it.
+        evidence = what_rests_under(founded.state, [founded.root.id])
+        return propose_revocation(revocation, [entry.key for entry in self._root.keys], evidence)
 
     def _propose_root(self) -> bytes:
         request, founded = self.request, self._founded
@@ -318,7 +349,7 @@ class Tally:
         """The holder who signed the proposal with all of its root keys, and with no other key."""
         signature = CeremonySignature.from_body_untrusted(unarmour(SIGNATURE, untrusted))
         if self.proposal and signature.ceremony == Ceremony.id_of(
-            unarmour(PROPOSAL, self.proposal)
+            unarmour(PROPOSAL, self.proposal, SEALED_ARMOUR_BYTES_MAX)
         ):
             proposed = read_ceremony(self.proposal)[0]
             subject = proposed.id_of(proposed.to_body())
@@ -343,11 +374,39 @@ def fingerprint_of(request: Request, founded: Founded) -> str:
     """What the holders compare before they approve."""
     if request.kind == ROOT:
         return _fingerprint(encode((request.root, request.holders, request.threshold)))
+    if request.kind in (GRANT, EXPEL):
+        org = member(founded, request.name).record.inception
+        return _fingerprint(encode((founded.state.federation, request.kind, org, request.card)))
     return org_fingerprint(founded.state.federation, org_of(request, founded))
 
 
+def expulsion_of(request: Request) -> RevocationRecord:
+    """The draft revocation in a request to expel an organisation."""
+    return RevocationRecord.from_body_untrusted(request.card)
+
+
+def require_sponsoring_holder(founded: Founded, sponsor: str) -> None:
+    """Only a root holder may draft an expulsion, because its seal decides which writes stay."""
+    holders = [entry.holder for entry in founded.root.record.keys]
+    if sponsor not in holders:
+        hint = f"run this on a node of {' or '.join(holders)}"
+        raise NotPermitted("only a root holder can ask for an expulsion", hint=hint)
+
+
+def require_no_root_key(founded: Founded, name: str) -> None:
+    """Raises `StateError` for a root holder: revoking its organisation would leave it its vote."""
+    root = founded.root.record
+    others = [entry.holder for entry in root.keys if entry.holder != name]
+    if len(others) == len(root.keys):
+        return
+    hint = f"first run `hive org holders {' '.join(others)} --threshold {root.threshold}`"
+    if len(others) < max(root.threshold, root.next_threshold):
+        hint = "with `hive org holders`, first add holders or lower the threshold, then remove it"
+    raise StateError(f"{name} holds a part of the root", hint=hint)
+
+
 def org_of(request: Request, founded: Founded) -> Card | OrgRecord:
-    """The organisation that would join or be renewed."""
+    """The organisation that would join, or the member that the request is about."""
     if request.kind == JOIN:
         return Card.from_body_untrusted(request.card)
     return member(founded, request.name).record

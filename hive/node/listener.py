@@ -143,6 +143,11 @@ class Listener:
         except (HiveError, OSError) as error:
             self._node.log.write("error", "identity_not_shown", reason=str(error))
 
+    def organisation_admitted(self) -> None:
+        """Renews the issuer at once if the new record grants this organisation more rights."""
+        if self._node.renewal.has_unissued_rights():
+            self._maintenance_due.set()
+
     def has_live_record(self, peer: StreamPeer) -> bool:
         """True if the node at the other end of a stream still has a valid record."""
         live_chain = self._node.records.live_chain

@@ -58,6 +58,7 @@ from hive.node.listener import Listener
 from hive.node.logs import Log
 from hive.node.metrics import Metrics
 from hive.node.network.peer_cache import OrgPeers, PeerCache
+from hive.node.orgs.departure import DepartureWatch
 from hive.node.orgs.exchange import RequestExchange
 from hive.node.orgs.ledger import RequestLedger
 from hive.node.presets import peer_config
@@ -86,6 +87,7 @@ from hive.search.models import make_embedder, make_reranker, require_installed
 from hive.store.backup import RESTORED
 from hive.store.lmdb.store import LmdbStore
 from hive.store.postgres.url import require_usable
+from hive.trust.records import OrgRecord, RevocationRecord
 
 if TYPE_CHECKING:
     from hive.node.runtime.postgres_follower import PostgresFollower
@@ -202,6 +204,9 @@ class Node:
         self.org_requests = RequestExchange(
             self.peer, RequestLedger(core, store, self.admit), signer, log
         )
+        self.departure: DepartureWatch = DepartureWatch(
+            self.driver, store, self.org_requests, self.peer_cache, self.eraser.erase_soon
+        )
         self.workloads = Workloads(
             home=home.path,
             store=store,
@@ -251,6 +256,10 @@ class Node:
         match news:
             case events.TrustNews(label=label, outcome="admitted"):
                 self.copy_watch.admitted(label)
+                if label == RevocationRecord.LABEL:
+                    self.departure.revocation_admitted()
+                elif label == OrgRecord.LABEL:
+                    self.listener.organisation_admitted()
             case events.RefusedNews(refusal, None, delta) if refusal.reason is BODY_MISMATCH:
                 self.scrubber.request(delta)
             case events.RefusedNews(refusal, None) if "damaged" in refusal.detail:
@@ -362,11 +371,16 @@ async def running(
             if is_online:
                 node.indexer.start()
                 await node.nursery.start(node.listener.serve)
+                node.nursery.start_soon(node.departure.run)
             node.nursery.start_soon(node.eraser.run)
             await node.devices.statement_signed()
             node.nursery.start_soon(node.devices.run)
             try:
+                if not is_online:
+                    await node.departure.erase()
                 yield node
+                if not is_online:  # the command may have admitted the revocation
+                    await node.departure.erase()
                 if node.postgres:
                     await node.postgres.finish(is_daemon=is_online)
                 await node.eraser.finish(is_daemon=is_online)

@@ -10,7 +10,7 @@ from hive.memory.authoring import Draft
 from hive.node import clocks
 from hive.node.monitoring.writes import describe_voters
 from hive.node.node import Node
-from hive.policy.actions import PROPOSE, WRITE_COUNT_MAX, Party, Proposal
+from hive.policy.actions import PROPOSE, WRITE_COUNT_MAX, OrgBinding, Party, Proposal
 from hive.protocol.commands import Declined
 from hive.protocol.consensus.service import Decided, Propose
 from hive.protocol.policy.held_writes import CONTENT_BYTES_MAX, HeldDraft, HeldWrite
@@ -19,7 +19,12 @@ from hive.trust.records import chain_digest
 
 
 async def request_approval(
-    node: Node, agent: Chain, namespace: str, drafts: Sequence[Draft], durability: str
+    node: Node,
+    agent: Chain,
+    namespace: str,
+    drafts: Sequence[Draft],
+    durability: str,
+    orgs: tuple[OrgBinding, ...] = (),
 ) -> bytes:
     """Stores and proposes the write; returns the action's id. A retry gets the same action."""
     core, service = node.peer.core, node.peer.policy
@@ -44,6 +49,7 @@ async def request_approval(
         record=agent.leaf,
         at_ms=now_ms,
         namespace=namespace,
+        orgs=orgs,
         author=agent.identity,
         writes=tuple(each.ref for each in held),
     )

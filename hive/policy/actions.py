@@ -16,6 +16,8 @@ from hive.wire.schema import Many, Part, Record, part, record
 PROPOSE: Final = "policy-propose"
 VOTE: Final = "policy-vote"
 DISCOUNT: Final = "policy-discount"
+RELEASE: Final = "policy-release"
+"""Takes a departed organisation out of an action. The payload is the ids of both."""
 WITHDRAW: Final = "policy-withdraw"
 CONFIRM: Final = "policy-confirm"
 ACTIVATE: Final = "policy-activate"
@@ -79,15 +81,21 @@ class WriteRef(Part):
         """The reference to a body with this commitment."""
         return cls(int(kind), digest("hive/pending-write", commitment))
 
-    def approval_key(self, chain: Digest) -> bytes:
-        """Binds an approval to one author, node and namespace."""
-        return digest("hive/approved-write", chain + bytes((self.kind,)) + self.blinded)
+    def approval_key(self, chain: Digest, departed: bytes = b"") -> bytes:
+        """Binds an approval to one author, node and namespace.
+
+        With `departed`, it is the owners' approval to forget that organisation's deltas.
+        """
+        return digest("hive/approved-write", chain + bytes((self.kind,)) + self.blinded + departed)
 
 
 @record("policy-proposal", 1, bytes_max=128 * 1024)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Proposal(Record):
-    """A policy change (`source`, `orgs`) or an agent's write (`author`, `writes`)."""
+    """A policy change (`source`, `orgs`) or an agent's write (`author`, `writes`).
+
+    A forget of a departed organisation's deltas also has `orgs`: the owners and that organisation.
+    """
 
     node: Annotated[Inception, _ID]
     proposer: Party
@@ -104,6 +112,12 @@ class Proposal(Record):
     def id(self) -> bytes:
         """The action's id, which approvers sign."""
         return self.id_of(self.to_body())
+
+    @property
+    def departed(self) -> Party | None:
+        """The organisation whose deltas a proposed forget erases, unless it is the proposer's."""
+        others = (each.party for each in self.orgs if not each.is_owner)
+        return next(others, None) if self.writes else None
 
     @property
     def expires_at_ms(self) -> int:
@@ -169,6 +183,11 @@ class Action(Part):
     def is_open(self, at_ms: int) -> bool:
         """Whether its state can still change."""
         return self.state_at(at_ms) in ("pending", "approved", "prepared")
+
+    def involves(self, org: bytes) -> bool:
+        """Whether the organisation or one of its agents proposed it, or is an approver."""
+        parties = (party for quorum in self.quorums for party in quorum.parties)
+        return any(each.org == org for each in (self.proposal.proposer, *parties))
 
     def may_vote(self, party: Party | None) -> bool:
         """Whether a party is among the approvers."""

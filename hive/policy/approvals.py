@@ -6,6 +6,7 @@ raises `LocalError` and changes nothing, so of two competing decisions the log's
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Annotated, Final
 
@@ -18,6 +19,7 @@ from hive.trust.records import chain_digest
 from hive.wire.codec import Array, Fields, Integer, Octets, encode
 from hive.wire.ids import DIGEST_BYTES, Inception
 from hive.wire.schema import Many, Record, record
+from hive.wire.version import NEW_FORMATS
 
 STATE_BYTES_MAX: Final = 1024 * 1024
 """This application's share of a log snapshot. Proposals are refused beyond it."""
@@ -94,14 +96,23 @@ class Approvals:
 
     def _for_policy(self, proposal: Proposal) -> list[Quorum]:
         """Policies below count too: a change above them could grant or erase their data."""
-        name, owners = proposal.namespace, tuple(o.party for o in proposal.orgs if o.is_owner)
+        name, owner_count = proposal.namespace, sum(each.is_owner for each in proposal.orgs)
         prefixes = [name, *(each for each in self.table.prefixes if overlaps(each, name))]
-        self._require_satisfiable(policy_of(proposal), prefixes, len(owners))
+        self._require_satisfiable(policy_of(proposal), prefixes, owner_count)
         current = [policy for each in prefixes for policy in self.table.of(each).active.policies]
+        approvers = (_quorum(each) for each in current if each.approval)
+        return [self._owners(proposal, current), *approvers]
+
+    def _owners(self, proposal: Proposal, current: Sequence[Policy]) -> Quorum:
+        owners = tuple(each.party for each in proposal.orgs if each.is_owner)
         threshold = len(owners)
-        if self.table.of(name).active.values("owner_threshold"):
+        if self.table.of(proposal.namespace).active.values("owner_threshold"):
             threshold = min(threshold, max(policy.owner_threshold for policy in current))
-        return [Quorum(threshold, owners), *(_quorum(each) for each in current if each.approval)]
+        return Quorum(threshold, owners)
+
+    def _departed(self, proposal: Proposal) -> Party | None:
+        """Before the upgrade, older nodes apply the log too. They ignore a write's `orgs`."""
+        return proposal.departed if self.table.protocol >= NEW_FORMATS else None
 
     def _require_satisfiable(self, policy: Policy, prefixes: list[str], owner_count: int) -> None:
         if policy.owner_threshold > owner_count:
@@ -128,6 +139,9 @@ class Approvals:
             for policy in effective.policies
             if policy.approval and any(each in policy.approval.actions for each in actions)
         ]
+        if self._departed(proposal):
+            current = self.table.of(proposal.namespace).active.policies
+            quorums.insert(0, self._owners(proposal, current))
         if not quorums:
             raise StateError("the write no longer needs approval", hint="repeat it")
         if any(each.threshold > len(each.parties) for each in quorums):
@@ -184,8 +198,29 @@ class Approvals:
     def vote(self, vote: Vote, at_ms: int, generation: int) -> None:
         """Counts a vote. An action is rejected once a threshold can no longer be reached."""
         action = self.check_vote(vote, at_ms)
-        votes, quorums = (*action.votes, vote), action.quorums
-        action = self.actions[action.id] = replace(action, votes=votes)
+        self._decide(replace(action, votes=(*action.votes, vote)), at_ms, generation)
+
+    def release(self, id: bytes, org: bytes, at_ms: int, generation: int) -> None:
+        """Removes a departed organisation's approvers and votes, and decides without them.
+
+        A threshold falls only as far as the number of remaining approvers. A write that has none
+        left is rejected. A policy change still has the owners, so that they can name new ones.
+        """
+        action = self.require(id, "pending", at_ms)
+        if action.proposal.proposer.org == org:
+            self.move(action, "withdrawn", at_ms)
+            return
+        left = [(q, tuple(each for each in q.parties if each.org != org)) for q in action.quorums]
+        if action.proposal.writes and not all(parties for _, parties in left):
+            self.move(action, "rejected", at_ms)
+            return
+        quorums = tuple(Quorum(min(q.threshold, len(some)), some) for q, some in left if some)
+        votes = tuple(each for each in action.votes if each.party.org != org)
+        self._decide(replace(action, quorums=quorums, votes=votes), at_ms, generation)
+
+    def _decide(self, action: Action, at_ms: int, generation: int) -> None:
+        votes, quorums = action.votes, action.quorums
+        self.actions[action.id] = action
         if any(len(q.parties) - q.count(votes, approves=False) < q.threshold for q in quorums):
             self.move(action, "rejected", at_ms)
         elif all(each.count(votes, approves=True) >= each.threshold for each in quorums):
@@ -209,9 +244,12 @@ class Approvals:
     def _approve_write(self, action: Action, at_ms: int) -> None:
         proposal, org = action.proposal, action.proposal.proposer.org
         chain = chain_digest(Inception(proposal.author), proposal.node, proposal.namespace)
-        self.table.approved |= dict.fromkeys(each.approval_key(chain) for each in proposal.writes)
+        keys = [each.approval_key(chain) for each in proposal.writes]
+        if departed := self._departed(proposal):
+            keys += [each.approval_key(chain, departed.org) for each in proposal.writes]
+        self.table.approved |= dict.fromkeys(keys)
         self.table.revision += 1
-        self._approved_counts[org] = self._approved_counts.get(org, 0) + len(proposal.writes)
+        self._approved_counts[org] = self._approved_counts.get(org, 0) + len(keys)
         self.move(action, "approved", at_ms)
 
     def confirm(self, action: Action, node: Inception) -> None:

@@ -26,6 +26,8 @@ _ATTRIBUTES: Final = {
     "context": ("region", "cross_region"),
 }
 
+_ASSERTIONS: Final = {".": {"left": {"Var": "principal"}, "attr": "assertions"}}
+
 Mistake = tuple[str, str]
 """The problem and its hint."""
 
@@ -61,6 +63,35 @@ def untested(policy: Policy) -> list[str]:
         if not any(bool(cedar.denial(rule.text, each)) == is_forbid for each in requests):
             found.append(f"line {rule.line}: no test triggers rule {_name(tree)}")
     return found
+
+
+def needed_assertions(policy: Policy) -> dict[str, str]:
+    """The assertions that a rule asks agents to have, each with the name of its first such rule."""
+    found: dict[str, str] = {}
+    for rule in cedar.split_rules(policy.rules, policy.rules_line):
+        tree = cedar.parse_rule(rule)
+        for each in tree["conditions"]:
+            is_needed = (each["kind"] == "when") == (tree["effect"] == "permit")
+            for assertion in _assertions(each["body"], is_needed):
+                found.setdefault(assertion, _name(tree))
+    return found
+
+
+def _assertions(node: Any, is_needed: bool) -> Iterator[str]:
+    """The assertions whose presence helps a request. `is_needed`: a true `node` helps it."""
+    match node:
+        case {"!": {"arg": inner}}:
+            yield from _assertions(inner, not is_needed)
+        case (
+            {"contains": {"left": left, "right": right}}
+            | {"containsAll": {"left": left, "right": right}}
+            | {"containsAny": {"left": left, "right": right}}
+        ) if left == _ASSERTIONS:
+            values = (each.get("Value") for each in _nodes(right) if isinstance(each, dict))
+            yield from (each for each in values if is_needed and isinstance(each, str))
+        case dict() | list():
+            for inner in node.values() if isinstance(node, dict) else node:
+                yield from _assertions(inner, is_needed)
 
 
 def _name(tree: Any) -> str:

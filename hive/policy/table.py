@@ -191,9 +191,11 @@ class PolicyTable:
         """The highest epoch of any namespace."""
         return self.versions[-1].epoch if self.versions else FIRST_EPOCH
 
-    def is_approved(self, chain: Digest, kind: int, commitment: bytes) -> bool:
+    def is_approved(
+        self, chain: Digest, kind: int, commitment: bytes, departed: bytes = b""
+    ) -> bool:
         """Whether approvers accepted this body for this author log."""
-        return WriteRef.of(kind, commitment).approval_key(chain) in self.approved
+        return WriteRef.of(kind, commitment).approval_key(chain, departed) in self.approved
 
     def with_policy(self, policy: Policy) -> PolicyTable:
         """A preview of the table with one more active policy."""

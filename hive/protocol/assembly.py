@@ -38,6 +38,7 @@ from hive.protocol.limits.quota import StorageQuotas
 from hive.protocol.limits.rate_limits import Budgets
 from hive.protocol.membership_service import MembershipService
 from hive.protocol.neighbours import Neighbours
+from hive.protocol.persistence.departure import DepartureErasure
 from hive.protocol.persistence.erasure import ErasureReceipts
 from hive.protocol.persistence.legacy_forgets import LegacyForgets
 from hive.protocol.persistence.record_retention import RecordRetention
@@ -112,6 +113,7 @@ class Assembly:
             self.legacy_forgets,
             self.replication.pins,
             self.erasure,
+            DepartureErasure(self.core, self.write_queue),
             self.repairs,
             self.governance,
             UpgradeGossip(self.governance),

@@ -8,14 +8,18 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Annotated
 
+from hive.api.admin.revocations import cut_off_count
 from hive.api.call import Call
 from hive.api.operation import operation
-from hive.errors import ConfigError, HiveError, NotFound, NotPermitted, StateError
+from hive.api.schema import Range
+from hive.errors import ConfigError, HiveError, MalformedFrame, NotFound, NotPermitted, StateError
 from hive.federation.file import lineage, newest
 from hive.federation.invites import ORG, OrgInvite, write_token
 from hive.federation.requests import (
     APPROVED,
+    EXPEL,
     EXPIRED,
+    GRANT,
     JOIN,
     PENDING,
     REASON_BYTES_MAX,
@@ -25,6 +29,7 @@ from hive.federation.requests import (
     Request,
     Tally,
     Vote,
+    expulsion_of,
     fingerprint_of,
     is_same_fingerprint,
     member,
@@ -32,15 +37,19 @@ from hive.federation.requests import (
     owners_of,
     require_available,
 )
+from hive.federation.rights import NODE_QUOTA_MAX, Rights
 from hive.memory.namespaces import COMMONS
 from hive.node import clocks, signing
 from hive.node.home import require_org
 from hive.node.issuer.service import HOUR_MS, INVITE_HOURS_MAX
+from hive.node.monitoring.membership import departure_view
 from hive.node.node import Node
 from hive.node.orgs.exchange import Located
 from hive.node.orgs.ledger import now_ms
 from hive.node.placement import CELL, ZONE, require_place
 from hive.node.views import View
+from hive.trust.capability import REGION_COUNT_MAX
+from hive.trust.departures import departures
 from hive.trust.invite import SECRET_BYTES
 from hive.trust.issuing import NODE_QUOTA, NodePlace
 
@@ -105,7 +114,7 @@ async def org_invite(
 async def org_list(call: Call, records: Annotated[bool, "Add their records."] = False) -> View:
     """List the federation's organisations and the root's holders."""
     founded, trust = call.node.org_requests.ledger.founded, call.node.trust
-    root = founded.root.record
+    root, gone = founded.root.record, departures(trust)
     found: View = {
         "federation": trust.federation.hex(),
         "holders": [entry.holder for entry in root.keys],
@@ -117,11 +126,17 @@ async def org_list(call: Call, records: Annotated[bool, "Add their records."] = 
                 "namespaces": list(org.record.namespaces),
                 "expires_ms": chain.not_after_ms,
                 "is_revoked": trust.is_revoked(chain),
+                "regions": list(org.record.regions),
+                "assertions": list(org.record.assertions),
+                "nodes": org.record.node_quota,
+                "departure": departure_view(gone.get(chain.org)),
             }
             for org in newest(founded.orgs, now_ms())
             if (chain := trust.chain_of(org.id))
         ],
     }
+    if own := gone.get(call.node.own.org):
+        found["notice"] = f"This node's organisation is revoked: {own}. See `hive doctor`."
     if records:
         found["records"] = [base64.b64encode(r).decode() for r in lineage(trust, None, now_ms())]
     return found
@@ -199,19 +214,45 @@ async def org_reject(
 @operation()
 async def org_extend(call: Call, name: str) -> View:
     """Ask the root's holders to renew an organisation's record, and approve if this node can."""
-    return await _open(call.node, call.node.org_requests.ledger.draft(RENEW, name))
+    return await open_request(call.node, call.node.org_requests.ledger.draft(RENEW, name))
+
+
+@operation()
+async def org_grant(
+    call: Call,
+    name: str,
+    assertions: Annotated[Sequence[str], "Further assertions that it may give its agents."] = (),
+    regions: Annotated[Sequence[str], Range(0, REGION_COUNT_MAX), "Further regions."] = (),
+    nodes: Annotated[int, Range(0, NODE_QUOTA_MAX), "A higher node quota."] = 0,
+) -> View:
+    """Ask the root's holders to give an organisation more rights, and approve if this node can."""
+    ledger = call.node.org_requests.ledger
+    org = member(ledger.founded, name).record
+    if not (assertions or regions or nodes):
+        raise ConfigError("no right was given", hint="give an assertion, a region or a node quota")
+    if 0 < nodes < org.node_quota:
+        hint = "a grant only adds rights: give a higher number"
+        raise ConfigError(f"{name} already has a quota of {org.node_quota} nodes", hint=hint)
+    require_org(name, (), assertions)
+    for region in regions:
+        require_place(NodePlace(region, ZONE, CELL))
+    rights = Rights(tuple(sorted(set(assertions))), tuple(sorted(set(regions))), nodes)
+    request = replace(ledger.draft(GRANT, name), card=rights.to_body())
+    if rights.added_to(org) == org:
+        return _view(call.node, Located(replace(request, state=APPROVED), ledger.org_name))
+    return await open_request(call.node, request)
 
 
 @operation(destructive=True)
 async def org_holders(call: Call, holders: Sequence[str], threshold: int) -> View:
     """Ask for a new root with these holders, and approve if this node can."""
     draft = call.node.org_requests.ledger.draft(ROOT, ROOT)
-    return await _open(
+    return await open_request(
         call.node, replace(draft, holders=tuple(sorted(holders)), threshold=threshold)
     )
 
 
-async def _open(node: Node, request: Request) -> View:
+async def open_request(node: Node, request: Request) -> View:
     """Opens a request, or continues a pending one with the same terms."""
     ledger = node.org_requests.ledger
     located = Located(request, ledger.org_name)
@@ -222,6 +263,14 @@ async def _open(node: Node, request: Request) -> View:
         if _view(node, other).get("fingerprint") == fingerprint:
             located = other
             break
+        if request.kind == other.request.kind == EXPEL and request.name == other.request.name:
+            if not (shown := _view(node, other).get("fingerprint")):
+                continue  # an invalid request must not block this one
+            raise StateError(
+                f"{other.sponsor} has already asked to expel {request.name}",
+                hint=f"review it with `hive org requests`, then run `hive org approve "
+                f"{request.name} --fingerprint {shown}` or `hive org reject {request.name}`",
+            )
         if request.kind == other.request.kind == ROOT and not other.address:
             hint = "finish it, or withdraw it with `hive org reject root`"
             raise StateError("another change of the root is pending", hint=hint)
@@ -257,6 +306,8 @@ async def _send(node: Node, located: Located, vote: Vote, wanted: str = APPROVED
     if after.request.state not in (PENDING, wanted):
         hint = "see `hive org list` and `hive org requests`"
         raise StateError(f"the request is already {after.request.state}", hint=hint)
+    if (after.request.kind, after.request.state) == (GRANT, APPROVED):
+        await node.renewer.renew_what_is_due()  # so that the next command can use the rights
     return after
 
 
@@ -315,6 +366,11 @@ def _view(node: Node, located: Located) -> View:
         view |= {"rejected_by": list(request.rejected_by), "reason": request.reason}
     if request.kind == ROOT:
         view |= {"holders": list(request.holders), "threshold": request.threshold}
+    if request.kind == GRANT:
+        with suppress(MalformedFrame):  # reported as the `problem` below
+            rights = Rights.from_body_untrusted(request.card)
+            added = {"assertions": list(rights.assertions), "regions": list(rights.regions)}
+            view["adds"] = {k: v for k, v in (added | {"nodes": rights.node_quota}).items() if v}
     if request.state != PENDING:
         return view
     try:
@@ -323,6 +379,9 @@ def _view(node: Node, located: Located) -> View:
         return view | {"problem": str(error)}
     if request.kind == ROOT:
         view["round"] = 2 if tally.proposal else 1
+    elif request.kind == EXPEL:
+        draft, subject = expulsion_of(request), member(founded, request.name).record
+        view |= {"cause": draft.reason, "writes_cut_off": cut_off_count(node, subject, draft)}
     else:
         org = org_of(request, founded)
         view |= {

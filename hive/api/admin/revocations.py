@@ -60,6 +60,12 @@ def _heads_of(node: Node, subject: Ended) -> list[Head]:
     return [head for head in all_heads(node.store) if node.records.rests_on(head, inception)]
 
 
+def cut_off_count(node: Node, subject: Ended, revocation: RevocationRecord) -> int:
+    """How many of the subject's deltas on this node a drafted revocation would cut off."""
+    ends = {e.chain: e.last_sequence - (not any(e.head)) for e in revocation.seal}
+    return sum(max(0, h.sequence - ends.get(h.chain, 0)) for h in _heads_of(node, subject))
+
+
 # At once.
 
 

@@ -26,6 +26,7 @@ from hive.policy.table import overlaps
 from hive.protocol.policy.held_writes import PendingContent, WantContent
 from hive.protocol.policy.proposals import signed_vote
 from hive.trust.chain import Chain
+from hive.trust.departures import departures
 from hive.trust.records import chain_digest
 from hive.wire.ids import Inception
 
@@ -70,6 +71,8 @@ class ActionView(TypedDict):
     """A policy change or a write. `waiting_for` lists nodes that have not confirmed a policy.
 
     A write is `done` once it meets its durability class. `ids` are its deltas, for `wait_durable`.
+    `departed` is the former member whose memories a forget erases. `waits_for_departed` lists
+    former members that count as approvers until `hive upgrade`.
     """
 
     id: str
@@ -85,6 +88,8 @@ class ActionView(TypedDict):
     votes: list[VoteView]
     waiting_for: list[str]
     ids: NotRequired[list[str]]
+    departed: NotRequired[str]
+    waits_for_departed: NotRequired[list[str]]
     source: NotRequired[str]
     changes: NotRequired[Changes]
     content: NotRequired[list[dict[str, Any]] | None]
@@ -273,7 +278,7 @@ def view(call: Call, action: Action) -> ActionView:
         if each.policy.namespace == proposal.namespace
     )
     kinds = dict.fromkeys(ACTION_NAMES[each.kind] for each in proposal.writes)
-    return {
+    found: ActionView = {
         "id": action.id.hex(),
         "kind": ",".join(kinds) or "policy",
         "namespace": proposal.namespace,
@@ -305,3 +310,10 @@ def view(call: Call, action: Action) -> ActionView:
             labels.label(each.org, each.name, each.node) for each in awaited if labels
         ),
     }
+    if proposal.departed:
+        found["departed"] = proposal.departed.org_name
+    if action.state == "pending" and not call.node.governance.is_upgraded:
+        gone = departures(call.node.trust).values()
+        if names := [each.name for each in gone if action.involves(each.org)]:
+            found["waits_for_departed"] = names
+    return found

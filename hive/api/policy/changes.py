@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from difflib import unified_diff
 from typing import Any, TypedDict
 
 from hive.api.call import Call
+from hive.federation.file import newest, orgs_of
 from hive.memory.copies import copies_needed
 from hive.node import clocks
 from hive.node.runtime.aggregator import INSTALL_HINT, has_opendp
@@ -57,6 +59,7 @@ def changes(call: Call, proposal: Proposal) -> Changes:
         "warnings": [
             *(f"{each}; {each.hint}" for each in dead_rules.mistakes(new)),
             *_warnings(call, new),
+            *_unobtainable(call, new, proposal),
             *_asserted(call, new),
             *_grants(call, new),
             *_unknown_approvers(call, new),
@@ -115,6 +118,25 @@ def _grants(call: Call, new: Policy) -> Iterator[str]:
         yield "the log was reset: if that dropped a grant or a raise, subtract it from this budget"
     if new.aggregates and not has_opendp():
         yield f"this node cannot answer aggregate queries without OpenDP: {INSTALL_HINT}"
+
+
+def _unobtainable(call: Call, new: Policy, proposal: Proposal) -> Iterator[str]:
+    """An agent gets an assertion only from an organisation whose record has it."""
+    trust = call.node.trust
+    known = newest(orgs_of(trust), call.now_ms)
+    orgs = [each.record for each in known if not trust.is_signer_revoked(each.id)]
+    owners = {each.party.org for each in proposal.orgs if each.is_owner}
+    for assertion, rule in dead_rules.needed_assertions(new).items():
+        able = [each for each in orgs if assertion in each.assertions]
+        if any(each.inception in owners for each in able):
+            continue
+        who = f"no owner (only {', '.join(e.name for e in able)})" if able else "no organisation"
+        option = f"--assertion {shlex.quote(assertion)}"
+        yield (
+            f"rule {rule} needs the assertion {assertion}, which {who} can give to its agents; "
+            f"check the spelling, or run `hive org grant {proposal.proposer.org_name} {option}` "
+            f"and then `hive agent issue NAME --allow {new.namespace}=recall {option}`"
+        )
 
 
 def _asserted(call: Call, new: Policy) -> Iterator[str]:

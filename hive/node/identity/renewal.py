@@ -18,6 +18,7 @@ from hive.custody.file import FileKeyring
 from hive.custody.signer import CustodyUnavailable, MissingKey, Signer
 from hive.federation.file import issuers_of, newest, orgs_of
 from hive.federation.renewal import ending
+from hive.federation.rights import lacks_gains, with_gains
 from hive.federation.rotation import follow_rotations
 from hive.node import clocks, signing
 from hive.node.home import AGENT_PREFIX, ISSUER, ORG, ROOT
@@ -177,12 +178,13 @@ class SoloRenewal:
             return []
         own, signer = self._keyring.signer(ISSUER).public, self._keyring.signer(ORG)
         end_ms = min(now_ms + ISSUER_LIFE_MS, org.record.not_after_ms)
+        known = orgs_of(self._core.trust)
         return [
-            renew_issuer(org, (signer,), each, not_before_ms=now_ms)
+            renew_issuer(org, (signer,), with_gains(each, org.record, known), not_before_ms=now_ms)
             for each in newest(issuers_of(self._core.trust), now_ms)
             if each.record.key == own
             and signer.public in org.record.keys
-            and self._is_worthwhile(each, end_ms, now_ms)
+            and (self._is_worthwhile(each, end_ms, now_ms) or lacks_gains(each, org.record, known))
         ]
 
     def _is_worthwhile(self, signed: Signed[T], end_ms: int, now_ms: int) -> bool:
@@ -308,6 +310,18 @@ class RecordRenewal:
         """Switches to the root, organisation and issuer keys that admitted records name."""
         if follow_rotations(self._keyring, self._core.trust):
             self._signers.refresh()
+
+    def has_unissued_rights(self) -> bool:
+        """Whether the organisation was granted rights that this node's issuer does not have yet."""
+        trust, now_ms = self._core.trust, signing.now_ms()
+        own, known = trust.chain_of(self._core.own.record), orgs_of(trust)
+        return own is not None and any(
+            lacks_gains(issuer, org.record, known)
+            for org in newest(known, now_ms)
+            if org.record.inception == own.org
+            for issuer in newest(issuers_of(trust), now_ms)
+            if issuer.record.inception == own.issuer
+        )
 
     def renew_parent_records(self) -> list[bytes]:
         """New root, org and issuer records that are due: signed by this keyring, or in advance."""

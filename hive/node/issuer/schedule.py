@@ -14,6 +14,7 @@ from hive.federation.file import what_rests_under
 from hive.federation.renewal import ends_of
 from hive.protocol.core import Core
 from hive.protocol.ports import PutMeta, noted
+from hive.trust.capability import are_narrower
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import IssuerRecord, RootRecord
 from hive.trust.state import TrustConfig, TrustState
@@ -50,6 +51,7 @@ def due_renewal(core: Core, now_ms: int) -> list[bytes]:
     ends = ends_of(core.trust, core.own.record, now_ms)
     best_ms = max([now_ms, *(end for record, end in ends if isinstance(record, IssuerRecord))])
     newest = {r.inception: r.generation for r, _ in ends if not isinstance(r, RootRecord)}
+    held = [each for r, _ in ends if isinstance(r, IssuerRecord) for each in r.capabilities]
     due = []
     for envelope, record in noted(core.reader, SCHEDULE_META, _parse) or ():
         org = core.trust.chain_of(RecordId(record.org_record))
@@ -57,6 +59,8 @@ def due_renewal(core: Core, now_ms: int) -> list[bytes]:
             continue
         if record.generation < newest.get(record.inception, 0):
             continue  # it would extend a key that has been rotated
+        if not are_narrower(held, record.capabilities):
+            continue  # signed before a grant: agents with the new rights could not be renewed
         end_ms = min(record.not_after_ms, org.not_after_ms)
         if record.not_before_ms <= now_ms and end_ms > best_ms:
             due, best_ms = [envelope], end_ms

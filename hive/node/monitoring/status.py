@@ -18,6 +18,7 @@ from hive.node.monitoring import (
     custody,
     erasure,
     holder_checks,
+    membership,
     network_checks,
     policy_checks,
     postgres,
@@ -87,6 +88,7 @@ def status(node: Node, held: Digest) -> View:
             "is_copy": node.is_copy,
             "issues": node.issuer_service.is_open,
         },
+        **membership.status(node),
         "federation": {
             "id": core.federation.hex(),
             "root": root.record.number if root else None,
@@ -240,6 +242,7 @@ def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
         *copies.findings(node.peer.core),
         *_other_findings(node),
     ]
+    findings = membership.with_findings(node, findings)
     findings.sort(key=lambda finding: _SEVERITIES.index(finding["severity"]))
     refuses = any(
         each["severity"] == "error" and each["code"] != "inconsistent" for each in findings

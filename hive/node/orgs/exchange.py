@@ -1,12 +1,13 @@
 """Carries requests and votes between the node that collects the votes and the root holders.
 
 Nothing is gossiped: a root holder's node asks its contacts when its operator runs a command.
+A former member gets its own revocation as the answer to anything that it asks.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 from typing import Final
 
 import trio
@@ -22,6 +23,7 @@ from hive.node.logs import Log
 from hive.node.orgs.ledger import RequestLedger, now_ms
 from hive.node.orgs.messages import (
     OPEN_COUNT_MAX,
+    Departed,
     JoinMessage,
     Listing,
     MemberMessage,
@@ -29,13 +31,17 @@ from hive.node.orgs.messages import (
 )
 from hive.protocol.peer import Peer
 from hive.transport.addresses import format_address
+from hive.trust.chain import Chain
+from hive.trust.departures import Departure, departures
 from hive.trust.envelope import parse_untrusted
 from hive.trust.keys import verify
 from hive.trust.records import NodeRecord
+from hive.wire.ids import RecordId
 from hive.wire.schema import label_of_untrusted
 
 ASKED_AT_ONCE_MAX: Final = 32
 SURVEY_DEADLINE_S: Final = 15
+_UNSIGNED: Final = "the message was not recently signed by a node of this federation"
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +70,10 @@ class RequestExchange:
                     return EnrolmentReply(await self.ledger.answer_joiner(sealed), b"").to_body()
                 case MemberMessage.LABEL:
                     asked = MemberMessage.from_body_untrusted(untrusted)
-                    listing = await self._listing(asked.body, await self._sender(asked))
+                    signer = await self._signer(asked)
+                    if evidence := self._evidence_for(signer):
+                        return Departed(evidence).to_body()
+                    listing = await self._listing(asked.body, self._member(signer, asked))
                     return self._signed(listing.to_body(), asked.signature).to_body()
         except HiveError as error:
             self._log.write("info", "org_request_refused", reason=str(error))
@@ -89,23 +98,66 @@ class RequestExchange:
 
     async def _sender(self, message: MemberMessage, question: bytes = b"") -> str:
         """The sender's organisation. Raises unless a valid node signed the message recently."""
-        core, id = self._peer.core, None
-        for envelope in message.chain:
+        return self._member(await self._signer(message, question), message)
+
+    def _member(self, signer: Chain, message: MemberMessage) -> str:
+        is_recent = abs(now_ms() - message.at_ms) <= CLOCK_SKEW_MS_MAX
+        if not is_recent or self._peer.core.live_chain(signer.leaf, clocks.read()) is None:
+            raise NotPermitted(_UNSIGNED)
+        return signer.org_name
+
+    async def _admit(self, untrusted: Sequence[bytes]) -> RecordId | None:
+        """Admits records up to the first invalid one. Returns the last id if all are valid."""
+        trust, id = self._peer.core.trust, None
+        for envelope in untrusted:
             id = parse_untrusted(envelope).id
-            if core.trust.recalled(id) is None:
+            if trust.recalled(id) is None:
                 await self.ledger.admit([envelope])
-            if core.trust.recalled(id) is None:
-                break
-        chain = core.live_chain(id, clocks.read()) if id else None
+            if trust.recalled(id) is None:
+                return None
+        return id
+
+    async def _signer(self, message: MemberMessage, question: bytes = b"") -> Chain:
+        """The node that signed a message. Its records may have expired or been revoked."""
+        id = await self._admit(message.chain)
+        chain = self._peer.core.trust.chain_of(id) if id else None
         subject = message_subject(message.at_ms, message.body, question)
         if (
             chain is None
             or chain.kind != NodeRecord.LABEL
-            or abs(now_ms() - message.at_ms) > CLOCK_SKEW_MS_MAX
             or not verify(chain.key, MemberMessage.LABEL, subject, message.signature)
         ):
-            raise NotPermitted("the message was not recently signed by a node of this federation")
-        return chain.org_name
+            raise NotPermitted(_UNSIGNED)
+        return chain
+
+    def _evidence_for(self, signer: Chain) -> tuple[bytes, ...]:
+        """The proof that the signer's organisation has departed, if it has.
+
+        A node of that organisation gives none, so the proof also shows that a member knows.
+        """
+        core = self._peer.core
+        departure = departures(core.trust).get(signer.org) if signer.org != core.own.org else None
+        return self._proof(departure) if departure else ()
+
+    def _proof(self, departure: Departure) -> tuple[bytes, ...]:
+        signed = departure.revocation
+        wanted = RecordId(signed.record.signer_record), departure.org_record
+        return *what_rests_under(self._peer.core.trust, wanted), signed.to_bytes()
+
+    async def knows_departure(self, address: str, own: Departure | None) -> bool:
+        """Whether a member has our organisation's revocation, which is then admitted here.
+
+        If we have it already as `own`, it is sent along.
+        """
+        asked = self._signed(b"")
+        if own is not None:
+            *parents, node = asked.chain
+            asked = replace(asked, chain=(*dict.fromkeys((*parents, *self._proof(own))), node))
+        reply = await exchange(address, asked.to_body())
+        if label_of_untrusted(reply) != Departed.LABEL:
+            return False
+        is_valid = await self._admit(Departed.from_body_untrusted(reply).records) is not None
+        return is_valid and self._peer.core.own.org in departures(self._peer.core.trust)
 
     async def ask(self, address: str, vote: Vote | None = None) -> list[Located]:
         """One node's pending requests, or the request as it stands after a vote."""

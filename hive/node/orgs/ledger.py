@@ -16,11 +16,13 @@ import trio
 from hive.errors import ConfigError, HiveError, NotFound, NotPermitted, StateError
 from hive.federation.cards import Card
 from hive.federation.ceremony import combine_ceremony
-from hive.federation.file import Founded, lineage, read_federation
+from hive.federation.file import Founded, lineage, read_federation, read_revocation
 from hive.federation.invites import JoinAnswer, JoinRequest, OrgInvite
 from hive.federation.requests import (
     APPROVED,
+    EXPEL,
     EXPIRED,
+    GRANT,
     JOIN,
     PENDING,
     REASON_BYTES_MAX,
@@ -35,11 +37,13 @@ from hive.federation.requests import (
     is_overtaken,
     member,
 )
+from hive.federation.rights import Rights
 from hive.node import clocks
-from hive.node.orgs.messages import OPEN_COUNT_MAX, TO_INVITER, TO_JOINER
+from hive.node.orgs.messages import LISTED_BYTES_MAX, OPEN_COUNT_MAX, TO_INVITER, TO_JOINER
 from hive.protocol.core import Core
 from hive.protocol.ports import PutMeta, noted
 from hive.store.lmdb.store import LmdbStore
+from hive.trust.departures import departures
 from hive.trust.invite import invite_id, named_invite, open_message, seal_message
 from hive.trust.keys import is_sound, verify
 from hive.trust.sealing import NONCE_BYTES
@@ -120,14 +124,14 @@ class RequestLedger:
 
     def _updated(self, request: Request) -> Request:
         """Re-evaluates a pending request against the current time and trust records."""
-        founded, root = self.founded, self.founded.root
+        root = self.founded.root
         try:
             if self._is_in_force(request):
                 return replace(request, state=APPROVED)
             is_new_root = request.root != root.id
             if now_ms() > request.expires_ms or (request.kind == ROOT and is_new_root):
                 return replace(request, state=EXPIRED)
-            if is_new_root or (request.kind == ROOT and is_overtaken(request, founded)):
+            if is_new_root or self._is_overtaken(request):
                 request = replace(request, root=root.id, at_ms=now_ms(), signatures=())
             self._tally(request)
         except ConfigError as error:  # its name was taken, or its organisation revoked
@@ -136,7 +140,28 @@ class RequestLedger:
             return request  # it may become valid again; listings and votes report the error
         return request
 
+    def _is_overtaken(self, request: Request) -> bool:
+        """Whether a record that was signed since requires a new proposal and new signatures."""
+        if request.kind == ROOT:
+            return is_overtaken(request, self.founded)
+        if request.kind == JOIN:
+            return False
+        org = member(self.founded, request.name).record
+        if request.kind == GRANT and org.not_before_ms >= request.at_ms:
+            return True
+        try:
+            self._tally(request)
+        except NotPermitted:  # the signatures are for the member's previous record
+            return True
+        return False
+
     def _is_in_force(self, request: Request) -> bool:
+        if request.kind == EXPEL:
+            gone = departures(self._core.trust).values()
+            return any(each.name == request.name for each in gone)
+        if request.kind == GRANT:
+            org = member(self.founded, request.name).record
+            return Rights.from_body_untrusted(request.card).added_to(org) == org
         if request.kind == JOIN:
             return self._core.trust.knows_org(Card.from_body_untrusted(request.card).org)
         if request.kind == RENEW:
@@ -196,10 +221,14 @@ class RequestLedger:
         tally = self._tally(self._tally(request).with_vote(vote, now_ms()))
         if not tally.is_approved:
             return tally.request
-        org = member(self.founded, request.name).record.inception if request.kind == RENEW else b""
+        is_member = request.kind in (RENEW, GRANT)
+        org = member(self.founded, request.name).record.inception if is_member else b""
         known = replace(self.founded, envelopes=lineage(self._core.trust, org, now_ms()))
         file = combine_ceremony(tally.proposal, tally.request.signatures, now_ms(), known)
-        made = read_federation(file, now_ms()).envelopes
+        if request.kind == EXPEL:
+            made = read_revocation(file, now_ms())[0].envelopes
+        else:
+            made = read_federation(file, now_ms()).envelopes
         for outcome in await self.admit([each for each in made if each not in known.envelopes]):
             if outcome != "admitted":
                 raise StateError(f"the record was refused: {outcome}", hint="see `hive doctor`")
@@ -277,6 +306,13 @@ def _append(entries: list[Entry], entry: Entry) -> None:
             f"this node already has {OPEN_COUNT_MAX} open invites and requests",
             hint="approve or reject some; `hive org requests` lists them",
         )
+    pending = (each.request for each in (*entries, entry) if each.request and each.is_open)
+    if sum(len(each.card) for each in pending) > LISTED_BYTES_MAX:
+        hint = "first decide the pending expulsion; see `hive org requests`"
+        raise StateError("this node's open requests are too large to list", hint=hint)
+    for each in entries:
+        if each.request and each.request.kind == EXPEL and not each.is_open:
+            each.request = replace(each.request, card=b"")  # a seal can be large
     if len(entries) >= ENTRY_COUNT_MAX:
         entries.remove(next(each for each in entries if not each.is_open))
     entries.append(entry)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Annotated, Final
 
-from hive.federation.requests import REQUEST_BYTES_MAX
+from hive.federation.requests import REQUEST_BYTES_MAX, TERMS_BYTES_MAX
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
 from hive.trust.keys import SIGNATURE_BYTES
 from hive.trust.records import RECORD_BYTES_MAX, SEAL_BYTES_MAX
@@ -18,6 +18,8 @@ from hive.wire.schema import Record, record
 
 OPEN_COUNT_MAX: Final = 16
 """The most unused invites and pending requests that one node keeps."""
+LISTED_BYTES_MAX: Final = TERMS_BYTES_MAX
+"""The most bytes of terms in one node's pending requests, so that they fit one `Listing`."""
 TO_INVITER, TO_JOINER = b"join-request", b"join-answer"
 
 
@@ -47,6 +49,14 @@ class MemberMessage(Record):
 def message_subject(at_ms: int, body: bytes, question: bytes) -> Digest:
     """What a node signs. For a reply, `question` is the signature of the message it answers."""
     return digest("hive/member-message", encode((at_ms, body, question)))
+
+
+@record("org-departed", 1, bytes_max=SEAL_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class Departed(Record):
+    """The reply to a `MemberMessage` from a former member: its revocation, after its signers."""
+
+    records: Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), 128)]
 
 
 @record("org-requests", 1, bytes_max=SEAL_BYTES_MAX)

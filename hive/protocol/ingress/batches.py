@@ -24,6 +24,7 @@ from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Check, Token
 from hive.protocol.ports import Forget, PutDelta, PutForget, PutRun, Write
 from hive.protocol.refusals import Refusal
+from hive.protocol.state.access_policy import AccessPolicy
 from hive.protocol.state.revivals import note_revival
 from hive.trust.capability import FORGET_ANY
 from hive.trust.chain import Chain
@@ -176,7 +177,7 @@ class Committer:
             writes += note_revival(delta, judgement.now)
         if state is State.LIVE and leaf is not None:
             region = judgement.writer.region if judgement.writer else ""
-            writes += forgets_in(delta, leaf, region, judgement.admitted_at_ms)
+            writes += forgets_in(delta, leaf, region, judgement.admitted_at_ms, self.view.access)
         return writes
 
     def replace(self, judgement: Judgement, run: Run, verdict: Verdict) -> list[Write]:
@@ -188,7 +189,7 @@ class Committer:
         if isinstance(verdict, Voided) or leaf is None:
             return [PutDelta(delta, State.VOID, is_repair=True)]
         region = judgement.writer.region if judgement.writer else ""
-        forgets = forgets_in(delta, leaf, region, judgement.admitted_at_ms)
+        forgets = forgets_in(delta, leaf, region, judgement.admitted_at_ms, self.view.access)
         return [PutDelta(delta, State.LIVE, is_repair=True), *forgets]
 
     def _count(self, run: Run, state: State, org: Inception) -> None:
@@ -215,7 +216,9 @@ class Committer:
         return [StoreWrites(token, tuple(writes))]
 
 
-def forgets_in(delta: Delta, leaf: Chain, region: str, at_ms: int) -> list[Write]:
+def forgets_in(
+    delta: Delta, leaf: Chain, region: str, at_ms: int, access: AccessPolicy | None = None
+) -> list[Write]:
     """The permanent `Forget` entries for a forget delta. Empty for other kinds."""
     if delta.header.kind != Kind.FORGET or not delta.body:
         return []
@@ -227,7 +230,8 @@ def forgets_in(delta: Delta, leaf: Chain, region: str, at_ms: int) -> list[Write
     namespace = delta.header.namespace
     is_any = leaf.allows(FORGET_ANY, namespace, region, at_ms)
     author = Inception(delta.header.author)
+    org = (access.departed_org(delta) if access else None) or leaf.org
     return [
-        PutForget(Forget(DeltaId(target), delta.id, author, is_any, namespace, leaf.org))
+        PutForget(Forget(DeltaId(target), delta.id, author, is_any, namespace, org))
         for target in body.targets
     ]

@@ -26,6 +26,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from hive.errors import MalformedFrame
+from hive.memory.authority import is_for_departed
 from hive.memory.delta import ACTION_OF, DELTA_BYTES_MAX, Kind, commitment_of
 from hive.memory.log import Continuation, Head, State, continuation
 from hive.memory.namespaces import is_namespace
@@ -209,7 +210,8 @@ def is_new(judgement: Judgement, view: View) -> Verdict | None:
         fits = commitment_of(delta.body) == delta.header.commitment
         if not fits:
             return Refusal(refusals.BODY_MISMATCH)
-        return organisation_may_hold(judgement, view) or BodyBrought()
+        refusal = organisation_may_hold(judgement, view) or _owners_approved(judgement, view)
+        return refusal or BodyBrought()
     if delta.body == held.body and view.store.is_unapplied_forget(held):
         return BodyBrought()
     if state is State.VOID and delta.receipt != held.receipt:
@@ -479,8 +481,20 @@ def continues_log(judgement: Judgement, view: View) -> Verdict | None:
 # ── 12 · policy   13 · durability; 7 and 8 again ───────────────────────────────────────────
 
 
+def _owners_approved(judgement: Judgement, view: View) -> Verdict | None:
+    """A forget of a departed organisation's deltas waits for the approval that empowers it."""
+    delta = judgement.run.opening
+    if not is_for_departed(delta) or view.access.departed_org(delta):
+        return None
+    if judgement.is_own:
+        return Refusal(refusals.APPROVAL_REQUIRED, "the remaining owners must approve it")
+    return Waiting(refusals.POLICY_UNKNOWN)
+
+
 def policy_allows(judgement: Judgement, view: View) -> Verdict | None:
     header, leaf = judgement.header, judgement.leaf
+    if header.kind == Kind.FORGET and (unapproved := _owners_approved(judgement, view)):
+        return unapproved
     if not header.lease or judgement.void or leaf is None or header.kind == Kind.READS:
         return None
     access, at_ms = view.access, judgement.admitted_at_ms

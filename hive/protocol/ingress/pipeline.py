@@ -398,7 +398,8 @@ class IngressPipeline:
         if leaf is None or receipt is None:
             return []
         writer = self._view.trust.chain_of(RecordId(receipt.node_record))
-        return forgets_in(delta, leaf, writer.region if writer else "", receipt.admitted_at_ms)
+        region = writer.region if writer else ""
+        return forgets_in(delta, leaf, region, receipt.admitted_at_ms, self._view.access)
 
 
 def _generations(leaf: Chain | None, writer: Chain | None) -> tuple[int, int] | None:

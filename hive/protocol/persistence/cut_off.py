@@ -19,11 +19,12 @@ from hive.errors import MalformedFrame
 from hive.memory.authority import has_authority
 from hive.memory.bodies import content_of, parse_body_untrusted
 from hive.memory.delta import Header, Kind
-from hive.memory.log import Held, State
+from hive.memory.log import Head, Held, State
 from hive.memory.reissue import drop_target, first_signed_ms, has_copies, origins_of
 from hive.policy.regions import admits
 from hive.protocol.core import Core
 from hive.protocol.persistence.expiry import Expiry, ExpiryConfig
+from hive.protocol.persistence.held_for_others import is_held_for_others
 from hive.protocol.ports import (
     CutOff,
     DropBody,
@@ -113,9 +114,12 @@ class CutOffKeeper:
 
     def _stamped(self, cut: Truncate) -> Truncate:
         head = self._core.reader.head(cut.chain)
-        if head is not None and must_leave(self._core, head.namespace):
+        if head is not None and self._must_erase(head):
             return cut
         return replace(cut, keep_at_ms=max(1, self._expiry.wall_us // MILLISECOND_US))
+
+    def _must_erase(self, entry: Head | Header) -> bool:
+        return must_leave(self._core, entry.namespace) or is_held_for_others(self._core, entry)
 
     @property
     def keep_ms(self) -> int:
@@ -132,7 +136,7 @@ class CutOffKeeper:
 
     def _erasure_of(self, kept: CutOff, erased: Container[DeltaId]) -> Write | None:
         header, expiry = kept.delta.header, self._expiry
-        if must_leave(self._core, header.namespace) or expiry.is_past(self.kept_until_ms(kept)):
+        if self._must_erase(header) or expiry.is_past(self.kept_until_ms(kept)):
             return DropCutOff(kept.delta.id)
         if not kept.delta.body:
             return None

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from hive.errors import LocalError, NotPermitted
-from hive.memory.delta import ACTION_OF
+from hive.memory.delta import ACTION_OF, Kind
 from hive.memory.namespaces import is_namespace
 from hive.policy import actions as a
 from hive.policy.actions import Action, Party, Proposal, Vote, approver_of
@@ -15,8 +15,12 @@ from hive.protocol.consensus.application import RETRY, Application, Applied, Val
 from hive.protocol.consensus.entries import Command
 from hive.protocol.policy.activation import Activation
 from hive.protocol.policy.proposals import binding, live_orgs, newest_orgs, require_authority
+from hive.trust.chain import Chain
+from hive.trust.departures import departures
 from hive.trust.keys import verify
 from hive.wire.clock import Now
+from hive.wire.ids import DIGEST_BYTES, Inception
+from hive.wire.version import NEW_FORMATS
 
 _TRANSITIONS: Final = {
     a.WITHDRAW: ("pending", "withdrawn"),
@@ -31,7 +35,7 @@ class PolicyApplication(Application):
     """Applies log commands to `Approvals`. Trust records are checked earlier, in `validate`."""
 
     name = "policy"
-    kinds = (a.PROPOSE, a.VOTE, a.DISCOUNT, *_TRANSITIONS)
+    kinds = (a.PROPOSE, a.VOTE, a.DISCOUNT, a.RELEASE, *_TRANSITIONS)
 
     def __init__(
         self, approvals: Approvals, activation: Activation, changed: Callable[[], None]
@@ -47,6 +51,11 @@ class PolicyApplication(Application):
                     return self._validate_vote(Vote.from_body_untrusted(command.payload), check)
                 case a.DISCOUNT:
                     return self._validate_discount(Vote.from_body_untrusted(command.payload), check)
+                case a.RELEASE:
+                    id, org = command.payload[:DIGEST_BYTES], command.payload[DIGEST_BYTES:]
+                    if not self._approvals.require(id, "pending", check.at_ms).involves(org):
+                        return "the action does not involve this organisation"
+                    return self._validate_departure(org, check)
                 case _:
                     action = self._subject(command, check.at_ms)
                     is_ready = command.kind != a.ACTIVATE or self._activation.is_safe(action, check)
@@ -70,8 +79,39 @@ class PolicyApplication(Application):
                 return "no capability of the agent covers the write"
         if proposal.source and (refusal := self._validate_policy(proposal, check)):
             return refusal
+        if (
+            proposal.writes
+            and proposal.orgs
+            and (refusal := self._validate_forget(proposal, check))
+        ):
+            return refusal
         self._approvals.check_proposal(proposal, check.at_ms)
         return ""
+
+    def _validate_departure(self, org: bytes, check: Validation) -> str:
+        """The leader waits until the log lists the revocation, so that a quorum has it."""
+        if self._approvals.table.protocol < NEW_FORMATS:
+            return f"the log must first be upgraded to protocol {NEW_FORMATS}"
+        departure = departures(check.trust).get(Inception(org))
+        if departure is None:
+            return "the organisation is still a member" if check.is_leader else RETRY
+        return RETRY if check.is_leader and departure.revocation.id not in check.revocations else ""
+
+    def _validate_forget(self, proposal: Proposal, check: Validation) -> str:
+        """Checks a forget of a departed organisation's deltas."""
+        *owners, departed = proposal.orgs
+        if departed.is_owner or any(each.kind != Kind.FORGET for each in proposal.writes):
+            return "only a forget can name a departed organisation"
+        if refusal := self._validate_departure(departed.party.org, check):
+            return refusal
+        chains = [check.chain(each.record) for each in owners]
+        described = [binding(c, proposal.namespace) for c in chains if c and c.kind == "org"]
+        is_distinct = len(newest_orgs(chains)) == len(chains)
+        if described != owners or not is_distinct or not all(each.is_owner for each in owners):
+            return "a listed owner does not match a valid record"
+        if departures(check.trust)[departed.party.org].name != departed.party.org_name:
+            return "the departed organisation has another name"
+        return self._validate_owners(proposal, chains, check)
 
     def _validate_policy(self, proposal: Proposal, check: Validation) -> str:
         from hive.policy import document
@@ -88,12 +128,17 @@ class PolicyApplication(Application):
         if policy.protocol > self._approvals.table.protocol:
             return f"the log must first be upgraded to protocol {policy.protocol}"
         require_authority(policy, proposal.proposer.org, listed)
-        # Raft followers find the owners in the replicated roster, so the leader cannot omit one.
+        return self._validate_owners(proposal, chains, check)
+
+    def _validate_owners(
+        self, proposal: Proposal, chains: Sequence[Chain | None], check: Validation
+    ) -> str:
+        """Raft followers find the owners in the replicated roster, so a leader cannot omit one."""
         known = list(self._activation.roster_orgs(check).values())
         known += live_orgs(check.trust, check.at_ms).values() if check.is_leader else ()
         for org in newest_orgs((*known, *chains)).values():
             is_listed = any(each.is_owner and each.party.org == org.org for each in proposal.orgs)
-            if binding(org, name).is_owner != is_listed:
+            if binding(org, proposal.namespace).is_owner != is_listed:
                 return f"the proposal misstates whether {org.org_name} owns the namespace"
         return ""
 
@@ -130,6 +175,9 @@ class PolicyApplication(Application):
                     state.vote(Vote.from_body_untrusted(payload), at.at_ms, at.generation)
                 case a.DISCOUNT:
                     state.discount(Vote.from_body_untrusted(payload), at.at_ms)
+                case a.RELEASE:
+                    id, org = payload[:DIGEST_BYTES], payload[DIGEST_BYTES:]
+                    state.release(id, org, at.at_ms, at.generation)
                 case a.CONFIRM:
                     state.confirm(self._subject(command, at.at_ms), command.node)
                 case kind:

@@ -138,7 +138,7 @@ class HeldWrites(Component):
         self.fetching: dict[RequestId, tuple[Action, PeerId, int]] = {}
 
     def recover(self, now: Now) -> None:
-        for slot in _SLOTS if self.core.policies.versions else ():
+        for slot in _SLOTS if self.core.policies.versions or self._approvals.actions else ():
             if write := noted(self.core.reader, slot, _parse):
                 self.held[write.proposal.id] = _Entry(slot, write, write.sequence)
 

@@ -12,6 +12,7 @@ from hive.policy.table import overlaps
 from hive.protocol.core import Core
 from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
+from hive.trust.departures import Departure
 from hive.trust.keys import SigningKey
 from hive.trust.records import OrgRecord
 from hive.trust.state import TrustState
@@ -79,6 +80,15 @@ def policy_proposal(core: Core, source: str, now: Now) -> Proposal:
         source=policy.source,
         orgs=tuple(b for b in bound if b.is_owner or b.party.org_name in policy.named_orgs),
     )
+
+
+def departed_forget_orgs(
+    trust: TrustState, departure: Departure, namespace: str, at_ms: int
+) -> tuple[OrgBinding, ...]:
+    """The `orgs` of a proposal to forget a departed organisation's deltas in a namespace."""
+    bound = (binding(each, namespace) for each in live_orgs(trust, at_ms).values())
+    owners = sorted((each for each in bound if each.is_owner), key=lambda each: str(each.party))
+    return *owners, OrgBinding(Party(departure.org, departure.name), departure.org_record, False)
 
 
 def signed_vote(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from hive.policy.actions import COMPLETE, DISCOUNT
+from hive.policy.actions import COMPLETE, DISCOUNT, RELEASE
 from hive.policy.approvals import Approvals
 from hive.protocol.component import Component
 from hive.protocol.consensus.application import Outcome
@@ -21,6 +21,7 @@ from hive.protocol.policy.held_writes import HeldWrites
 from hive.protocol.policy.leases import Leases
 from hive.protocol.policy.stale_writes import AUDITED_META, audit
 from hive.protocol.ports import Write
+from hive.trust.departures import departures
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId
 from hive.wire.version import EXTENSIONS
@@ -133,6 +134,8 @@ class PolicyService(Component):
             if action.is_open(now.wall_us // MILLISECOND_US):
                 revoked = [v for v in action.votes if self.core.is_known_revoked(v.record)]
                 due += [(DISCOUNT, vote.to_body()) for vote in revoked]
+                gone = departures(self.core.trust) if self._log.ledger.is_upgraded else {}
+                due += [(RELEASE, action.id + org) for org in gone if action.involves(org)]
         return due
 
     def _propose(self, command: tuple[str, bytes], now: Now) -> None:

@@ -11,7 +11,9 @@ longest verified log wins, so a holder that reports less takes nothing away.
 
 Headers are sent only if `may_hold` allows it (P7, P15). For a log that the asker may not hold, a
 node of the same organisation reports only the length, which the seal makes public anyway. A length
-cannot be verified, so two nodes must report it unless the subject's key is known to be safe.
+cannot be verified, so two nodes must report it unless the subject's key is known to be safe. When a
+root holder drafts an expulsion, nodes of other organisations report such lengths too. Otherwise
+what the subject shared only with them would be cut off.
 """
 
 from __future__ import annotations
@@ -254,7 +256,9 @@ class HeadCollection(Component):
             if head.sequence <= (length := known.get(head.chain, 0)):
                 continue
             if not core.access.may_hold(asker, head.namespace):
-                if core.contacts.org_of(asker) == core.own.org:
+                if core.contacts.org_of(asker) == core.own.org or self._is_expelling(
+                    asker, request
+                ):
                     withheld.append((head.chain, head.sequence))
                 continue
             if room <= 0 or bytes_room <= 0 or len(tails) == PAGE_LOG_COUNT:
@@ -268,6 +272,17 @@ class HeadCollection(Component):
                 bytes_room -= sum(len(each.header_bytes) for each in deltas)
             has_more |= length + len(deltas) < head.sequence
         return SealHeads(request.nonce, tuple(tails), tuple(withheld[:_LOG_COUNT_MAX]), has_more)
+
+    def _is_expelling(self, asker: PeerId, request: WantSealHeads) -> bool:
+        """Whether a root holder asks about a whole organisation other than this node's."""
+        core, contact = self.core, self.core.contacts.get(asker)
+        holders = [each.holder for each in core.trust.root.record.keys] if core.trust.root else []
+        return self._is_other_org(request.subject) and bool(
+            contact and contact.chain.org_name in holders
+        )
+
+    def _is_other_org(self, subject: bytes) -> bool:
+        return subject != self.core.own.org and self.core.trust.knows_org(subject)
 
     def _tail(
         self, head: Head, first: int, count_max: int, bytes_max: int, asker: PeerId
@@ -398,7 +413,7 @@ class HeadCollection(Component):
         except MalformedFrame:
             holder.state = "invalid"
             return []
-        if holder.member.org == self.core.own.org:
+        if holder.member.org == self.core.own.org or self._is_other_org(collection.command.subject):
             holder.withheld = dict(page.withheld)
         holder.nonce = holder.retry_at_us = 0
         if len(holder.rejected) >= SEAL_ENTRY_COUNT_MAX - PAGE_LOG_COUNT:
@@ -486,7 +501,7 @@ class HeadCollection(Component):
                 claims.setdefault(chain, []).append(min(length, _LENGTH_MAX - 1))
         needed = 1 if collection.command.is_key_safe else 2
         core, lengths, unconfirmed = self.core, dict[Digest, int](), 0
-        is_excluded = not all(
+        is_excluded = self._is_other_org(collection.command.subject) or not all(
             core.access.may_hold(core.own.peer, p) for p in core.access.rules.region_prefixes()
         )
         for chain, claimed in sorted(claims.items(), key=lambda each: -len(each[1])):

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from hive.memory.delta import Header
+from hive.memory.authority import is_for_departed
+from hive.memory.delta import Delta, Header
 from hive.memory.namespaces import COMMONS
 from hive.policy.decisions import ALLOW, DENY, Decision
 from hive.policy.regions import admits
@@ -23,9 +24,10 @@ from hive.protocol.state.rule_table import RuleTable, narrow
 from hive.protocol.state.write_gate import WriteGate
 from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
+from hive.trust.departures import departures
 from hive.trust.state import TrustState
 from hive.wire.clock import Now
-from hive.wire.ids import PeerId
+from hive.wire.ids import Inception, PeerId
 
 
 class AccessPolicy:
@@ -175,6 +177,14 @@ class AccessPolicy:
         """
         request = access.write_request(agent, kind, namespace, region, at_ms)
         return self.policies.of(namespace).decide(request, epochs)
+
+    def departed_org(self, delta: Delta) -> Inception | None:
+        """The departed organisation whose deltas this forget may erase, as the owners approved."""
+        header = delta.header
+        for org in departures(self._trust) if is_for_departed(delta) else ():
+            if self.policies.is_approved(header.chain, header.kind, header.commitment, org):
+                return org
+        return None
 
     def regions_to_sign(self, namespace: str) -> tuple[str, ...]:
         """The regions that a new header of a namespace names."""

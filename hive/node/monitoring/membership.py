@@ -1,0 +1,67 @@
+"""What `status` and `doctor` say about departures and about rights that were granted."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from hive.node.node import Node
+from hive.node.views import View
+from hive.protocol import refusals
+from hive.trust.departures import Departure
+from hive.wire.clock import iso_time
+
+DEPARTED: Final = "departed"
+_CONSEQUENCES: Final = (refusals.NOT_FRESH.code, refusals.NO_LEASE.code, "alone", "org_ending")
+"""Findings that would blame the network, or suggest a renewal, after a departure."""
+_UNISSUED: Final[View] = {
+    "code": "rights_not_issued",
+    "step": 9,
+    "severity": "warning",
+    "cause": "This organisation was granted rights that its issuer cannot use yet.",
+    "remedy": "Start the node that holds the organisation's key. If that key is offline, run "
+    "`hive org renew --dir DIR`, again with `--unattended` if you use it.",
+    "detail": "",
+}
+
+
+def departure_view(departure: Departure | None) -> View | None:
+    """How and when an organisation went."""
+    if departure is None:
+        return None
+    return {
+        "kind": "expelled" if departure.is_expelled else "left",
+        "at_ms": departure.at_ms,
+        "revocation": departure.revocation.id.hex(),
+    }
+
+
+def status(node: Node) -> View:
+    """The `departure` entry of `hive status`; empty on a member's node."""
+    view = departure_view(node.departure.own)
+    if view is None:
+        return {}
+    view |= {"announced": node.departure.is_announced, "to_erase": node.departure.held_count()}
+    return {"departure": view}
+
+
+def with_findings(node: Node, others: list[View]) -> list[View]:
+    """Adds the findings about membership, and drops the ones that a departure explains."""
+    own = node.departure.own
+    if own is None:
+        return [*others, _UNISSUED] if node.renewal.has_unissued_rights() else others
+    count = node.departure.held_count()
+    erasure = f"{count} deltas of other organisations are still to be erased"
+    detail = f"{iso_time(own.at_ms)}; {erasure if count else 'it holds nothing for others'}"
+    if not node.departure.is_announced:
+        detail += "; no member has confirmed the revocation yet, so keep this node running"
+    found = {
+        "code": DEPARTED,
+        "step": 8,
+        "severity": "error",
+        "cause": f"This node's organisation is revoked: {own}. Its own memories are still here.",
+        "remedy": "Save them with `hive export -o all.jsonl`, and load them into a new home with "
+        "`hive import all.jsonl`. Delete earlier backups, which hold other organisations' data. To "
+        "return, ask for an invite under another name.",
+        "detail": detail,
+    }
+    return [found, *(each for each in others if each["code"] not in _CONSEQUENCES)]
