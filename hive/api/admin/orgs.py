@@ -6,7 +6,9 @@ import base64
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import Annotated
+from typing import Annotated, Final
+
+import trio
 
 from hive.api.admin.revocations import cut_off_count
 from hive.api.call import Call
@@ -52,6 +54,9 @@ from hive.trust.capability import REGION_COUNT_MAX
 from hive.trust.departures import departures
 from hive.trust.invite import SECRET_BYTES
 from hive.trust.issuing import NODE_QUOTA, NodePlace
+
+GOSSIP_WAIT_S: Final = 10
+POLL_S: Final = 0.01
 
 At = Annotated[str, "Ask only the node at this host:port."]
 
@@ -307,8 +312,19 @@ async def _send(node: Node, located: Located, vote: Vote, wanted: str = APPROVED
         hint = "see `hive org list` and `hive org requests`"
         raise StateError(f"the request is already {after.request.state}", hint=hint)
     if (after.request.kind, after.request.state) == (GRANT, APPROVED):
-        await node.renewer.renew_what_is_due()  # so that the next command can use the rights
+        await _take_up(node, after.request)
     return after
+
+
+async def _take_up(node: Node, grant: Request) -> None:
+    """Waits briefly for our new record and renews the issuer, for the operator's next command."""
+    ledger, rights = node.org_requests.ledger, Rights.from_body_untrusted(grant.card)
+    if grant.name != ledger.org_name:
+        return
+    with trio.move_on_after(GOSSIP_WAIT_S):
+        while rights.added_to(org := member(ledger.founded, grant.name).record) != org:  # noqa: ASYNC110
+            await trio.sleep(POLL_S)
+    await node.renewer.renew_what_is_due()
 
 
 def _tally(node: Node, located: Located) -> Tally:
