@@ -226,6 +226,13 @@ class PutMeta:
     value: bytes
 
 
+@dataclass(frozen=True, slots=True)
+class DropMeta:
+    """Deletes the value under a name, if there is one."""
+
+    name: str
+
+
 Write = (
     PutDelta
     | PutRun
@@ -238,6 +245,7 @@ Write = (
     | PutRecord
     | PutFork
     | PutMeta
+    | DropMeta
 )
 
 

@@ -16,6 +16,7 @@ from hive.protocol.ports import (
     CutOff,
     DropBody,
     DropCutOff,
+    DropMeta,
     Forget,
     KeptFork,
     Position,
@@ -221,6 +222,8 @@ class MemoryStore:
                 self._forks.setdefault(write.id, kept)
             case PutMeta():
                 self._meta[write.name] = write.value
+            case DropMeta():
+                self._meta.pop(write.name, None)
             case _:
                 assert_never(write)
 

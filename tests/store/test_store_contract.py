@@ -21,6 +21,7 @@ from hive.memory.delta import Delta
 from hive.memory.log import State, head_after
 from hive.protocol.ports import (
     DropBody,
+    DropMeta,
     Forget,
     PutBody,
     PutDelta,
@@ -397,6 +398,12 @@ def test_forks_come_back_by_id_and_once(store: AnyStore) -> None:
     store.apply([*writes, *writes])
     assert [fork.id for fork in store.forks()] == sorted(write.id for write in writes)
     assert store.forks()[0].proof == b"proof" * 400
+
+
+def test_a_small_value_can_be_deleted(store: AnyStore) -> None:
+    store.apply([PutMeta("old", b"1"), PutMeta("kept", b"2")])
+    store.apply([DropMeta("old"), DropMeta("absent")])
+    assert (store.meta("old"), store.meta("kept")) == (None, b"2")
 
 
 def test_small_values_are_replaced_and_cannot_reach_the_stores_own(store: AnyStore) -> None:

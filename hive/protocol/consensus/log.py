@@ -26,7 +26,7 @@ from hive.protocol.consensus.upgrades import Upgrades
 from hive.protocol.consensus.voter import VoterRole
 from hive.protocol.core import Core
 from hive.protocol.machine import earliest
-from hive.protocol.ports import PutMeta
+from hive.protocol.ports import DropMeta, PutMeta
 from hive.trust.archive import RecordArchive
 from hive.trust.records import NodeRecord
 from hive.wire.clock import MonotonicUs, Now
@@ -147,13 +147,13 @@ class GovernanceLog:
         if self.is_enabled:
             self.storage.send(sender, reply)
 
-    def advance(self, now: Now) -> tuple[list[Output], tuple[PutMeta, ...]]:
+    def advance(self, now: Now) -> tuple[list[Output], tuple[PutMeta | DropMeta, ...]]:
         """Does all that is due. Returns the outputs to perform now and a batch to store.
 
         Report the write with `storage.stored` or `storage.failed`, then call `advance` again.
         """
         outputs: list[Output] = []
-        writes: tuple[PutMeta, ...] = ()
+        writes: tuple[PutMeta | DropMeta, ...] = ()
         has_work = True
         while has_work:
             self._step(now)

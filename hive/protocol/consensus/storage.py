@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, TypeAlias, TypeVar
 
-from hive.protocol.ports import PutMeta, StoreReader, noted
+from hive.protocol.ports import DropMeta, PutMeta, StoreReader, noted
 from hive.wire.ids import Digest, PeerId
 from hive.wire.schema import Record, label_of_untrusted
 
@@ -34,8 +34,8 @@ class Storage:
 
     def __init__(self, reader: StoreReader) -> None:
         self._reader = reader
-        self._dirty: dict[str, Record] = {}
-        self._writing: dict[str, Record] = {}
+        self._dirty: dict[str, Record | None] = {}
+        self._writing: dict[str, Record | None] = {}
         self._held: list[Output] = []
         self._behind_write: list[Output] = []
         self._ready: list[Output] = []
@@ -44,9 +44,9 @@ class Storage:
 
     def get(self, name: str, cls: type[R]) -> R | None:
         """The newest value, durable or not. Raises `StoreError` if it is damaged."""
-        value = self._dirty.get(name) or self._writing.get(name)
-        if isinstance(value, cls):
-            return value
+        for batch in (self._dirty, self._writing):
+            if name in batch and ((value := batch[name]) is None or isinstance(value, cls)):
+                return value
         return noted(self._reader, PREFIX + name, cls.from_body_untrusted, PREFIX)
 
     def is_stored_as(self, name: str, cls: type[Record]) -> bool:
@@ -56,6 +56,10 @@ class Storage:
     def put(self, name: str, value: Record) -> None:
         """Adds a value to the next batch."""
         self._dirty[name] = value
+
+    def drop(self, name: str) -> None:
+        """Adds a deletion to the next batch."""
+        self._dirty[name] = None
 
     def emit(self, output: Output) -> None:
         """Queues an output until every value that is put before the next `flush` is durable."""
@@ -70,13 +74,15 @@ class Storage:
         """Registers `done`, which the first `flush` with nothing left to write calls."""
         self._waiters.append(done)
 
-    def flush(self, now_us: int) -> tuple[list[Output], tuple[PutMeta, ...]]:
+    def flush(self, now_us: int) -> tuple[list[Output], tuple[PutMeta | DropMeta, ...]]:
         """Returns the outputs that may be performed now, and the batch to write, if any."""
-        writes: tuple[PutMeta, ...] = ()
+        writes: tuple[PutMeta | DropMeta, ...] = ()
         if self._dirty and not self._writing and now_us >= (self.retry_at_us or 0):
             self._writing, self._dirty, self.retry_at_us = self._dirty, {}, None
-            values = self._writing.items()
-            writes = tuple(PutMeta(PREFIX + name, value.to_body()) for name, value in values)
+            writes = tuple(
+                PutMeta(PREFIX + name, value.to_body()) if value else DropMeta(PREFIX + name)
+                for name, value in self._writing.items()
+            )
         if not self._dirty:
             (self._behind_write if self._writing else self._ready).extend(self._held)
             self._held = []

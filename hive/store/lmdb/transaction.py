@@ -20,6 +20,7 @@ from hive.memory.run import Run, head_after_run
 from hive.protocol.ports import (
     DropBody,
     DropCutOff,
+    DropMeta,
     Forget,
     KeptFork,
     PutBody,
@@ -157,6 +158,8 @@ class WriteTransaction:
                 self._put(write.id, pack_fork(fork), self._tables.forks, is_new=True)
             case PutMeta():
                 self._put(meta_key(write.name), write.value, self._tables.meta)
+            case DropMeta():
+                self._delete(meta_key(write.name), self._tables.meta)
             case _:
                 assert_never(write)
 
