@@ -48,12 +48,15 @@ def is_loopback(address: str) -> bool:
     return ip_address(host).is_loopback if is_numeric(host) else host == "localhost"
 
 
-def check_listen(session: Session, listen: str, peers: Sequence[str], *, is_up: bool) -> None:
+def check_listen(
+    session: Session, listen: str, peers: Sequence[str], *, is_up: bool, proxy: str = ""
+) -> None:
     """Refuses --up for a node that could not listen, or could reach none of `peers`.
 
     Call it before writing anything: a complete home would block the corrected command. Without
     --up it only warns, because the settings can still be edited before the node starts.
     """
+    from hive.node.config import proxy_before_home
     from hive.node.network.reachability import bind_failure, isolation
     from hive.transport.addresses import is_numeric, parse_address, parse_seed
 
@@ -64,6 +67,8 @@ def check_listen(session: Session, listen: str, peers: Sequence[str], *, is_up: 
         hint = "pass --listen with a free port and an address of this machine"
         raise ConfigError(f"cannot listen on {listen}: {failure}", hint=hint)
     hosts = [parse_seed(each)[0] for each in peers]
+    if (via := proxy_before_home(proxy)) and any(map(via.is_used_for, hosts)):
+        return  # connections to the proxy do not leave from the listen address
     hosts = list(filter(is_numeric, hosts)) or hosts  # an invite repeats its name as an address
     if reason := isolation([host], hosts):
         problem = f"the node could not reach {peers[0]}, because {reason}"

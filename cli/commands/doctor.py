@@ -22,6 +22,9 @@ def doctor(session: Session) -> None:
     session.emit(found, "\n\n".join(_shown(finding) for finding in found["findings"]))
     for advice in found.get("advice", ()):
         session.say(f"Advice: {advice}")
+    if paths := found.get("paths"):
+        counts = ", ".join(f"{count} by {path}" for path, count in paths.items())
+        session.say(f"Peers reached: {counts}.")
     if found["refuses_writes"]:
         session.say("This node refuses writes.")
     if any(each["severity"] == "error" for each in found["findings"]):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import os
 import re
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -37,6 +38,7 @@ _NODE_FLAGS: Final = (
     "--cell",
     "--listen",
     "--advertise",
+    "--proxy",
     "--up",
 )
 
@@ -67,6 +69,12 @@ class _JoinCommand(HiveCommand):
 )
 @LISTEN
 @ADVERTISE
+@click.option(
+    "--proxy",
+    default="",
+    metavar="URL",
+    help="An HTTP proxy for joining and for the node; `environment` uses HTTPS_PROXY.",
+)
 @UP
 @CUSTODY
 @click.option(
@@ -85,6 +93,7 @@ def join(
     is_up: bool = False,
     no_wait: bool = False,
     custody: str = "",
+    proxy: str = "",
 ) -> None:
     """Create a node's home and join a federation with an invite.
 
@@ -116,7 +125,8 @@ def join(
         offer = OrgInvite.from_body_untrusted(body)
         name = name or f"{offer.name[:62]}-1"
         settings = first_settings(name, agent or "me", listen, advertise, offer.addresses)
-        check_listen(session, listen, offer.addresses, is_up=is_up)
+        settings = replace(settings, proxy=proxy)
+        check_listen(session, listen, offer.addresses, is_up=is_up, proxy=proxy)
         region = region or next(iter(offer.regions), "local")
         place = NodePlace(region, zone or placement.ZONE, cell or placement.CELL)
         passphrase = _passphrase(session)
@@ -127,7 +137,7 @@ def join(
     from hive.node.issuer.enrolment import read_node_invite
 
     warn_ignored("with a node's invite, which needs no approval", "--no-wait")
-    check_listen(session, listen, read_node_invite(text).addresses, is_up=is_up)
+    check_listen(session, listen, read_node_invite(text).addresses, is_up=is_up, proxy=proxy)
     passphrase = _passphrase(session)
     made = enrol(
         session.home,
@@ -141,6 +151,7 @@ def join(
         region=region or "",
         agent_name=agent or "",
         custody=custody,
+        proxy=proxy,
     )
     if name != made.name:
         warn_ignored(f"because the invite names the node {made.name}", "--name")

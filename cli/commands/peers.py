@@ -11,7 +11,7 @@ from ..command import command
 from ..output import line, table
 from ..session import Session
 
-_COLUMNS = ("name", "org_name", "region", "state", "stream", "address", "provides", "peer")
+_COLUMNS = ("name", "org_name", "region", "state", "stream", "path", "address", "provides", "peer")
 _UNNAMED = "(unnamed)"
 
 
@@ -21,6 +21,8 @@ _UNNAMED = "(unnamed)"
 )
 def peers(session: Session, is_tree: bool) -> None:
     """List known peers with their state and location.
+
+    The path is udp, or where UDP is blocked tcp or proxy.
 
     In the tree, one star marks a cell's super-peers and two stars mark those that represent the
     cluster. Nodes of one organisation that share a name are labelled NAME#ID.

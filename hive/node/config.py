@@ -21,6 +21,7 @@ from hive.node.layout import absent as absent
 from hive.policy.rules import CapabilityRules
 from hive.search.models import EMBEDDERS, RERANK_COUNT_MAX, WORDLLAMA, cache_directory
 from hive.transport.addresses import parse_address, parse_advertised, parse_seed
+from hive.transport.proxy import Proxy
 from hive.trust.capability import NAME_BYTES_MAX
 
 PRESETS: Final = ("lan", "internet")
@@ -42,6 +43,7 @@ QUOTAS: Final = (
     "quota_reserved_permille",
 )
 PREFIX: Final = "HIVE_"
+FROM_ENVIRONMENT: Final = "environment"
 
 T = TypeVar("T")
 
@@ -72,6 +74,12 @@ class NodeConfig:
     """The TCP port for mutual TLS; 0 picks a free port at each start."""
     bootstrap: tuple[str, ...] = ()
     """`host:port` of nodes to contact first, numeric or a DNS name. One live node is enough."""
+    proxy: str = dataclasses.field(default="", repr=False)
+    """`http://[USER:PASSWORD@]HOST:PORT` of an HTTP CONNECT proxy for connections to other nodes;
+    empty for none. `environment` uses `HTTPS_PROXY` and `NO_PROXY`, which are otherwise ignored."""
+    no_proxy: tuple[str, ...] = ()
+    """Addresses, networks such as `10.0.0.0/8`, and domains to dial without the proxy. Loopback
+    never uses it."""
     network: str = "lan"
     """Preset for timers and rate limits: `lan` or `internet`. Use `internet` when peers have public
     addresses: it adds limits per subnet, and detects failures slightly later."""
@@ -203,6 +211,8 @@ class NodeConfig:
             parse_advertised(self.advertise)
         for address in self.bootstrap:
             parse_seed(address)
+        if self.proxy not in ("", FROM_ENVIRONMENT):
+            Proxy.parse(self.proxy)
         self._check_http()
 
     def _check_http(self) -> None:
@@ -221,6 +231,11 @@ class NodeConfig:
     def hosts(self) -> tuple[str, ...]:
         """Every address to bind, each once."""
         return tuple(dict.fromkeys((self.listen, *self.also_listen)))
+
+    @property
+    def outbound_proxy(self) -> Proxy | None:
+        """The proxy for connections to other nodes. Raises `ConfigError` for a bad variable."""
+        return proxy_from(self.proxy, self.no_proxy)
 
     @property
     def lives_ms(self) -> dict[str, int]:
@@ -290,6 +305,21 @@ def load(
     return NodeConfig(**values)
 
 
+def proxy_from(setting: str, no_proxy: tuple[str, ...] = ()) -> Proxy | None:
+    """The proxy that the settings `proxy` and `no_proxy` describe. Raises `ConfigError`."""
+    if setting == FROM_ENVIRONMENT:
+        setting = os.environ.get("https_proxy") or os.environ.get("HTTPS_PROXY", "")
+        direct = os.environ.get("no_proxy") or os.environ.get("NO_PROXY", "")
+        no_proxy += tuple(direct.split(","))
+    return Proxy.parse(setting, no_proxy) if setting else None
+
+
+def proxy_before_home(flag: str = "") -> Proxy | None:
+    """The proxy for a command that has no settings yet: from its flag, or else `HIVE_PROXY`."""
+    direct = os.environ.get(f"{PREFIX}NO_PROXY", "").split(",")
+    return proxy_from(flag or os.environ.get(f"{PREFIX}PROXY", ""), tuple(direct))
+
+
 def ssh_agent() -> Path:
     """The ssh-agent's socket, from the environment. Raises `CustodyUnavailable`."""
     return outside.from_environment(os.environ)
@@ -322,8 +352,8 @@ def _from_environment(environment: Mapping[str, str]) -> dict[str, Any]:
     return found
 
 
-_LISTS: Final = ("bootstrap", "also_listen", "interest", "retention", "residency", "http_hosts")
 _TYPES: Final = {field.name: field.type for field in dataclasses.fields(NodeConfig)}
+_LISTS: Final = tuple(name for name, kind in _TYPES.items() if kind == "tuple[str, ...]")
 
 
 def _parsed(name: str, text: str) -> object:
@@ -350,7 +380,7 @@ def _typed(name: str, value: object, source: str) -> object:
         return value
     if name in _LISTS and isinstance(value, list) and all(isinstance(v, str) for v in value):
         return tuple(value)
-    shown = "not a string" if name == "postgres_url" else repr(value)
+    shown = "not a string" if name in ("postgres_url", "proxy") else repr(value)
     raise ConfigError(f"{name} in {source} is {shown}", hint=f"it must be of type {expected}")
 
 
@@ -363,6 +393,9 @@ def write(path: Path, config: NodeConfig) -> None:
             continue
         lines.append(f"{field.name} = {_toml(value)}\n")
     partial = path.with_suffix(".partial")
+    if "@" in config.proxy:  # it has a password
+        partial.touch()
+        partial.chmod(0o600)
     partial.write_text("".join(lines), encoding="utf-8")
     partial.replace(path)
 

@@ -8,7 +8,6 @@ import trio
 
 from hive.errors import HiveError
 from hive.node import clocks
-from hive.node.config import NodeConfig
 from hive.node.facades.records import Records
 from hive.node.home import DATAGRAM, NODE, datagram_key, software_key
 from hive.node.identity.addresses import WATCH_INTERVAL_S, AdvertisedAddresses, bind
@@ -17,7 +16,7 @@ from hive.node.identity.renewer import Renewer, Renewing
 from hive.node.identity.restore import Copy, await_new_identity
 from hive.node.issuer.copy_watch import CopyWatch
 from hive.node.issuer.server import IssuerServer
-from hive.node.network.datagrams import Datagrams
+from hive.node.network.fallback import FallbackDatagrams
 from hive.node.network.links import Links, free_port_like
 from hive.node.network.peer_cache import OrgPeers, PeerCache
 from hive.node.network.trust_lookup import TrustLookup
@@ -29,14 +28,16 @@ from hive.node.workloads.messages import WorkloadRequest
 from hive.node.workloads.service import Workloads
 from hive.protocol.commands import Join, Leave
 from hive.protocol.consensus.service import TransferLeadership
+from hive.transport.addresses import Address
 from hive.transport.contexts import TlsContexts
 from hive.transport.datagram import DatagramMachine
 from hive.transport.events import IdentityRenewed, OwnIdentity
-from hive.transport.frames import StreamPeer
+from hive.transport.frames import FrameStream, StreamPeer
 from hive.transport.interfaces import Interfaces
 from hive.transport.streams import TlsStreams
 from hive.transport.udp import UdpCarrier
 from hive.trust.tls import leaf_pem
+from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
 from hive.wire.schema import label_of_untrusted
 
@@ -47,7 +48,6 @@ GOODBYE_S: Final = 1.5
 class Listening(Renewing, Copy, Protocol):
     """The parts of a node that the listener needs."""
 
-    settings: NodeConfig
     records: Records
     renewer: Renewer
     addresses: AdvertisedAddresses
@@ -66,7 +66,9 @@ class Listener:
         self._node = node
         self.contexts = TlsContexts(None, ())
         lookup = TrustLookup(node.trust)
-        self.streams = TlsStreams(stream_config(node.settings), self.contexts, lookup)
+        config, proxy = stream_config(node.settings), node.settings.outbound_proxy
+        self.streams = TlsStreams(config, self.contexts, lookup, proxy, self._accept_tunnel)
+        self.datagrams: FallbackDatagrams | None = None
         self._maintenance_due = trio.Event()
 
     async def serve(self, *, task_status: trio.TaskStatus[None]) -> None:
@@ -93,6 +95,8 @@ class Listener:
                 node.addresses.serve(udp, await nursery.start(links.run, places))
                 driver.datagrams, driver.links = datagrams, links
                 await node.addresses.announce_changes(driver.ask)
+                await nursery.start(datagrams.run)
+                self.datagrams = datagrams
                 for carrier in carriers:
                     nursery.start_soon(datagrams.receive, carrier, interfaces, driver.post_and_run)
                     nursery.start_soon(datagrams.flush, carrier)
@@ -106,7 +110,7 @@ class Listener:
                 task_status.started()
                 await trio.sleep_forever()
         finally:
-            driver.datagrams = driver.links = None
+            self.datagrams = driver.datagrams = driver.links = None
             for carrier in carriers:
                 carrier.close()
 
@@ -156,17 +160,39 @@ class Listener:
         newest = self._node.trust.node_chain(peer.inception)
         return newest is not None and live_chain(newest.leaf) is not None
 
-    def _make_datagrams(self, interfaces: Interfaces, carriers: list[UdpCarrier]) -> Datagrams:
+    def path_of(self, peer: PeerId) -> str:
+        """How datagrams reach a peer: `udp`, `tcp` or `proxy`. Empty while the node is offline."""
+        datagrams = self.datagrams
+        return datagrams.path_of(peer) if datagrams else ""
+
+    def _make_datagrams(
+        self, interfaces: Interfaces, carriers: list[UdpCarrier]
+    ) -> FallbackDatagrams:
         node = self._node
         stream = Stream(clocks.entropy(SEED_BYTES), "datagrams", node.own.peer)
         machine = DatagramMachine(datagram_config(node.settings), self._own_identity(), stream)
-        return Datagrams(
+        return FallbackDatagrams(
             machine,
             interfaces.transmit,
             node.driver.post,
-            on_version_mismatch=node.log.version_mismatch,
+            attend=node.driver.post_and_run,
+            streams=self.streams,
+            hosts=tuple(each.address[0] for each in carriers),
+            own_port=lambda: node.addresses.announced[0].udp_port,
+            tls_port_of=self._signed_tls_port,
+            log=node.log,
             receive_buffer_bytes=min(each.receive_buffer_bytes for each in carriers),
         )
+
+    def _signed_tls_port(self, udp: Address) -> int:
+        """The TCP port that a contact signed along with this UDP address, or 0."""
+        records = (each.record for _, each in self._node.peer.handshakes.known.items())
+        signed = (address for record in records if record for address in record.addresses)
+        return next((each.tls_port for each in signed if (each.host, each.udp_port) == udp), 0)
+
+    async def _accept_tunnel(self, stream: FrameStream) -> None:
+        if self.datagrams is not None:
+            await self.datagrams.accept(stream)
 
     async def _answer_request(self, untrusted: bytes) -> bytes:
         """Answers anonymous workload and organisation requests. An empty reply ends the stream."""

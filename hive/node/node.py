@@ -202,12 +202,13 @@ class Node:
         signer, seeds = partial(keyring.signer, NODE), lambda: self.peer_cache.seeds
         self.addresses = AdvertisedAddresses(settings, core.own, signer, seeds, log)
         self.org_requests = RequestExchange(
-            self.peer, RequestLedger(core, store, self.admit), signer, log
+            self.peer, RequestLedger(core, store, self.admit), signer, log, settings.outbound_proxy
         )
         self.departure: DepartureWatch = DepartureWatch(
             self.driver, store, self.org_requests, self.peer_cache, self.eraser.erase_soon
         )
         self.workloads = Workloads(
+            proxy=settings.outbound_proxy,
             home=home.path,
             store=store,
             keyring=keyring,

@@ -7,7 +7,7 @@ messages travel in sealed datagrams, so an idle link needs no stream.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final, NewType, TypeAlias
 
 from hive.memory.run import Run
@@ -185,6 +185,8 @@ class Dial:
     """Starts a handshake with this address."""
 
     endpoint: Endpoint
+    tls_port: int = field(default=0, compare=False, repr=False)
+    """The TCP port to try if UDP gets no answer, or 0 if it is unknown."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@ that no org can push out the others by numbers.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
 from hive.transport.addresses import Address
@@ -56,6 +56,8 @@ class Contact:
     counter: int = 0
     window: ReplayWindow = field(default_factory=lambda: ReplayWindow(0))
     heard_us: int = 0
+    unanswered_count: int = 0
+    """Datagrams sent to it since the last one from it."""
     reached_us: int = 0
     path: tuple[Address, bytes] | None = None
     challenge_at_us: int = 0
@@ -90,6 +92,9 @@ class ContactTable:
 
     def __len__(self) -> int:
         return len(self._by_peer)
+
+    def __iter__(self) -> Iterator[Contact]:
+        return iter(self._by_peer.values())
 
     def at(self, address: Address) -> Contact | None:
         """The contact that last proved to receive at the address."""

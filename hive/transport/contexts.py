@@ -17,6 +17,7 @@ from hive.errors import ConfigError, TransportError
 from hive.wire.version import OWN, Versions
 
 ALPN_PREFIX: Final = "hive/"
+ALPN_TUNNEL: Final = "hive-datagrams/1"
 _Held: TypeAlias = Callable[[], ssl.SSLContext | None]
 
 
@@ -61,6 +62,7 @@ class TlsContexts:
                 )
             context = self._make(ssl.PROTOCOL_TLS_SERVER, ssl.CERT_OPTIONAL)
             context.num_tickets = 0
+            context.set_alpn_protocols([*alpn_of(self._versions), ALPN_TUNNEL])
             self._server = weakref.ref(context)
         return context
 
@@ -75,6 +77,12 @@ class TlsContexts:
     def unsafe_client(self) -> ssl.SSLContext:
         """Shows nothing and believes anything; for enrolment only."""
         return self._bare(ssl.PROTOCOL_TLS_CLIENT, ssl.CERT_NONE)
+
+    def tunnel_client(self) -> ssl.SSLContext:
+        """Authenticates neither end, because the datagrams in a tunnel are sealed."""
+        context = self._bare(ssl.PROTOCOL_TLS_CLIENT, ssl.CERT_NONE)
+        context.set_alpn_protocols([ALPN_TUNNEL])
+        return context
 
     def _make(self, protocol: int, mode: ssl.VerifyMode) -> ssl.SSLContext:
         context = self._bare(protocol, mode)

@@ -71,6 +71,7 @@ class Conversation:
     fetch: Fetch | None = None
     is_walk_paid: bool = False
     was_fetched: bool = False
+    was_answered: bool = False
     pages_given: int = 0
 
 
@@ -144,6 +145,11 @@ class ConversationTable:
             call.address == address and call.phase is not Phase.DONE
             for call in self._calls.values()
         )
+
+    def unanswered(self, address: Address) -> Conversation | None:
+        """The call to this address, if it has had no answer at all."""
+        calls = self._calls.values()
+        return next((c for c in calls if c.address == address and not c.was_answered), None)
 
     def call(self, name: bytes) -> Conversation | None:
         """The call of this name, which only who is called knows: its answers may leave from another

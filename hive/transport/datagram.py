@@ -48,6 +48,7 @@ from hive.transport.events import (
     Opened,
     Outgoing,
     OwnIdentity,
+    PathProbed,
     PeerReached,
     PeerUnreachable,
     RecordsWanted,
@@ -103,6 +104,25 @@ class DatagramMachine:
         """Contacts, conversations and held messages: all that strangers could make grow."""
         return len(self._contacts) + self._first.conversation_count + self._held_count
 
+    def contact(self, peer_id: PeerId) -> Contact | None:
+        return self._contacts.get(peer_id)
+
+    def contact_at(self, address: Address) -> Contact | None:
+        """The contact that last proved to receive at the address."""
+        return self._contacts.at(address)
+
+    def silent_contacts(self, unanswered_count: int, heard_by_us: int) -> list[Contact]:
+        """The contacts last heard by this time that have since been sent this many datagrams."""
+        return [
+            each
+            for each in self._contacts
+            if each.unanswered_count >= unanswered_count and each.heard_us <= heard_by_us
+        ]
+
+    def unanswered_since_us(self, address: Address) -> int | None:
+        """When the call to this address began, if it has had no answer at all."""
+        return self._first.unanswered_since_us(address)
+
     def handle(self, event: Event, now: Now) -> list[Effect]:
         """Takes one event; never raises, whatever bytes it carries."""
         now_us = now.monotonic_us
@@ -118,6 +138,7 @@ class DatagramMachine:
     def _handle_rare(
         self,
         event: Dialled
+        | PathProbed
         | ContactAdmitted
         | ContactRefused
         | RecordsWanted
@@ -131,6 +152,9 @@ class DatagramMachine:
                 return self._tick(now_us)
             case Dialled(address):
                 return self._first.call(address, None, now_us)
+            case PathProbed(peer_id, address):
+                contact = self._contacts.get(peer_id)
+                return self._challenge(contact, address, now_us) if contact and contact.keys else []
             case ContactAdmitted():
                 return self._admit(event, now_us)
             case ContactRefused(conversation):
@@ -213,7 +237,7 @@ class DatagramMachine:
             return self._drop(Drop.PEER_BUDGET)
         if not self._orgs.take(contact.org_slot, now_us):
             return self._drop(Drop.ORG_BUDGET)
-        contact.heard_us = now_us
+        contact.heard_us, contact.unanswered_count = now_us, 0
         payload = plaintext[_PAYLOAD_AT:]
         if is_at_home and kind >= _FIRST_KIND:
             return [_new(Opened, (contact.peer_id, kind, payload))]
@@ -231,6 +255,8 @@ class DatagramMachine:
             if contact.path != (address, payload):
                 return self._drop(Drop.UNEXPECTED)
             contact.path = None
+            if address == contact.address:
+                return []
             self._contacts.move(contact, address)
             return [PeerReached(contact.peer_id, address, contact.version)]
         if kind < _FIRST_KIND:
@@ -320,12 +346,13 @@ class DatagramMachine:
     def _admit(self, admitted: ContactAdmitted, now_us: int) -> list[Effect]:
         if not admitted.conversation:
             return self._learn(admitted, now_us)
+        address = self._first.address_of(admitted.conversation) or admitted.address
         agreed, effects = self._first.admit(admitted, now_us)
         known = self._contacts.get(admitted.peer_id)
         if known is not None:
             known.counter = max(known.counter, self._first.counter_floor)
         if agreed is not None:
-            effects += self._reach(agreed, admitted.address, now_us)
+            effects += self._reach(agreed, address, now_us)
         return effects
 
     def _learn(self, admitted: ContactAdmitted, now_us: int) -> list[Effect]:
@@ -376,7 +403,7 @@ class DatagramMachine:
         contact.public_key = agreed.admitted.datagram_public_key
         contact.counter = max(contact.counter, self._first.counter_floor)
         contact.heard_us = contact.reached_us = now_us
-        contact.path = None
+        contact.path, contact.unanswered_count = None, 0
         self._contacts.move(contact, address)
         held = self._let_go(contact)
         contact.version = agreed.version
@@ -429,6 +456,7 @@ class DatagramMachine:
     def _seal(self, contact: Contact, address: Address, kind: int, payload: bytes) -> Transmit:
         assert contact.keys is not None, "only reached contacts are sealed to"
         contact.counter = counter = contact.counter + 1
+        contact.unanswered_count += 1
         own = self._own
         nonce = NONCE.pack(self._tag, own.boot, counter)
         header = HEADER.pack(own.peer_id, contact.peer_id, own.boot, contact.boot, counter, kind)

@@ -79,6 +79,14 @@ class Dialled:
 
 
 @dataclass(frozen=True, slots=True)
+class PathProbed:
+    """Sends a contact a path challenge at an address. If it answers, it is moved there."""
+
+    peer_id: PeerId
+    address: Address
+
+
+@dataclass(frozen=True, slots=True)
 class ContactAdmitted:
     """The chain of a node record was verified.
 
@@ -125,6 +133,7 @@ Event: TypeAlias = (
     Arrived
     | Outgoing
     | Dialled
+    | PathProbed
     | ContactAdmitted
     | ContactRefused
     | RecordsWanted

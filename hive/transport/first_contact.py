@@ -103,6 +103,16 @@ class FirstContact:
         """Every contact spoken to from now on is numbered above this; grows per handshake."""
         return self._ordinal << _COUNTER_BITS
 
+    def unanswered_since_us(self, address: Address) -> int | None:
+        """When the call to this address began, if it has had no answer at all."""
+        call = self._table.unanswered(address)
+        return None if call is None else call.began_at_us
+
+    def address_of(self, name: bytes) -> Address | None:
+        """The other end's address in a conversation that awaits a verdict."""
+        conversation = self._table.judged(name)
+        return None if conversation is None else conversation.address
+
     def forget(self, peer_id: PeerId) -> None:
         """Ends conversations that would establish this peer."""
         for conversation in self._table:
@@ -133,6 +143,7 @@ class FirstContact:
         call = self._table.call(packets.conversation_untrusted(untrusted))
         if call is None or call.phase is not Phase.CALLING:
             return self._drop(Drop.UNEXPECTED)
+        call.was_answered = True
         call.ends_at_us = call.began_at_us + self._config.conversation_life_us
         message = packets.claim(
             call.id, cookie, self._own.boot, self._own.record, self._own.versions

@@ -22,6 +22,7 @@ import ssl
 from collections import Counter
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
 from enum import StrEnum
 from typing import Final, TypeAlias
 
@@ -30,10 +31,13 @@ import trio
 from hive.errors import ConfigError, HiveError, MalformedFrame, RemoteError, TransportError
 from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.transport.addresses import Address, format_address, subnet_of
-from hive.transport.contexts import ALPN_PREFIX, TlsContexts
+from hive.transport.contexts import ALPN_PREFIX, ALPN_TUNNEL, TlsContexts
 from hive.transport.frames import FrameStream, StreamPeer, seconds
+from hive.transport.packets import DATAGRAM_BYTES_MAX
 from hive.transport.ports import NodeBook, StreamHandler
+from hive.transport.proxy import Proxy, ProxyError
 from hive.transport.stream_config import StreamConfig
+from hive.transport.tunnels import KEEPALIVE_S
 from hive.transport.turnstile import Turnstile
 from hive.trust.tls import read_leaf_untrusted, verify_leaf
 from hive.wire.clock import SECOND_US
@@ -57,10 +61,24 @@ class StreamEnd(StrEnum):
 
 
 class TlsStreams:
-    """Dials and accepts; `ends` counts what went wrong with accepted streams."""
+    """Dials and accepts; `ends` counts what went wrong with accepted streams.
 
-    def __init__(self, config: StreamConfig, contexts: TlsContexts, book: NodeBook) -> None:
+    `on_tunnel` runs each accepted tunnel. Without it, tunnels are closed at once.
+    """
+
+    def __init__(
+        self,
+        config: StreamConfig,
+        contexts: TlsContexts,
+        book: NodeBook,
+        proxy: Proxy | None = None,
+        on_tunnel: StreamHandler | None = None,
+    ) -> None:
         self._config = config
+        self._proxy = proxy
+        self._on_tunnel = on_tunnel
+        self.proxy_error: ProxyError | None = None
+        """The proxy's last failure, unless a connection through it has succeeded since."""
         self._contexts = contexts
         self._book = book
         self._turnstile = Turnstile(config)
@@ -100,13 +118,35 @@ class TlsStreams:
             await self._await_acceptance(stream)
         return stream
 
-    async def _connect(self, address: Address, context: ssl.SSLContext) -> _Tls:
-        place = format_address(address)
+    async def dial_tunnel(self, address: Address, source: str | None = None) -> FrameStream:
+        """An unauthenticated stream for datagrams, from the local address `source` if given."""
+        tls = await self._connect(address, self._contexts.tunnel_client(), source)
+        return self._tunnel_stream(tls, address)
+
+    def is_proxied(self, host: str) -> bool:
+        """Whether connections to the host go through the proxy."""
+        return self._proxy is not None and self._proxy.is_used_for(host)
+
+    async def _open(self, address: Address, source: str | None) -> trio.SocketStream:
+        deadline_s = seconds(self._config.dial_deadline_us)
+        if self._proxy is not None and self._proxy.is_used_for(address[0]):
+            try:
+                transport = await self._proxy.connect(address, deadline_s)
+            except ProxyError as error:
+                self.proxy_error = error
+                raise
+            self.proxy_error = None
+            return transport
         try:
-            with trio.fail_after(seconds(self._config.dial_deadline_us)):
-                transport = await trio.open_tcp_stream(*address)
+            with trio.fail_after(deadline_s):
+                return await trio.open_tcp_stream(*address, local_address=source)
         except (OSError, trio.TooSlowError) as error:
-            raise TransportError(f"nothing is listening at {place}") from error
+            raise TransportError(f"nothing is listening at {format_address(address)}") from error
+
+    async def _connect(
+        self, address: Address, context: ssl.SSLContext, source: str | None = None
+    ) -> _Tls:
+        place, transport = format_address(address), await self._open(address, source)
         try:
             async with _closed_on_failure(transport):
                 return await self._handshake(transport, context, is_server=False)
@@ -176,7 +216,10 @@ class TlsStreams:
             return
         tls, peer = greeted
         try:
-            if peer is None:
+            if tls.selected_alpn_protocol() == ALPN_TUNNEL:
+                if self._on_tunnel is not None:
+                    await self._on_tunnel(self._tunnel_stream(tls, address))
+            elif peer is None:
                 await self._serve_anonymous(tls, address, handler)
             else:
                 await self._converse(FrameStream(tls, self._config, address, peer), handler)
@@ -241,9 +284,20 @@ class TlsStreams:
                 await tls.do_handshake()
         finally:
             _let_go(tls)
-        if not (tls.selected_alpn_protocol() or "").startswith(ALPN_PREFIX):
+        if not (tls.selected_alpn_protocol() or "").startswith((ALPN_PREFIX, ALPN_TUNNEL)):
             raise MalformedFrame("the peer has no protocol version in common with this node")
         return tls
+
+    def _tunnel_stream(self, tls: _Tls, address: Address) -> FrameStream:
+        """A stream whose frames are at most one datagram, and that ends after three keepalives
+        were missed."""
+        config = replace(
+            self._config,
+            frame_bytes_max=DATAGRAM_BYTES_MAX,
+            anonymous_frame_bytes_max=DATAGRAM_BYTES_MAX,
+            idle_deadline_us=3 * KEEPALIVE_S * SECOND_US,
+        )
+        return FrameStream(tls, config, address, None)
 
     def _limit_silence(self, transport: trio.SocketStream) -> None:
         """Has the kernel end a stream whose other end acknowledges nothing: a firewall on the way

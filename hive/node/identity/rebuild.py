@@ -10,6 +10,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import Final
@@ -177,7 +178,11 @@ class Rebuilder:
             return self._holds(issuer) or (federation is not None and self._fits(issuer))
 
         letter = node_search(self._keyring.signer(NODE))
-        reply, heard = trio.run(ask_for_renewal, addresses, letter, verifies, DEADLINE_S)
+        home = self._home
+        proxy = home.settings().outbound_proxy if federation else config.proxy_before_home()
+        reply, heard = trio.run(
+            partial(ask_for_renewal, proxy=proxy), addresses, letter, verifies, DEADLINE_S
+        )
         if reply is None:
             said = "; ".join(map(str, heard)) or "no peer is known"
             hint = NO_PEER_HINT if federation else f"{NO_PEER_HINT}. {_REJOIN}"

@@ -119,7 +119,12 @@ class Renewer:
         is_granted = partial(self.admits_successor, letter)
         chain = service.path_to(RecordId(letter.record_id)) if any(letter.record_id) else ()
         granted, errors = await ask_for_renewal(
-            node.org_peer_addresses(), letter, is_granted, chain=chain, on_evidence=node.admit
+            node.org_peer_addresses(),
+            letter,
+            is_granted,
+            chain=chain,
+            on_evidence=node.admit,
+            proxy=node.settings.outbound_proxy,
         )
         return granted, refusals + errors
 

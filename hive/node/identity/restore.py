@@ -112,7 +112,11 @@ async def _granted(node: Copy, letter: RenewalLetter, *, is_online: bool) -> Ren
         heard = [reply.refusal]
     elif is_online:
         granted, errors = await ask_for_renewal(
-            node.org_peer_addresses(), letter, node.admits, DEADLINE_S
+            node.org_peer_addresses(),
+            letter,
+            node.admits,
+            DEADLINE_S,
+            proxy=node.settings.outbound_proxy,
         )
         if granted is not None:
             return granted

@@ -14,6 +14,7 @@ from hive.custody.signer import CustodyUnavailable, Signer
 from hive.errors import HiveError, NotPermitted, StateError, TransportError
 from hive.federation.file import issuers_of, newest
 from hive.node import clocks, signing
+from hive.node.config import NodeConfig
 from hive.node.home import AGENT_PREFIX, NODE
 from hive.node.identity.agents import Agents
 from hive.node.identity.sessions import Sessions
@@ -47,6 +48,7 @@ Member: TypeAlias = NodeRecord | AgentRecord
 class Rotating(Protocol):
     """The parts of a node that a rotation needs."""
 
+    settings: NodeConfig
     peer: Peer
     store: LmdbStore
     issuer_service: IssuerService
@@ -89,7 +91,9 @@ async def signed_by_issuer(
         letter = await signing.in_thread(_letter, record, key)
         ended = subject if isinstance(record, RevocationRecord) else None
         admits = partial(_admits, node, ended)
-        reply, errors = await ask_for_renewal(node.org_peer_addresses(), letter, admits)
+        reply, errors = await ask_for_renewal(
+            node.org_peer_addresses(), letter, admits, proxy=node.settings.outbound_proxy
+        )
         if reply is not None:
             return reply
         heard += errors

@@ -22,6 +22,7 @@ from hive.node.issuer.messages import (
 from hive.protocol.policy.vouching import UPGRADE_REQUIRED
 from hive.transport.addresses import parse_seed
 from hive.transport.contexts import TlsContexts
+from hive.transport.proxy import Proxy, ProxyError
 from hive.transport.stream_config import StreamConfig
 from hive.transport.streams import TlsStreams
 from hive.trust.envelope import parse_untrusted
@@ -40,9 +41,11 @@ class _EmptyTrust:
         return ()
 
 
-async def exchange(address: str, payload: bytes, deadline_s: float = DEADLINE_S) -> bytes:
+async def exchange(
+    address: str, payload: bytes, deadline_s: float = DEADLINE_S, *, proxy: Proxy | None = None
+) -> bytes:
     """Sends one frame to an unauthenticated server and returns its untrusted answer."""
-    streams = TlsStreams(StreamConfig(), TlsContexts(None, ()), _EmptyTrust())
+    streams = TlsStreams(StreamConfig(), TlsContexts(None, ()), _EmptyTrust(), proxy)
     try:
         with trio.fail_after(deadline_s):
             stream = await streams.dial_unsafe_for_enrolment(parse_seed(address))
@@ -54,6 +57,8 @@ async def exchange(address: str, payload: bytes, deadline_s: float = DEADLINE_S)
                     await stream.abort()
     except trio.TooSlowError:
         raise TransportError(f"{address}: timed out") from None
+    except ProxyError:
+        raise
     except HiveError as error:
         raise TransportError(f"{address}: {error}") from None
     if not untrusted:
@@ -69,6 +74,7 @@ async def ask_for_renewal(
     *,
     chain: Sequence[bytes] = (),
     on_evidence: Callable[[Sequence[bytes]], Awaitable[object]] | None = None,
+    proxy: Proxy | None = None,
 ) -> tuple[RenewalReply | None, list[HiveError]]:
     """Asks each address in turn. Returns the first valid reply, and the errors before it.
 
@@ -79,12 +85,12 @@ async def ask_for_renewal(
     heard: list[HiveError] = []
     for address in addresses:
         try:
-            untrusted = await exchange(address, letter.to_body(), deadline_s)
+            untrusted = await exchange(address, letter.to_body(), deadline_s, proxy=proxy)
             reply = RenewalReply.from_body_untrusted(untrusted)
             lacks_chain = chain and reply.refusal.startswith(UNKNOWN_RECORD)
             if lacks_chain or reply.refusal.startswith(UPGRADE_REQUIRED):
                 retry = RenewalWithChain(letter.to_body(), tuple(chain))
-                untrusted = await exchange(address, retry.to_body(), deadline_s)
+                untrusted = await exchange(address, retry.to_body(), deadline_s, proxy=proxy)
                 reply = RenewalReply.from_body_untrusted(untrusted)
         except (TransportError, MalformedFrame) as error:
             heard.append(error)
@@ -104,9 +110,13 @@ def not_granted_error(what: str, heard: Sequence[HiveError]) -> HiveError:
     if refusals:
         hint = refusals[0].hint or "contact the operator of your organisation's issuer"
         return NotPermitted(said, hint=hint)
-    return TransportError(
-        said, hint="the node with your organisation's issuer key must be up and reachable"
-    )
+    hint = "the node with your organisation's issuer key must be up and reachable"
+    return TransportError(said, hint=proxy_hint(heard) or hint)
+
+
+def proxy_hint(errors: Sequence[HiveError]) -> str:
+    """The hint of the first error that the proxy caused, if any."""
+    return next((each.hint for each in errors if isinstance(each, ProxyError)), "")
 
 
 def _grants(reply: RenewalReply, letter: RenewalLetter | RotationLetter) -> bool:

@@ -24,6 +24,7 @@ from hive.errors import ConfigError, MalformedFrame, NotPermitted, StateError, T
 from hive.federation.file import remedy_of
 from hive.federation.invites import ORG, WRITER, read_token
 from hive.node import clocks
+from hive.node.config import proxy_before_home
 from hive.node.home import (
     AGENT_PREFIX,
     DATAGRAM,
@@ -37,10 +38,11 @@ from hive.node.home import (
     make_pair,
     settle,
 )
-from hive.node.issuer.client import exchange
+from hive.node.issuer.client import exchange, proxy_hint
 from hive.node.issuer.messages import EnrolmentLetter, EnrolmentReply
 from hive.node.placement import CELL, ZONE, require_place
 from hive.protocol.policy.vouching import ENFORCES_POLICIES, READS_NEW_FORMATS
+from hive.transport.proxy import Proxy
 from hive.trust.armour import armour
 from hive.trust.capability import ISSUE_AGENT, without_assertions
 from hive.trust.envelope import Signed, parse_untrusted
@@ -81,12 +83,13 @@ def join(
     region: str = "",
     agent_name: str = "",
     custody: str = "",
+    proxy: str = "",
 ) -> Made:
     """Creates a home and enrols its node with the invite.
 
     The invite's name overrides `name`. If neither the invite nor `cell` names a cell, the inviter
     chooses one that has room. With an invite made by `--writer`, or an `agent_name`, the node
-    issues its first agent.
+    issues its first agent. `proxy` is used for the request and saved as the node's setting.
     """
     invite = read_node_invite(invite_text)
     name = invite.name or name
@@ -94,6 +97,7 @@ def join(
         agent_name = agent_name or re.sub("[./]", "-", name[:51]) + "-agent"
     _require_fitting(invite, name, NodePlace(region, zone, cell), agent_name)
     settings = first_settings(name, agent_name, listen, advertise, invite.addresses)
+    settings, via = replace(settings, proxy=proxy), proxy_before_home(proxy)
     if custody and not agent_name:
         hint = "omit --custody, or ask for an invite made with --writer"
         raise ConfigError("this node joins without an agent, and its own key is a file", hint=hint)
@@ -103,7 +107,7 @@ def join(
     if agent_name:
         keyring.ensure(AGENT_PREFIX + agent_name, custody)
     request = _node_request(invite, keyring, name, zone, cell)
-    records, federation, leaf = trio.run(enrol, path / LETTER_FILE, invite, request)
+    records, federation, leaf = trio.run(enrol, path / LETTER_FILE, invite, request, via)
     node = cast("Signed[NodeRecord]", parse_untrusted(records[-1]))
     made, prefixes = node.record, tuple[str, ...]()
     if agent_name:
@@ -171,13 +175,14 @@ def _require_fitting(invite: Invite, name: str, place: NodePlace, agent_name: st
 
 
 async def enrol(
-    letter: Path, invite: Invite, request: EnrolmentRequest
+    letter: Path, invite: Invite, request: EnrolmentRequest, proxy: Proxy | None = None
 ) -> tuple[tuple[bytes, ...], FederationId, bytes]:
     """Redeems the invite. Returns the verified records, the federation and the TLS certificate.
 
     The request stays in the file `letter` until the caller removes it.
     """
-    reply = await ask_inviter(invite.addresses, EnrolmentLetter(_letter(letter, invite, request)))
+    message = EnrolmentLetter(_letter(letter, invite, request))
+    reply = await ask_inviter(invite.addresses, message, proxy)
     records, federation = _verified(invite, _opened(invite, reply))
     return records, federation, reply.leaf
 
@@ -231,18 +236,23 @@ def _node_request(
     )
 
 
-async def ask_inviter(addresses: Sequence[str], message: Record) -> EnrolmentReply:
+async def ask_inviter(
+    addresses: Sequence[str], message: Record, proxy: Proxy | None = None
+) -> EnrolmentReply:
     """Sends a message to the first of an invite's addresses that answers."""
     failures = []
     for address in addresses:
         try:
-            untrusted = await exchange(address, message.to_body())
+            untrusted = await exchange(address, message.to_body(), proxy=proxy)
             return EnrolmentReply.from_body_untrusted(untrusted)
         except (TransportError, MalformedFrame) as error:
-            failures.append(str(error))
+            failures.append(error)
+    hint = "check that the inviting node is running (`hive up`) and reachable from this machine"
+    if proxy is None:
+        hint += "; if this network requires a proxy, pass --proxy"
+    reasons = "; ".join(dict.fromkeys(map(str, failures)))
     raise TransportError(
-        f"none of the invite's addresses responded ({'; '.join(failures)})",
-        hint="check that the inviting node is running (`hive up`) and reachable from this machine",
+        f"none of the invite's addresses responded ({reasons})", hint=proxy_hint(failures) or hint
     )
 
 

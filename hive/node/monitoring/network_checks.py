@@ -1,12 +1,14 @@
-"""Doctor checks for isolation, version mismatches, full cells and unsuitable LAN settings."""
+"""Doctor checks for isolation, blocked UDP, the proxy, versions, full cells and LAN settings."""
 
 from __future__ import annotations
 
+from collections import Counter
 from ipaddress import ip_address
 from typing import Final
 
 from hive.node import clocks
 from hive.node.logs import UPGRADE_HINT, described
+from hive.node.network.fallback import UDP
 from hive.node.network.reachability import isolation
 from hive.node.node import Node
 from hive.node.views import View
@@ -19,8 +21,66 @@ ADDRESSES_SHOWN_MAX: Final = 4
 
 def findings(node: Node) -> list[View]:
     """All findings about the network, in no particular order."""
-    checks = _alone, _unresolved, _apart, _crowded, _exposed, _small_buffer
+    checks = (
+        _alone,
+        _udp_blocked,
+        _proxy_failed,
+        _unresolved,
+        _apart,
+        _crowded,
+        _exposed,
+        _small_buffer,
+    )
     return [finding for check in checks for finding in check(node)]
+
+
+def paths(node: Node) -> dict[str, int]:
+    """How many live peers are reached by each path: `udp`, `tcp` or `proxy`."""
+    return dict(sorted(Counter(path for _, path in _live_paths(node)).items()))
+
+
+def _live_paths(node: Node) -> list[tuple[str, str]]:
+    """The name and path of each live peer."""
+    known = node.peer.handshakes.known.items()
+    live = [each for _, each in known if each.is_reached and not each.is_dead]
+    return [(each.chain.name, node.listener.path_of(each.peer)) for each in live]
+
+
+def _udp_blocked(node: Node) -> list[View]:
+    tunnelled = [f"{name} by {path}" for name, path in _live_paths(node) if path not in (UDP, "")]
+    if not tunnelled:
+        return []
+    return [
+        {
+            "code": "tcp_fallback",
+            "step": 0,
+            "severity": "info",
+            "cause": "UDP does not reach some peers, so this node uses TCP for all their traffic.",
+            "remedy": (
+                "None is needed. If UDP is allowed on the nodes' ports, they return to it by "
+                "themselves, and each saves one connection per peer."
+            ),
+            "detail": f"{len(tunnelled)} in all: {', '.join(tunnelled[:ADDRESSES_SHOWN_MAX])}",
+        }
+    ]
+
+
+def _proxy_failed(node: Node) -> list[View]:
+    if (error := node.listener.streams.proxy_error) is None:
+        return []
+    return [
+        {
+            "code": "proxy_failed",
+            "step": 0,
+            "severity": "warning",
+            "cause": "The last connection through the proxy failed.",
+            "remedy": (
+                f"{error.hint[0].upper()}{error.hint[1:]}. Restart the node if you change `proxy` "
+                "or `no_proxy` in config.toml."
+            ),
+            "detail": str(error),
+        }
+    ]
 
 
 def _alone(node: Node) -> list[View]:
@@ -35,10 +95,14 @@ def _alone(node: Node) -> list[View]:
         return []
     remedy = (
         "Check the network and firewalls, and that the other nodes are running. If their "
-        "addresses changed, set `bootstrap` in config.toml or run `hive up --bootstrap HOST:PORT`."
+        "addresses changed, set `bootstrap` in config.toml or run `hive up --bootstrap HOST:PORT`. "
+        "Where UDP is blocked, both nodes need a version that falls back to TCP. If this network "
+        "requires a proxy, set `proxy`."
     )
     hosts = [each.rpartition(":")[0].strip("[]") for each in greeted]
-    if reason := isolation(node.settings.hosts, list(filter(is_numeric, hosts)) or hosts):
+    hosts = list(filter(is_numeric, hosts)) or hosts
+    is_proxied = any(map(node.listener.streams.is_proxied, hosts))
+    if not is_proxied and (reason := isolation(node.settings.hosts, hosts)):
         remedy = (
             f"The node cannot send to these addresses, because {reason}. Change `listen` in "
             "config.toml, for example to 0.0.0.0 for IPv4 or :: for IPv6, and restart it."

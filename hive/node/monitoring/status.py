@@ -198,6 +198,7 @@ def peers(node: Node) -> list[View]:
                 "region": known.chain.region,
                 "state": state_of(node, peer),
                 "address": format_address((known.endpoint.host, known.endpoint.port)),
+                "path": node.listener.path_of(peer),
                 "version": known.version,
                 "stream": peer in node.peer.core.connected,
                 "health_permille": budgets.health(peer),
@@ -223,6 +224,8 @@ def metrics(node: Node) -> View:
     if node.driver.datagrams is not None:
         drops = node.driver.datagrams.machine.drops
         found["datagram_drops"] = {reason.value: count for reason, count in drops.items()}
+    if (datagrams := node.listener.datagrams) is not None:
+        found["tunnel_drops"] = dict(datagrams.tunnels.drops)
     found["stream_ends"] = {end.value: count for end, count in node.listener.streams.ends.items()}
     return found
 
@@ -247,7 +250,8 @@ def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
     refuses = any(
         each["severity"] == "error" and each["code"] != "inconsistent" for each in findings
     )
-    return {"refuses_writes": refuses, "findings": findings}
+    report = {"refuses_writes": refuses, "findings": findings}
+    return {**report, "paths": paths} if (paths := network_checks.paths(node)) else report
 
 
 def _finding(severity: str, reason: Reason, detail: str) -> View:

@@ -103,20 +103,28 @@ class Datagrams:
                     self._post(
                         ev.Greeted(
                             effect.conversation,
-                            ev.Endpoint(*effect.address),
+                            self._endpoint(effect.address),
                             effect.untrusted_records,
                             effect.is_called,
                         )
                     )
                 case wire.PeerReached():
-                    self._post(
-                        ev.Reached(effect.peer_id, ev.Endpoint(*effect.address), effect.version)
-                    )
+                    self._reached(effect)
                 case wire.PeerUnreachable():
-                    self._post(ev.Unreachable(effect.peer_id, ev.Endpoint(*effect.address)))
+                    self._unreachable(effect)
                 case wire.VersionsApart():
                     self.apart = effect
                     self.on_version_mismatch(effect)
+
+    def _endpoint(self, address: Address) -> ev.Endpoint:
+        """The protocol's name for one of the machine's addresses."""
+        return ev.Endpoint(*address)
+
+    def _reached(self, reached: wire.PeerReached) -> None:
+        self._post(ev.Reached(reached.peer_id, self._endpoint(reached.address), reached.version))
+
+    def _unreachable(self, failed: wire.PeerUnreachable) -> None:
+        self._post(ev.Unreachable(failed.peer_id, self._endpoint(failed.address)))
 
     def handle_datagram(self, address: Address, untrusted: bytes, now: Now) -> Address | None:
         """Handles one datagram. Returns the sender's address if it proved reachable."""

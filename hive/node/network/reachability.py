@@ -44,5 +44,11 @@ def isolation(listen_hosts: Sequence[str], peer_hosts: Sequence[str]) -> str:
     return f"it listens only on IPv{ip_address(listen_hosts[0]).version}"
 
 
+def source_for(listen_hosts: Sequence[str], peer_host: str) -> str | None:
+    """The address that datagrams to a peer leave from, or None if the kernel chooses it."""
+    fitting = [own for own in listen_hosts if (":" in own) == (":" in peer_host)]
+    return fitting[0] if len(fitting) == 1 and not ip_address(fitting[0]).is_unspecified else None
+
+
 def _is_local(host: str) -> bool:
     return not bind_failure((host, 0)) if is_numeric(host) else host == "localhost"

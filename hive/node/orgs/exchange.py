@@ -31,6 +31,7 @@ from hive.node.orgs.messages import (
 )
 from hive.protocol.peer import Peer
 from hive.transport.addresses import format_address
+from hive.transport.proxy import Proxy
 from hive.trust.chain import Chain
 from hive.trust.departures import Departure, departures
 from hive.trust.envelope import parse_untrusted
@@ -57,8 +58,14 @@ class RequestExchange:
     """Sends and answers messages about requests. `key` returns the node's current signing key."""
 
     def __init__(
-        self, peer: Peer, ledger: RequestLedger, key: Callable[[], Signer], log: Log
+        self,
+        peer: Peer,
+        ledger: RequestLedger,
+        key: Callable[[], Signer],
+        log: Log,
+        proxy: Proxy | None = None,
     ) -> None:
+        self._proxy = proxy
         self._peer, self.ledger, self._key, self._log = peer, ledger, key, log
 
     async def answer(self, untrusted: bytes) -> bytes:
@@ -153,7 +160,7 @@ class RequestExchange:
         if own is not None:
             *parents, node = asked.chain
             asked = replace(asked, chain=(*dict.fromkeys((*parents, *self._proof(own))), node))
-        reply = await exchange(address, asked.to_body())
+        reply = await exchange(address, asked.to_body(), proxy=self._proxy)
         if label_of_untrusted(reply) != Departed.LABEL:
             return False
         is_valid = await self._admit(Departed.from_body_untrusted(reply).records) is not None
@@ -163,10 +170,11 @@ class RequestExchange:
         """One node's pending requests, or the request as it stands after a vote."""
         asked = self._signed(vote.to_body() if vote else b"")
         try:
-            reply = MemberMessage.from_body_untrusted(await exchange(address, asked.to_body()))
+            untrusted = await exchange(address, asked.to_body(), proxy=self._proxy)
+            reply = MemberMessage.from_body_untrusted(untrusted)
         except TransportError as error:
             hint = "check that the node is running, upgraded and in this federation; then retry"
-            raise TransportError(str(error), hint=hint) from None
+            raise TransportError(str(error), hint=error.hint or hint) from None
         sponsor = await self._sender(reply, asked.signature)
         listing = Listing.from_body_untrusted(reply.body)
         if listing.refusal:

@@ -22,7 +22,7 @@ from hive.federation.file import founded_of, issuer_for
 from hive.federation.invites import JoinAnswer, JoinRequest, OrgInvite
 from hive.federation.requests import APPROVED, PENDING, org_fingerprint
 from hive.node import clocks
-from hive.node.config import NodeConfig
+from hive.node.config import NodeConfig, proxy_before_home
 from hive.node.first_node import settle_first_node
 from hive.node.home import AGENT_PREFIX, Home, Made, require_org
 from hive.node.issuer.enrolment import ask_inviter, joining_keyring
@@ -57,6 +57,7 @@ class OrgJoin:
         if not is_keyring(Home(path).keys):  # a request outlives its invite
             require_unexpired(invite.not_after_ms, now_ms())
         self._path, self._invite, self._settings, self._place = path, invite, settings, place
+        self._proxy = proxy_before_home(settings.proxy)
         require_ready(custody)
         self._keyring = joining_keyring(Home(path), passphrase)
         make_keys(self._keyring, clocks.entropy, custody)
@@ -81,7 +82,7 @@ class OrgJoin:
         secret, nonce = self._invite.secret, clocks.entropy(NONCE_BYTES)
         message = JoinMessage(seal_message(secret, TO_INVITER, self.request.to_body(), nonce))
         sent_ms = now_ms()
-        sealed = (await ask_inviter(self._invite.addresses, message)).sealed
+        sealed = (await ask_inviter(self._invite.addresses, message, self._proxy)).sealed
         if not sealed:
             raise NotPermitted("the invite is unknown, withdrawn or replaced", hint=_INVITE_AGAIN)
         answer = JoinAnswer.from_body_untrusted(

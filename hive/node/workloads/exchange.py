@@ -23,6 +23,7 @@ from hive.node.workloads.messages import RuleSet, WorkloadReply, WorkloadRequest
 from hive.node.workloads.rule_store import RuleStore
 from hive.node.workloads.rules import Rule
 from hive.protocol.core import OwnNode
+from hive.transport.proxy import Proxy
 from hive.trust.keys import SEED_BYTES, SIGNATURE_BYTES, verify
 from hive.trust.records import NodeRecord
 from hive.trust.sealing import KEY_BYTES, NONCE_BYTES, DatagramKey, open_box, seal
@@ -45,10 +46,12 @@ class WorkloadExchange:
         records: Records,
         addresses: Callable[[], Sequence[str]],
         issue: Callable[[Rule, str], Awaitable[RecordId]],
+        proxy: Proxy | None = None,
     ) -> None:
         """`issue` gives the record of a subject's agent, and creates the agent if necessary."""
         self._rules, self._own, self._signers, self._issuer = rules, own, signers, issuer
         self._records, self._addresses, self._issue = records, addresses, issue
+        self._proxy = proxy
         self._issuer_address = ""
 
     async def sync(self) -> None:
@@ -86,7 +89,7 @@ class WorkloadExchange:
         fields = self._own.record, secret.public, self._rules.version, rule, subject
         request = WorkloadRequest(*fields, _UNSIGNED)
         request = replace(request, signature=self._sign(request.LABEL, request.subject()))
-        untrusted = await exchange(address, request.to_body(), DEADLINE_S)
+        untrusted = await exchange(address, request.to_body(), DEADLINE_S, proxy=self._proxy)
         reply = WorkloadReply.from_body_untrusted(untrusted)
         if not self._is_from_own_org(reply, reply.subject(request)):
             raise NotPermitted(f"{address}: not a valid node of this organisation")

@@ -28,6 +28,7 @@ from hive.node.workloads.rules import Rule
 from hive.protocol.core import OwnNode
 from hive.protocol.limits.bounded import BoundedMap
 from hive.store.lmdb.store import LmdbStore
+from hive.transport.proxy import Proxy
 from hive.wire.ids import Inception
 
 if TYPE_CHECKING:
@@ -67,6 +68,7 @@ class Workloads:
         org_addresses: Callable[[], Sequence[str]],
         spawn: Callable[..., None],
         log: Log,
+        proxy: Proxy | None = None,
     ) -> None:
         self._home, self._store, self._spawn, self._log = home, store, spawn, log
         self.rules = RuleStore(store, keyring, signers, issuer)
@@ -74,7 +76,14 @@ class Workloads:
             self.rules, agents, issuer, admit, lambda *asked: self.exchange.ask_issuer(*asked), log
         )
         self.exchange: WorkloadExchange = WorkloadExchange(
-            self.rules, own, signers, issuer, records, org_addresses, self.enrolment.record_of
+            self.rules,
+            own,
+            signers,
+            issuer,
+            records,
+            org_addresses,
+            self.enrolment.record_of,
+            proxy,
         )
         self._key_sets: dict[str, KeySet] = {}
         self._verified: BoundedMap[bytes, tuple[int, Workload]] = BoundedMap(CACHED_COUNT_MAX)

@@ -480,7 +480,7 @@ class Handshakes:
             return known
         self._wanted[peer] = MonotonicUs(now.monotonic_us + self._config.introduce_timeout_us)
         self._arm(now)
-        return [Dial(Endpoint(address.host, address.udp_port))]
+        return [Dial(Endpoint(address.host, address.udp_port), address.tls_port)]
 
     def should_relocate(self, peer: PeerId, now: Now) -> bool:
         """Whether to ask others for the address of a contact that only they can reach."""
