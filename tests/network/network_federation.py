@@ -152,11 +152,11 @@ class Federation:
         )
         return host
 
-    def invited(self, org: str, name: str) -> Host:
+    def invited(self, org: str, name: str, **options: str) -> Host:
         """One more node of an organisation, enrolled over the network by nothing but an invite."""
         host = self._host(name)
         invite = self[f"{org}-1"].call("invite", name=name, region=host.place.region)["invite"]
-        words = {"invite_text": invite, "listen": f"{host.place.address}:{PORT}"}
+        words = {"invite_text": invite, "listen": f"{host.place.address}:{PORT}"} | options
         job = self.launcher.start(host.home, namespace=self._space(host), join=words)
         assert job.wait() == 0
         return host

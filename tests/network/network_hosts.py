@@ -142,6 +142,11 @@ class Network:
         self.cut(some, others)
         self.cut(others, some)
 
+    def block_udp(self, hosts: Sequence[Place]) -> None:
+        """Drops all UDP to and from exactly these hosts."""
+        self.weather.udp_blocked = [each.number for each in hosts]
+        self.blow()
+
     def forget_streams(self) -> None:
         """Of TCP connections that are open now nothing arrives any more, as behind a firewall that
         restarted; neither end is told."""

@@ -42,6 +42,8 @@ class Weather:
     reorder_permille: int = 0
     cuts: list[list[int]] = field(default_factory=list)
     """Directed pairs of hosts between which nothing arrives."""
+    udp_blocked: list[int] = field(default_factory=list)
+    """Hosts that can neither send nor receive UDP."""
 
 
 @dataclass(slots=True)
@@ -136,6 +138,9 @@ class Link:
         if target is None or target == source:
             self.counts["nowhere"] += 1
             return
+        if protocol_of(packet) == UDP and {source, target} & set(self._weather.udp_blocked):
+            self.counts["udp_blocked"] += 1
+            return
         self._measure(packet)
         if self._is_forgotten(packet):
             self.counts["forgotten"] += 1
@@ -158,8 +163,7 @@ class Link:
 
     def _measure(self, packet: bytes) -> None:
         """The largest datagram, and fragments: nothing of ours should ever need them."""
-        is_v4 = packet[0] >> 4 == 4
-        protocol = packet[9] if is_v4 else packet[6]
+        is_v4, protocol = packet[0] >> 4 == 4, protocol_of(packet)
         if protocol == UDP:
             length = len(packet) - (28 if is_v4 else 48)
             self.counts["udp_bytes_max"] = max(self.counts["udp_bytes_max"], length)
@@ -230,6 +234,10 @@ class Link:
 def packed(text: str) -> bytes:
     """An address as it stands in a packet."""
     return ipaddress.ip_address(text).packed
+
+
+def protocol_of(packet: bytes) -> int:
+    return packet[9] if packet[0] >> 4 == 4 else packet[6]
 
 
 def target_of(packet: bytes) -> bytes:
