@@ -319,7 +319,7 @@ async def join_agent(node: Node, invite_text: str, custody: str = "") -> AgentRe
     _require_fitting(node, invite)
     request = await signing.in_thread(_request, node, invite, custody)
     letter = node.home.path / f"{AGENT_PREFIX}{invite.name}.letter"
-    records, _, _ = await enrol(letter, invite, request)
+    records, _, _ = await enrol(letter, invite, request, node.settings.outbound_proxy)
     node.signers.refresh()
     trust = node.trust
     fresh = [each for each in records if trust.signed(parse_untrusted(each).id) is None]
