@@ -14,6 +14,7 @@ from hive.protocol.aggregates.asker import AggregateAsker
 from hive.protocol.aggregates.holder import AggregateHolder
 from hive.protocol.attestation.fork_proofs import ForkProofs
 from hive.protocol.attestation.freshness_gossip import FreshnessGossip
+from hive.protocol.attestation.head_pages import HeadPages
 from hive.protocol.attestation.private_writes import may_write_stale
 from hive.protocol.attestation.record_sync import RecordSync
 from hive.protocol.authoring import Authoring
@@ -107,6 +108,7 @@ class Assembly:
             self._neighbours,
             self.replication,
             self.record_sync,
+            self.head_pages,
             self.freshness_gossip,
             self.fork_proofs,
             self.authoring,
@@ -183,6 +185,7 @@ class Assembly:
         if ports.trust is None:
             core.trust.use_store(RecordArchive(core.reader), core.custody.holds, retention.dropped)
         self.write_queue = WriteQueue(core, config.expiry, retention)
+        self.head_pages = HeadPages(core, self.write_queue)
         self.fork_proofs = ForkProofs(core, self.write_queue)
         self.freshness_gossip = FreshnessGossip(
             core, admit=lambda envelope, now: self.record_sync.admit((envelope,), None, now)

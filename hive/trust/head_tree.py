@@ -152,6 +152,10 @@ class PagedHeads:
         """The numbers of the pages that are not here."""
         return [number for number in range(self.root.page_count) if number not in self._pages]
 
+    def page(self, number: int) -> HeadPage | None:
+        """A page by its number, if it is here."""
+        return self._pages.get(number)
+
     def add(self, untrusted: HeadPage) -> bool:
         """Verifies and keeps a page. Returns False if it does not belong to the root."""
         if untrusted.root != self.root or not untrusted.is_valid():
