@@ -11,7 +11,7 @@ from typing import Final
 
 import click
 
-from hive.errors import StateError
+from hive.errors import StateError, StoreError
 
 from .flags import warn_ignored
 from .session import Session
@@ -56,5 +56,11 @@ def plain_backup(session: Session, backup: Path, descriptor: int | None) -> Iter
     passphrase = session.secret(descriptor, "Backup passphrase")
     with staging(session.home) as plain:
         plain.mkdir(mode=0o700)
-        decrypt(backup / ENCRYPTED_FILE, plain, passphrase)
+        try:
+            decrypt(backup / ENCRYPTED_FILE, plain, passphrase)
+        except OSError as error:
+            raise StoreError(
+                f"{backup} cannot be decrypted into {session.home}: {error.strerror}",
+                hint="the home needs room for two copies of the store; nothing was changed",
+            ) from None
         yield plain

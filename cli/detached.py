@@ -1,11 +1,13 @@
-"""A node in a process of its own, started and waited for by `hive up --detach`."""
+"""A node in a process of its own, started by `hive up --detach` and stopped by `hive down`."""
 
 from __future__ import annotations
 
+import fcntl
 import json
 import os
 import subprocess
 import sys
+import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -19,6 +21,7 @@ if TYPE_CHECKING:
     from hive.custody.passphrase import Passphrase
 
 _LOG_BYTES_SHOWN = 4_096
+_POLL_S = 0.05
 
 
 def start(
@@ -109,3 +112,26 @@ def _failure(code: int, log: Path, began: int) -> Failure:
     hints = [line.removeprefix("hint: ") for line in lines if line.startswith("hint: ")]
     why = errors[-1] if errors else f"it exited with code {code}"
     return _not_started(why, hints[-1] if hints else f"see {log}", code if code > 0 else FAILED)
+
+
+def stop_node(session: Session, within: float) -> None:
+    """Returns when the node has closed its store."""
+    session.call_node("stop", within)
+    lock = session.home / "store" / "hive.lock"
+    for _ in range(int(within / _POLL_S) + 1):
+        if _is_free(lock):
+            return
+        time.sleep(_POLL_S)
+    raise StateError(f"the node did not stop within {within} s", hint="see node.log in its home")
+
+
+def _is_free(lock: Path) -> bool:
+    """Whether no process holds the store."""
+    try:
+        with lock.open("rb") as file:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except FileNotFoundError:
+        return True
+    except OSError:
+        return False
+    return True

@@ -104,11 +104,11 @@ def finish(
             f"Note: the node advertises {kept.advertise} but listens only on {kept.listen}. "
             f'Unless you forward the port, set listen = "0.0.0.0" in {path}.'
         )
-    started = _start(session, passphrase) if is_up else {}
+    started = start_node(session, passphrase) if is_up else {}
     emit_made(session, made, has_peers=bool(kept.bootstrap), **more, **started)
 
 
-def _start(session: Session, passphrase: Passphrase | None) -> dict[str, Any]:
+def start_node(session: Session, passphrase: Passphrase | None) -> dict[str, Any]:
     """Starts the node, and waits until it has the freshness statements that writes need."""
     from .detached import start
 

@@ -59,6 +59,8 @@ def backup(
 
 
 def _back_up(session: Session, directory: Path, allow_damage: bool) -> dict[str, Any]:
+    from hive.node.home import Home
+
     marks = marks_file(session.home)
     # Read first, so that the store's copy has every memory that the marks name.
     imported = marks.read_bytes() if system.exists(marks) else b""
@@ -66,4 +68,6 @@ def _back_up(session: Session, directory: Path, allow_damage: bool) -> dict[str,
     done = session.call("backup", path=str(directory.absolute()), **options)
     shutil.copyfile(session.home / "config.toml", directory / "config.toml")
     (directory / marks.name).write_bytes(imported)
+    for each in Home(session.home).originals:
+        shutil.copyfile(each, directory / each.name)
     return done

@@ -14,6 +14,7 @@ from hive.errors import DeltaTooLarge, StateError
 
 from ..command import command
 from ..files import write_once
+from ..flags import refuse_flags
 from ..inputs import DELTA_ID, NAMESPACE, NEW_FILE
 from ..partial_writes import reporting_progress
 from ..session import Session
@@ -40,6 +41,11 @@ _BELOW_SHOWN = 5
     type=click.Choice(["bundle", "jsonl"]),
     help="[default: jsonl for a .jsonl or .ndjson file, otherwise bundle]",
 )
+@click.option(
+    "--originals",
+    is_flag=True,
+    help="Export what `hive join --move` brought here, as it was first signed.",
+)
 def export(
     session: Session,
     ids: tuple[str, ...],
@@ -47,6 +53,7 @@ def export(
     lineage: str | None,
     output: Path,
     format: str | None = None,
+    originals: bool = False,
 ) -> None:
     """Export memories as a signed bundle for `hive verify`, or as plain JSON Lines.
 
@@ -59,6 +66,10 @@ def export(
     An export is made with the operator's rights: a policy's read rules, which bind agents, do not
     limit it. For what one agent can read, use `hive list --agent NAME --json`.
     """
+    if originals:
+        refuse_flags("with --originals", "--namespace", "--lineage", "--format")
+        _export_originals(session, ids, output)
+        return
     if format == "jsonl" or (not format and output.suffix.lower() in (".jsonl", ".ndjson")):
         if lineage or (ids and namespace):
             raise click.UsageError("JSON Lines takes either ids or --namespace, and no --lineage")
@@ -101,6 +112,20 @@ def export(
     _say_scope(session, namespace, below, bound)
     if damaged := sum(part["damaged"] for part in made):
         session.say(f"Skipped {damaged} memories that are corrupted on disk. See `hive doctor`.")
+
+
+def _export_originals(session: Session, ids: Sequence[str], output: Path) -> None:
+    with session.client() as client:
+        part = client.call("originals_bundle", ids=list(ids))
+        if part["next"] and str(output) == "-":
+            hint = "write to files instead: `-o FILE`"
+            raise DeltaTooLarge("the export may not fit in one bundle", hint=hint)
+        made = [_written(output, part, int(bool(part["next"])))]
+        while part["next"]:
+            part = client.call("originals_bundle", ids=list(ids), part=part["next"])
+            made += [_written(output, part, len(made) + 1)] if part["count"] else []
+    lines = (f"{each['file']}: {each['count']} originals, {each['bytes']:,} bytes" for each in made)
+    session.emit({"parts": made}, "\n".join(lines))
 
 
 def _export_lines(

@@ -5,25 +5,27 @@ from __future__ import annotations
 import codecs
 import os
 import re
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import click
 
-from hive.errors import ConfigError, MalformedFrame
+from hive.errors import ConfigError, MalformedFrame, StateError
 
 from ..command import HiveCommand, command
 from ..custody import CUSTODY
-from ..flags import typed_flags, warn_ignored
-from ..inputs import CELL, INVITE_BYTES_MAX, NAME, read_file_bounded
+from ..flags import refuse_flags, typed_flags, warn_ignored
+from ..inputs import CELL, INVITE_BYTES_MAX, NAME, NAMESPACE, read_file_bounded
 from ..new_node import ADVERTISE, LISTEN, UP, check_listen, finish
 from ..output import unbroken
 from ..session import Session
 
 if TYPE_CHECKING:
     from hive.custody.passphrase import Passphrase
-    from hive.federation.invites import OrgInvite
+    from hive.federation.invites import JoinAnswer, OrgInvite
+    from hive.node.home import Made
     from hive.node.orgs.joining import OrgJoin
 
 
@@ -41,6 +43,21 @@ _NODE_FLAGS: Final = (
     "--proxy",
     "--up",
 )
+
+
+class _NewNode(NamedTuple):
+    """The options that describe the joining node."""
+
+    name: str | None
+    agent: str | None
+    region: str | None
+    zone: str
+    cell: str | None
+    listen: str
+    advertise: str
+    custody: str
+    proxy: str
+    no_wait: bool
 
 
 class _JoinCommand(HiveCommand):
@@ -80,6 +97,16 @@ class _JoinCommand(HiveCommand):
 @click.option(
     "--no-wait", is_flag=True, help="Exit if an organisation is not approved yet; run again later."
 )
+@click.option(
+    "--move", is_flag=True, help="Turn this personal home into the new node, memories included."
+)
+@click.option(
+    "--into",
+    type=NAMESPACE,
+    help="With --move: the namespace that receives them.  [default: the invite's, or ORG/NODE]",
+)
+@click.option("--dry-run", is_flag=True, help="With --move: show the plan and change nothing.")
+@click.option("--yes", is_flag=True, help="With --move: do not ask for confirmation.")
 def join(
     session: Session,
     invite: str,
@@ -94,6 +121,10 @@ def join(
     no_wait: bool = False,
     custody: str = "",
     proxy: str = "",
+    move: bool = False,
+    into: str | None = None,
+    dry_run: bool = False,
+    yes: bool = False,
 ) -> None:
     """Create a node's home and join a federation with an invite.
 
@@ -103,11 +134,12 @@ def join(
     With an organisation's invite, this prints a fingerprint and waits for the root's holders to
     approve it. After an interruption, run the same command again.
 
+    With --move, an existing personal home joins and takes its memories, agents and tokens along.
+    It first says who will be able to read them. Old ids and namespace names keep working.
+
     --custody applies to the root, organisation, issuer and agent keys, but not to the node's own.
     """
-    from hive.federation.invites import ORG, OrgInvite, read_token
-    from hive.node import placement
-    from hive.node.home import Home, first_settings, require_vacant
+    from hive.node.home import Home, require_vacant
 
     if invite == "-" and session.passphrase_fd == 0:
         raise click.UsageError(
@@ -115,47 +147,94 @@ def join(
             "use --passphrase-fd 3 3<FILE"
         )
     text = _text_of(str(invite))
+    node = _NewNode(name, agent, region, zone, cell, listen, advertise, custody, proxy, no_wait)
+    if move:
+        from ..moving import MoveOptions, move_home
+
+        def join_in(path: Path, first_agent: str, passphrase: Passphrase | None) -> bool:
+            inside, same = replace(session, home=path), node._replace(agent=first_agent)
+            return _enrol(inside, text, same, lambda: passphrase, is_up=False) is not None
+
+        refuse_flags("with --move, which keeps the agents' names", "--agent")
+        options = MoveOptions(
+            into=into or "",
+            listen=listen,
+            advertise=advertise,
+            proxy=proxy,
+            is_dry_run=dry_run,
+            is_confirmed=yes,
+            is_up=is_up,
+        )
+        move_home(session, text, options, join_in)
+        return
+    refuse_flags("without --move", "--into", "--dry-run", "--yes")
     if Home(session.home).exists:  # keys alone belong to an attempt that can be continued
-        require_vacant(session.home)
+        try:
+            require_vacant(session.home)
+        except StateError as error:
+            error.hint += "; to take a personal home's memories along, add --move"
+            raise
+    if joined := _enrol(session, text, node, lambda: _passphrase(session), is_up=is_up):
+        made, passphrase, more = joined
+        finish(session, made, passphrase, is_up=is_up, **more)
+
+
+def _enrol(
+    session: Session,
+    text: str,
+    node: _NewNode,
+    ask_passphrase: Callable[[], Passphrase | None],
+    *,
+    is_up: bool,
+) -> tuple[Made, Passphrase | None, dict[str, str]] | None:
+    """Creates the home. Returns it with its passphrase and more to report; None if pending."""
+    from hive.federation.invites import ORG, OrgInvite, read_token
+    from hive.node import placement
+    from hive.node.home import first_settings
+
     kind, body = read_token(text)
     if kind == ORG:
         from hive.node.orgs.joining import OrgJoin
         from hive.trust.issuing import NodePlace
 
         offer = OrgInvite.from_body_untrusted(body)
-        name = name or f"{offer.name[:62]}-1"
-        settings = first_settings(name, agent or "me", listen, advertise, offer.addresses)
-        settings = replace(settings, proxy=proxy)
-        check_listen(session, listen, offer.addresses, is_up=is_up, proxy=proxy)
-        region = region or next(iter(offer.regions), "local")
-        place = NodePlace(region, zone or placement.ZONE, cell or placement.CELL)
-        passphrase = _passphrase(session)
-        attempt = OrgJoin(session.home, offer, settings, place, passphrase, custody)
-        _join_org(session, offer, attempt, passphrase, is_up=is_up, no_wait=no_wait)
-        return
+        name, agent = node.name or f"{offer.name[:62]}-1", node.agent or "me"
+        settings = first_settings(name, agent, node.listen, node.advertise, offer.addresses)
+        settings = replace(settings, proxy=node.proxy)
+        check_listen(session, node.listen, offer.addresses, is_up=is_up, proxy=node.proxy)
+        region = node.region or next(iter(offer.regions), "local")
+        place = NodePlace(region, node.zone or placement.ZONE, node.cell or placement.CELL)
+        passphrase = ask_passphrase()
+        attempt = OrgJoin(session.home, offer, settings, place, passphrase, node.custody)
+        if (answer := _await_approval(session, offer, attempt, no_wait=node.no_wait)) is None:
+            return None
+        more = {"state": answer.state, "fingerprint": attempt.fingerprint}
+        return attempt.finish(answer), passphrase, more
     from hive.node.issuer.enrolment import join as enrol
     from hive.node.issuer.enrolment import read_node_invite
 
     warn_ignored("with a node's invite, which needs no approval", "--no-wait")
-    check_listen(session, listen, read_node_invite(text).addresses, is_up=is_up, proxy=proxy)
-    passphrase = _passphrase(session)
+    check_listen(
+        session, node.listen, read_node_invite(text).addresses, is_up=is_up, proxy=node.proxy
+    )
+    passphrase = ask_passphrase()
     made = enrol(
         session.home,
         text,
-        name=name or "",
-        zone=zone,
-        cell=cell or "",
-        listen=listen,
-        advertise=advertise,
+        name=node.name or "",
+        zone=node.zone,
+        cell=node.cell or "",
+        listen=node.listen,
+        advertise=node.advertise,
         passphrase=passphrase,
-        region=region or "",
-        agent_name=agent or "",
-        custody=custody,
-        proxy=proxy,
+        region=node.region or "",
+        agent_name=node.agent or "",
+        custody=node.custody,
+        proxy=node.proxy,
     )
-    if name != made.name:
+    if node.name != made.name:
         warn_ignored(f"because the invite names the node {made.name}", "--name")
-    finish(session, made, passphrase, is_up=is_up)
+    return made, passphrase, {}
 
 
 def _text_of(argument: str) -> str:
@@ -183,15 +262,9 @@ def _passphrase(session: Session) -> Passphrase | None:
     return session.new_passphrase()
 
 
-def _join_org(
-    session: Session,
-    offer: OrgInvite,
-    attempt: OrgJoin,
-    passphrase: Passphrase | None,
-    *,
-    is_up: bool,
-    no_wait: bool,
-) -> None:
+def _await_approval(
+    session: Session, offer: OrgInvite, attempt: OrgJoin, *, no_wait: bool
+) -> JoinAnswer | None:
     import trio
 
     from hive.federation.requests import PENDING
@@ -212,7 +285,6 @@ def _join_org(
             session.say(f"Not a member yet: {unbroken(answer.detail)}.")
             if unsaved := typed_flags(*_NODE_FLAGS):
                 session.say(f"Note: no node was created, so repeat {', '.join(unsaved)} next time.")
-            return
+            return None
         answer = trio.run(attempt.wait, answer, lambda detail: session.say(unbroken(detail)))
-    made = attempt.finish(answer)
-    finish(session, made, passphrase, is_up=is_up, state=answer.state, fingerprint=fingerprint)
+    return answer

@@ -44,6 +44,8 @@ def restore(
     In an empty home the settings are restored too; recover the keys with `hive keys recover`.
     Importing the same files again adds what the backup lacks, except for forgotten memories.
     """
+    from hive.node.home import Home
+
     home, store = session.home, session.home / "store"
     if session.is_node_running():
         raise StateError("the node is running", hint="stop it first: `hive down`")
@@ -59,6 +61,8 @@ def restore(
         fresh.rename(store)  # nothing that may fail stands between the two
         _take_along(plain / "config.toml", home / "config.toml")
         _take_along(plain / marks_file(home).name, marks_file(home))
+        for each in Home(plain).originals:
+            _take_along(each, home / each.name)
     if old.exists():
         session.say(f"The previous store was moved to {old}.")
     data = {"home": str(home), "deltas": contents[0], "bytes": contents[1]}
@@ -111,18 +115,18 @@ def _doubt_what_is_lost(marks_file: Path, newer: LmdbStore | None, fresh: Path) 
     from hive.store.lmdb.store import LmdbStore
 
     with Marks(marks_file) as marks, LmdbStore(fresh) as restored:
-        held = marks.taken if newer is None else marks.taken.intersection(_memories(newer))
-        marks.doubt(held.difference(_memories(restored)))
+        held = marks.taken if newer is None else marks.taken.intersection(_memories(newer, marks))
+        marks.doubt(held.difference(_memories(restored, marks)))
 
 
-def _memories(reader: StoreReader) -> Iterator[str]:
+def _memories(reader: StoreReader, marks: Marks) -> Iterator[str]:
     """Everything that is remembered in a store, as an import marks it."""
     from hive.importers.model import destination
     from hive.importers.writing import marks_of_body
     from hive.node.views import body_of, log_of
 
     for head in (head for name in reader.namespaces() for head in reader.heads(name)):
-        where = destination(head.namespace, head.author.hex())
+        where = marks.name_of(destination(head.namespace, head.author.hex()))
         for held in log_of(reader, head):
             yield from marks_of_body(where, body_of(held.delta))
 

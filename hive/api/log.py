@@ -45,6 +45,13 @@ class UsedCapability(TypedDict):
     assertions: list[str]
 
 
+class Origin(TypedDict):
+    """A delta that a restored or moved copy replaces."""
+
+    id: str
+    signed_at_ms: int
+
+
 class Shown(Provenance):
     """Everything known about one delta."""
 
@@ -55,6 +62,7 @@ class Shown(Provenance):
     sequence: int
     previous: str
     parents: list[str]
+    origins: NotRequired[list[Origin]]
     epochs: list[int]
     residency: list[str]
     blinded_id: NotRequired[str]

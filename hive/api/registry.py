@@ -45,6 +45,7 @@ TOPICS: Final = (
     "admin.dashboard_health",
     "admin.clock",
     "admin.repair",
+    "admin.moving",
 )
 """Modules below `hive.api`, most used first: a command imports only as many as it needs."""
 

@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 from hive.api.audit.recording import record_answer, record_failure
 from hive.api.call import OPERATOR, Call, Caller, SharedState, find_agent
 from hive.api.durability import acknowledge
-from hive.api.memories.scoping import resolve_scope
+from hive.api.memories.scoping import resolve_aliases, resolve_scope
 from hive.api.mistakes import namespace_warnings, require_unambiguous, time_warnings
 from hive.api.operation import Operation
 from hive.api.registry import find_operation, operations
@@ -132,6 +132,8 @@ class Api:
         agent = named.pop("agent", None) if found.agents else None
         if found.agents:
             await self.prepare(caller, agent)
+            if self.node.settings.namespace_aliases:
+                resolve_aliases(self.node.settings, named)
         call = Call(self.node, self._shared, caller, agent, found.read_only)
         began(call)
         try:

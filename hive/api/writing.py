@@ -55,6 +55,7 @@ class Destination(TypedDict):
 
     author: str
     namespace: str
+    alias: NotRequired[Annotated[str, "What the namespace was called before a move."]]
     durability: NotRequired[list[str]]
 
 
@@ -132,6 +133,8 @@ async def remember_many(
 async def destination(call: Call, namespace: Namespace = None) -> Destination:
     """Report the author and namespace that a write would have."""
     found = Destination(author=call.agent.hex(), namespace=(where := call.namespace(namespace)))
+    if (alias := call.node.settings.alias_of(where)) != where:
+        found["alias"] = alias
     if call.may_read(where) and (classes := call.node.writes.durability_classes(where)):
         found["durability"] = list(classes)
     return found

@@ -1,7 +1,8 @@
 """The home's record of what was imported: an append-only file that holds no memory text.
 
 `? digest` is written before a batch is sent and `= digest` after it is acknowledged, both durably.
-`@ json` is a file's manifest. The last line for a digest or a file counts.
+`@ json` is a file's manifest, and `> json` the old and new name of a moved destination.
+The last line for a digest or a file counts.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from hive.errors import StateError, StoreError
 ASKED: Final = "?"
 TAKEN: Final = "="
 MANIFEST: Final = "@"
+RENAMED: Final = ">"
 
 
 class Manifest(NamedTuple):
@@ -49,6 +51,7 @@ class Marks:
         self.taken: set[str] = set()
         self.in_doubt: set[str] = set()
         self.manifests: dict[tuple[str, str], Manifest] = {}
+        self._former: dict[str, str] = {}
         try:
             path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
             self._file: BinaryIO = path.open("a+b")
@@ -96,6 +99,20 @@ class Marks:
                 with suppress(ValueError, TypeError):  # without a manifest nothing is superseded
                     manifest = Manifest(*json.loads(digest))
                     self.manifests[manifest[:2]] = manifest
+            elif mark == RENAMED:
+                with suppress(ValueError, TypeError):
+                    old, new = json.loads(digest)
+                    self._former[new] = old
+
+    def rename(self, destinations: Iterable[tuple[str, str]]) -> None:
+        """Lets each new destination continue the marks of the old one."""
+        pairs = [(old, new) for old, new in destinations if self._former.get(new) != old]
+        self._append(RENAMED, map(json.dumps, pairs))
+        self._former.update((new, old) for old, new in pairs)
+
+    def name_of(self, destination: str) -> str:
+        """The name under which a destination's marks are kept."""
+        return self._former.get(destination, destination)
 
     def record(self, manifests: Iterable[Manifest]) -> None:
         """Saves the manifests that changed."""

@@ -70,7 +70,7 @@ class Importer:
         found = client.call("destination", namespace=namespace, agent=agent)
         self._client, self._marks, self._again = client, marks, again
         self._place = {"namespace": found["namespace"], "agent": found["author"]}
-        self._where = destination(found["namespace"], found["author"])
+        self._where = marks.name_of(destination(found["namespace"], found["author"]))
         stored = list(self._stored())
         planner = Planner(self._where, marks, stored, documents)
         self._plans = [planner.plan(each, again=again, keep_old=keep_old) for each in documents]

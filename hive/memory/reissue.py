@@ -74,16 +74,20 @@ def first_signed_ms(header: Header) -> int:
     return min([header.hlc >> 16, *(each.signed_at_ms for each in origins_of(header))])
 
 
-def reissue_draft(cut: Delta, current_id: CurrentId = lambda id: id) -> Draft:
+def reissue_draft(
+    cut: Delta, current_id: CurrentId = lambda id: id, absorbed: Sequence[DeltaId] = ()
+) -> Draft:
     """The draft of a copy of `cut`, for the same namespace. It depends only on the arguments.
 
     Targets and parents follow `current_id`, so write deltas in order of (hlc, id), and one that
     names another cut delta only after that one's copy is stored. A memory keeps its date as
     `created_at_ms`. The last parents are left out if the origins need their room.
+    `absorbed` are further ids that should lead to the copy.
     Raises `MalformedFrame` if the body does not parse.
     """
     header = cut.header
-    origins = (*origins_of(header), Origin(cut.id, header.hlc >> 16, header.author))
+    own = Origin(cut.id, header.hlc >> 16, header.author)
+    origins = (*origins_of(header), *(own._replace(id=id) for id in absorbed), own)
     origins = (origins[0], *origins[1:][1 - ORIGIN_COUNT_MAX :])
     cited = [current_id(DeltaId(each)) for each in cited_parents(header)]
     named = [*markers_of(header), *(x for each in origins for x in (each.id, _marker(each)))]

@@ -22,7 +22,7 @@ from hive.policy.rules import CapabilityRules
 from hive.search.models import EMBEDDERS, RERANK_COUNT_MAX, WORDLLAMA, cache_directory
 from hive.transport.addresses import parse_address, parse_advertised, parse_seed
 from hive.transport.proxy import Proxy
-from hive.trust.capability import NAME_BYTES_MAX
+from hive.trust.capability import NAME_BYTES_MAX, covers_namespace
 
 PRESETS: Final = ("lan", "internet")
 LEVELS: Final = ("debug", "info", "warning", "error")
@@ -60,6 +60,9 @@ class NodeConfig:
     """The default agent for commands."""
     namespace: str = ""
     """The default namespace for writes."""
+    namespace_aliases: tuple[str, ...] = ()
+    """`name=prefix` rules, which `hive join --move` writes. With `home=acme/ann`, a request to this
+    node that names `home/notes` means `acme/ann/notes`. Rights apply to the real name."""
     listen: str = "127.0.0.1"
     """The numeric address to bind. `0.0.0.0` or `::` serves every interface."""
     also_listen: tuple[str, ...] = ()
@@ -199,6 +202,7 @@ class NodeConfig:
             if not is_namespace(prefix):
                 raise ConfigError(f"{prefix!r} is not a valid interest prefix", hint=GRAMMAR_HINT)
         self.rules()
+        _by_prefix(map(_parse_alias, self.namespace_aliases))
         if self.namespace and not is_namespace(self.namespace):
             raise ConfigError(f"{self.namespace!r} is not a valid namespace", hint=GRAMMAR_HINT)
         if len(self.also_listen) >= ADDRESSES_MAX:
@@ -247,6 +251,22 @@ class NodeConfig:
         """The allowed regions for each prefix."""
         return _by_prefix(map(_parse_residency, self.residency))
 
+    def real_namespace(self, name: str) -> str:
+        """Resolves an alias. A real name stays as it is, so that results can be passed back."""
+        rules = [each.partition("=")[::2] for each in self.namespace_aliases]
+        if not any(covers_namespace(real, name) for _, real in rules):
+            for alias, real in rules:
+                if covers_namespace(alias, name):
+                    return real + name[len(alias) :]
+        return name
+
+    def alias_of(self, name: str) -> str:
+        """The inverse of `real_namespace`."""
+        for alias, real in (each.partition("=")[::2] for each in self.namespace_aliases):
+            if covers_namespace(real, name):
+                return alias + name[len(real) :]
+        return name
+
     def rules(self) -> CapabilityRules:
         """The residency and retention settings. Raises `ConfigError` if they contradict each
         other."""
@@ -268,6 +288,13 @@ def _by_prefix(rules: Iterable[tuple[str, T]]) -> dict[str, T]:
             )
         found[prefix] = rule
     return found
+
+
+def _parse_alias(rule: str) -> tuple[str, str]:
+    alias, _, real = rule.partition("=")
+    if not (is_namespace(alias) and is_namespace(real)):
+        raise ConfigError(f"{rule!r} is not a valid alias", hint="name=prefix, e.g. home=acme/ann")
+    return alias, real
 
 
 def _parse_retention(rule: str) -> tuple[str, int]:

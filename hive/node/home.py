@@ -24,7 +24,7 @@ from hive.errors import ConfigError, StateError, StoreError
 from hive.memory.namespaces import COMMONS, GRAMMAR_HINT, is_namespace
 from hive.node import clocks, config
 from hive.node.config import NodeConfig
-from hive.node.layout import CONFIG_FILE, control_socket
+from hive.node.layout import CONFIG_FILE, MOVE_FOLDER, absent, control_socket
 from hive.node.placement import CELL, ZONE, require_place
 from hive.protocol.ports import PutMeta, PutRecord
 from hive.store.lmdb.read_only import ReadOnlyStore, is_read_only
@@ -43,6 +43,7 @@ ROOT, ORG, ISSUER, NODE, DATAGRAM = "root", "org", "issuer", "node", "datagram"
 AGENT_PREFIX: Final = "agent-"
 SESSION_PREFIX: Final = "session-"
 PLACE_META: Final = "place"
+ORIGINALS: Final = "originals-{}.bundle"
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,9 +68,15 @@ class Home:
 
     @property
     def replaced_stores(self) -> list[Path]:
-        """Stores that a restore or a killed backup left. Forgets and expiry do not erase them."""
+        """Stores that a restore, a backup or a move left. Forgets and expiry do not erase them."""
         found = (self.path.glob(f"store.{each}*") for each in ("before-", "restored", "staging"))
-        return sorted(path for paths in found for path in paths)
+        unfinished = self.path.glob(f"{MOVE_FOLDER}/new/store")
+        return sorted(path for paths in (*found, unfinished) for path in paths)
+
+    @property
+    def originals(self) -> list[Path]:
+        """After a move: the old federation's headers and signatures, without the bodies."""
+        return sorted(self.path.glob(ORIGINALS.format("*")))
 
     @property
     def recall(self) -> Path:
@@ -160,6 +167,8 @@ def require_vacant(path: Path) -> None:
         raise StateError(
             f"{path} is already a hive home", hint="choose another with --home, or use this one"
         )
+    if system.exists(path / MOVE_FOLDER):
+        raise absent(home.config_file)
     if is_keyring(home.keys):
         raise StateError(
             f"{path} contains keys but no settings",

@@ -12,11 +12,16 @@ from hive.errors import ConfigError, StoreError
 from hive.wire.ids import digest
 
 CONFIG_FILE: Final = "config.toml"
+MOVE_FOLDER: Final = "move.partial"
+"""Where `hive join --move` builds the new home."""
 _SOCKET_PATH_MAX: Final = 100
 
 
 def absent(path: Path) -> ConfigError:
     """The error for a missing settings file: the folder is not a home, or it lost the file."""
+    if system.exists(path.parent / MOVE_FOLDER):
+        hint = "repeat `hive join INVITE --move`; it finishes without the network"
+        return ConfigError(f"the move of {path.parent} was interrupted at its last step", hint=hint)
     if system.exists(path.parent / "store"):
         hint = (
             "restore it from a backup, or create an empty file and hive will report the required "

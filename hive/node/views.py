@@ -24,7 +24,7 @@ from hive.memory.log import Head, Held, State
 from hive.memory.metadata import parse_metadata
 from hive.memory.reads import is_read_log
 from hive.memory.receipt import parse_receipt_untrusted
-from hive.memory.reissue import cited_parents
+from hive.memory.reissue import cited_parents, origins_of
 from hive.memory.tasks import task_of
 from hive.node import clocks
 from hive.node.labels import NodeLabels
@@ -255,6 +255,7 @@ def held_view(core: Core, held: Held) -> View:
         "sequence": header.sequence,
         "previous": header.previous.hex(),
         "parents": [parent.hex() for parent in cited_parents(header)],
+        **_origins(header),
         "epochs": list(header.epochs),
         "residency": list(header.residency),
         **(
@@ -267,6 +268,11 @@ def held_view(core: Core, held: Held) -> View:
         **provenance(core, delta),
         **_authorisation(core, delta),
     }
+
+
+def _origins(header: Header) -> View:
+    found = [{"id": x.id.hex(), "signed_at_ms": x.signed_at_ms} for x in origins_of(header)]
+    return {"origins": found} if found else {}
 
 
 def _authorisation(core: Core, delta: Delta) -> View:

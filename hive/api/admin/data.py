@@ -34,7 +34,8 @@ async def bundle(
     place: Annotated[str, "The `next` of the previous part of a large namespace."] = "",
 ) -> View:
     """Export some deltas, or a namespace, as an evidence bundle that verifies offline."""
-    wanted = None if namespace is None else call.namespace(namespace)
+    real = call.node.settings.real_namespace
+    wanted = None if namespace is None else call.namespace(real(namespace))
     named = await paced_map(call.find, ids)
     for held in named:
         call.disclose(held.delta.header.namespace, [held.delta.id])

@@ -89,6 +89,8 @@ async def link_many(
     """Add up to 4,096 links. All are validated before any is written."""
     where, author, graph = call.namespace(namespace), call.agent.hex(), call.node.graph
     facts = await trio.to_thread.run_sync(_checked_facts, links, call.chain.name)
+    if call.node.store.restored_pairs(1):
+        facts = await paced_map(lambda fact: _with_current_ids(call, fact), facts)
     await paced_map(lambda fact: require_citable(call, where, (fact.subject, fact.object)), facts)
     if not once:
         ids = await _write(call, where, facts)
@@ -102,6 +104,13 @@ async def link_many(
         "written": len(new),
         "skipped": len(facts) - len(new),
     }
+
+
+def _with_current_ids(call: Call, fact: Fact) -> Fact:
+    """The id of a memory that was restored or moved stands for its copy."""
+    ends = (fact.subject, fact.object)
+    subject, object = (node_name(call, end) if len(end) == 64 else end for end in ends)
+    return fact._replace(subject=subject, object=object)
 
 
 def _checked_facts(links: Sequence[LinkItem], agent: str) -> list[Fact]:

@@ -11,7 +11,15 @@ from hive.api.operation import Operation
 from hive.errors import ConfigError
 from hive.memory.namespaces import SEGMENT_COUNT_MAX, is_namespace
 from hive.memory.scopes import segment_of
+from hive.node.config import NodeConfig
 from hive.trust.capability import NAMESPACE_BYTES_MAX
+
+
+def resolve_aliases(settings: NodeConfig, arguments: dict[str, Any]) -> None:
+    """Replaces the namespace aliases among an agent operation's arguments."""
+    for place in ("namespace", "prefix"):
+        if name := arguments.get(place):
+            arguments[place] = settings.real_namespace(name)
 
 
 def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) -> dict[str, Any]:

@@ -17,6 +17,7 @@ from hive.memory.bodies import Content
 from hive.memory.delta import Kind
 from hive.memory.expiry import expires_at_ms, replaced_by
 from hive.memory.log import Held, State
+from hive.memory.reissue import first_signed_ms, origins_of
 from hive.node import views
 from hive.policy.decisions import ALLOW, DENY
 from hive.protocol.persistence.deadlines import VERSION_COUNT_MAX
@@ -51,10 +52,12 @@ def given_date_ms(call: Call, held: Held) -> int:
     """The creation date that an author gave; 0 if it was only carried over from a timestamp."""
     content = views.content_in(held.delta)
     date_ms = content.created_at_ms if content else 0
+    if origins_of(held.delta.header) and first_signed_ms(held.delta.header) == date_ms:
+        return 0
     while content and content.supersedes and content.created_at_ms == date_ms != 0:
         if (earlier := call.get(content.supersedes)) is None:
             break
-        if earlier.delta.header.hlc >> 16 == date_ms:
+        if first_signed_ms(earlier.delta.header) == date_ms:
             return 0
         content = views.content_in(earlier.delta)
     return date_ms

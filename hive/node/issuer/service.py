@@ -21,6 +21,7 @@ from hive.errors import HiveError, MalformedFrame, NotPermitted, StateError
 from hive.federation.file import what_rests_under
 from hive.node import clocks, signing
 from hive.node.issuer.agent_signer import ended_issuer, require_same_parent
+from hive.node.issuer.co_owners import with_co_owners
 from hive.node.issuer.messages import (
     FIND_AGENT,
     FIND_NODE,
@@ -302,7 +303,7 @@ class IssuerService:
         leaf = b""
         before = self._made_before(judged, issuer) if judged.is_repeat else None
         if before is not None:
-            answer = EnrolmentAnswer(records=self.path_to(before), refusal="")
+            answer = self._granted(judged, self.path_to(before))
             sealed = seal_answer(judged.invite.secret, answer, clocks.entropy(NONCE_BYTES))
             return EnrolmentReply(sealed, self.leaf_for(before)), self._kept(), b""
         if judged.invite.kind == "node":
@@ -311,9 +312,13 @@ class IssuerService:
             self._signed_node(made.id)
         else:
             made = self._new_agent(issuer, held, judged.invite, request)
-        answer = EnrolmentAnswer(records=(*self.path_to(issuer.id), made.to_bytes()), refusal="")
+        answer = self._granted(judged, (*self.path_to(issuer.id), made.to_bytes()))
         sealed = seal_answer(judged.invite.secret, answer, clocks.entropy(NONCE_BYTES))
         return EnrolmentReply(sealed, leaf), self._kept(), made.to_bytes()
+
+    def _granted(self, judged: Honoured, path: tuple[bytes, ...]) -> EnrolmentAnswer:
+        records = with_co_owners(self.trust, judged.invite, path, signing.now_ms())
+        return EnrolmentAnswer(records=records, refusal="")
 
     def _made_before(self, judged: Honoured, issuer: Signed[IssuerRecord]) -> RecordId | None:
         """The record already issued for this request, so that a replay gets no new one."""

@@ -510,8 +510,8 @@ def _replaced_store_findings(node: Node) -> list[View]:
             "step": 13,
             "severity": "warning",
             "cause": (
-                "A restore left old stores in this home; they still contain memories forgotten "
-                "since then."
+                "A restore, or an interrupted backup or move, left stores in this home; they still "
+                "contain memories forgotten since then."
             ),
             "remedy": "Remove these directories when you no longer need them.",
             "detail": ", ".join(map(str, replaced)),

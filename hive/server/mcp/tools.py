@@ -286,7 +286,8 @@ async def full_namespace(call: Caller, name: str) -> str:
     """A connection's namespace. A bare name such as `my-project` is below the agent's default."""
     if not name or "/" in name or name == COMMONS:
         return name
-    default: str = (await call("destination", {}))[0]["namespace"]
+    found = (await call("destination", {}))[0]
+    default: str = found.get("alias") or found["namespace"]  # a move must not change the meaning
     return name if name == default.partition("/")[0] else f"{default}/{name}"
 
 

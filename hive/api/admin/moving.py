@@ -1,0 +1,186 @@
+"""Operator operations before and after `hive join --move`; `hive.moving` does the move."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Annotated, Final, TypedDict
+
+import trio
+
+from hive.api.admin.agents import agent_page
+from hive.api.arguments import Id
+from hive.api.call import Call
+from hive.api.cut_off.lookup import restorable
+from hive.api.cut_off.restoring import restored_as
+from hive.api.operation import operation
+from hive.api.pacing import paced_map, to_base64
+from hive.errors import DAMAGED_HINT, MalformedFrame, NotFound, StateError, StoreError
+from hive.memory.bundle import parse_bundle_untrusted, write_bundle
+from hive.memory.delta import ACTION_OF, PERMANENT_KINDS, Delta, Kind
+from hive.memory.expiry import has_expired, replaced_by
+from hive.memory.log import State
+from hive.memory.moved import original_body
+from hive.memory.reissue import origins_of
+from hive.node import views
+from hive.node.home import ROOT
+from hive.node.identity.agent_table import AgentFilter
+from hive.node.node import Node
+from hive.node.views import View
+from hive.protocol.ports import is_dropped
+from hive.trust.links import keys_of
+from hive.trust.records import OrgRecord, RootRecord
+from hive.wire.ids import DeltaId
+
+AGENT_PAGE_COUNT: Final = 1_000
+
+
+class Survey(TypedDict):
+    """What a move would take along."""
+
+    owned: Annotated[list[str], "The organisation's namespace prefixes."]
+    namespaces: Annotated[dict[str, int], "The number of entries to move in each."]
+    kinds: Annotated[dict[str, int], "The same entries by kind."]
+    actions: Annotated[int, "The capability bits that writing them needs."]
+    agents: list[View]
+
+
+@dataclass(frozen=True, slots=True)
+class Inventory:
+    """The deltas of a personal home."""
+
+    ids: list[DeltaId]
+    """All of them, oldest first."""
+    erased: set[DeltaId]
+    """Those that are forgotten or expired, even if a sweep has yet to remove their bodies."""
+    survey: Survey
+
+
+@operation(read_only=True)
+async def move_survey(call: Call) -> Survey:
+    """Count what `hive join --move` would move. Fails if this home cannot be moved."""
+    return (await take_inventory(call)).survey
+
+
+async def take_inventory(call: Call) -> Inventory:
+    """Reads every delta. Raises a `HiveError` if a move would lose something."""
+    node = call.node
+    owned = await _require_personal(call)
+    found: dict[DeltaId, tuple[int, str, int]] = {}
+    replaced: dict[DeltaId, tuple[bytes, ...]] = {}
+    erased, expired = set[DeltaId](), list[DeltaId]()
+    for head in (head for name in node.store.namespaces() for head in node.store.heads(name)):
+        count = 0
+        for count, held in enumerate(views.log_of(node.store, head), 1):
+            if not count % 128:
+                await trio.lowlevel.checkpoint()
+            if held.state is State.VOID:
+                continue
+            id, header = held.delta.id, held.delta.header
+            found[id] = header.hlc, header.namespace, header.kind
+            if header.kind in PERMANENT_KINDS:  # forgets and read logs stay among the originals
+                continue
+            replaced[id] = replaced_by(header)
+            if has_expired(header, call.now_ms):
+                expired.append(id)
+            is_over = node.retention.has_ended(header) or is_dropped(node.store, held)
+            if held.state is not State.LIVE or is_over:
+                erased.add(id)
+            elif views.body_of(held.delta) is None:
+                raise StoreError(f"the content of {id.hex()[:12]} is unreadable", hint=DAMAGED_HINT)
+        if count != head.sequence:
+            raise StoreError(f"a log in {head.namespace} is damaged", hint=DAMAGED_HINT)
+    while expired:  # an expiry erases the earlier versions too
+        erased.add(id := expired.pop())
+        expired += map(DeltaId, replaced.pop(id, ()))
+    moving = [found[id] for id in found if id not in erased and found[id][2] not in PERMANENT_KINDS]
+    kinds = Counter(Kind(kind) for _, _, kind in moving)
+    survey = Survey(
+        owned=owned,
+        namespaces=dict(Counter(namespace for _, namespace, _ in moving)),
+        kinds={kind.name.lower(): count for kind, count in sorted(kinds.items())},
+        actions=sum(ACTION_OF[kind] for kind in kinds),
+        agents=await all_agents(node),
+    )
+    return Inventory(sorted(found, key=lambda id: (found[id][0], id)), erased, survey)
+
+
+async def all_agents(node: Node) -> list[View]:
+    page = await agent_page(node, AgentFilter(), AGENT_PAGE_COUNT)
+    agents: list[View] = page["agents"]
+    while page["next"]:
+        page = await agent_page(node, AgentFilter(after=page["next"]), AGENT_PAGE_COUNT)
+        agents += page["agents"]
+    return agents
+
+
+async def _require_personal(call: Call) -> list[str]:
+    """Returns the organisation's prefixes."""
+    node = call.node
+    root_keys = [key for each in node.trust.records_of(RootRecord) for key in keys_of(each.record)]
+    has_root = ROOT in node.keyring.names() and node.keyring.signer(ROOT).public in root_keys
+    if node.trust.org_count > 1 or not has_root:
+        raise StateError(
+            "this is not a personal home: its federation has other organisations, or the root's "
+            "key is elsewhere",
+            hint="join with another --home, then use `hive export -o FILE.jsonl` and `hive import`",
+        )
+    if node.settings.postgres_url:
+        raise StateError(
+            "this home has a Postgres copy, which forgets would no longer reach",
+            hint="remove `postgres_url` from config.toml and drop the database, then try again",
+        )
+    if await restorable(call, "", lambda delta: not restored_as(call, delta), 1):
+        raise StateError(
+            "this home keeps cut-off entries, which a move would erase",
+            hint="see `hive cut-off list`, then `hive cut-off restore` or `hive cut-off drop` them",
+        )
+    records = (signed.record for signed in node.trust.records_of(OrgRecord))
+    owned = (name for each in records if isinstance(each, OrgRecord) for name in each.namespaces)
+    return list(dict.fromkeys(owned))
+
+
+@operation(read_only=True)
+async def originals_bundle(
+    call: Call,
+    ids: Annotated[Sequence[Id], "Only these, by their old or new ids."] = (),
+    part: Annotated[int, "The `next` of the previous part."] = 0,
+) -> View:
+    """Export what was moved here as it was first signed, for verification in the old federation."""
+    files = call.node.home.originals
+    if not files:
+        raise NotFound("this home keeps no originals", hint="`hive join --move` creates them")
+    copies = await paced_map(call.find, ids)
+    wanted = {origin.id for each in copies for origin in origins_of(each.delta.header)}
+    for number in range(max(0, part), len(files)):
+        try:
+            content = await trio.Path(files[number]).read_bytes()
+            kept = await trio.to_thread.run_sync(parse_bundle_untrusted, content)
+        except MalformedFrame as error:
+            hint = "put back this file from a backup of the home"
+            raise StoreError(f"{files[number]}: {error}", hint=hint) from None
+        if selected := [each for each in kept.deltas if not ids or each.id in wanted]:
+            deltas = await paced_map(lambda each: _with_body(call, each), selected)
+            records = [each.to_bytes() for each in kept.records]
+            made = await trio.to_thread.run_sync(write_bundle, records, deltas)
+            following = number + 1 if number + 1 < len(files) else 0
+            return {"bundle": await to_base64(made), "count": len(deltas), "next": following}
+    if part:
+        return {"bundle": "", "count": 0, "next": 0}
+    raise NotFound("none of these ids was moved here", hint="export them without --originals")
+
+
+def _with_body(call: Call, original: Delta) -> Delta:
+    """The original with its body, if a copy still has the content."""
+
+    def former_ids(id: DeltaId) -> list[DeltaId]:
+        header = call.node.history.header_of(id)
+        return [origin.id for origin in origins_of(header)] if header else []
+
+    for held in filter(None, map(call.get, call.node.store.copies_of(original.id))):
+        copy = views.body_of(call.node.retention.as_of_now(held).delta)
+        if copy and (body := original_body(original.header, copy, former_ids)):
+            call.disclose(held.delta.header.namespace, [held.delta.id])
+            return replace(original, body=body)
+    return original

@@ -1,0 +1,86 @@
+"""Copies a delta into another federation, and rebuilds the original's body from the copy.
+
+A copy is a restored delta (`hive.memory.reissue`) that keeps the original's salt. Its body then
+differs from the original's only in ids and in a date that was implicit. So the original's signature
+can be verified from its header and the copy: no second text is kept, and a forget or an expiry of
+the copy erases the original too.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from itertools import product
+from typing import Final
+
+from hive.memory.authoring import Draft
+from hive.memory.bodies import (
+    Body,
+    InvalidateBody,
+    LinkBody,
+    LinkBodyV2,
+    body_for,
+    content_of,
+    parse_body_untrusted,
+)
+from hive.memory.delta import Delta, Header, Kind, commitment_of
+from hive.memory.reissue import CurrentId, reissue_draft
+from hive.wire.ids import DeltaId
+
+FormerIds = Callable[[DeltaId], Sequence[DeltaId]]
+"""Maps the id of a copy to the ids that it replaces."""
+_ID: Final = re.compile("[0-9a-f]{64}")
+
+
+def moved_draft(original: Delta, new_id: CurrentId, expired: Sequence[DeltaId] = ()) -> Draft:
+    """The draft of the copy. `new_id` maps an id that has no copy to itself.
+
+    A version whose predecessor has no copy becomes the first version. `expired` are earlier
+    versions without a copy, whose ids should lead to this one. Raises `MalformedFrame`.
+    """
+
+    def new_name(end: str) -> str:
+        id = _id_in(end)
+        return new_id(id).hex() if id else end
+
+    draft = reissue_draft(original, new_id, expired)
+    old = parse_body_untrusted(original.header.kind, original.body)
+    body = replace(draft.body, salt=old.salt)
+    if isinstance(body, LinkBody | LinkBodyV2):
+        body = replace(body, subject=new_name(body.subject), object=new_name(body.object))
+    before, after = content_of(old), content_of(body)
+    if before and after and before.supersedes and before.supersedes == after.supersedes:
+        first = body_for(replace(after, supersedes=None), old.salt)
+        return Draft(Kind.MEMORY, first, draft.parents[1:])
+    return replace(draft, body=body)
+
+
+def original_body(original: Header, copy: Body, former_ids: FormerIds) -> bytes:
+    """The body that `original` commits to; empty if `copy` was not made from it."""
+    candidates = (each.to_body() for each in _candidates(original, copy, former_ids))
+    return next((each for each in candidates if commitment_of(each) == original.commitment), b"")
+
+
+def _candidates(original: Header, copy: Body, former_ids: FormerIds) -> Iterator[Body]:
+    def names(end: str) -> list[str]:
+        id = _id_in(end)
+        return [end, *(each.hex() for each in (former_ids(id) if id else ()))]
+
+    if content := content_of(copy):
+        replaced = original.parents[:1] if original.kind == Kind.SUPERSEDE else ()
+        content = replace(content, supersedes=DeltaId(replaced[0]) if replaced else None)
+        for date_ms in (0, content.created_at_ms):
+            yield body_for(replace(content, created_at_ms=date_ms), copy.salt)
+    elif isinstance(copy, LinkBody | LinkBodyV2):
+        for subject, object in product(names(copy.subject), names(copy.object)):
+            yield replace(copy, subject=subject, object=object)
+    elif isinstance(copy, InvalidateBody):
+        for target, until_ms in product(names(copy.target.hex()), (0, copy.valid_until_ms)):
+            yield replace(copy, target=bytes.fromhex(target), valid_until_ms=until_ms)
+    else:
+        yield copy
+
+
+def _id_in(name: str) -> DeltaId | None:
+    return DeltaId(bytes.fromhex(name)) if _ID.fullmatch(name) else None

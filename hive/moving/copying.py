@@ -1,0 +1,217 @@
+"""Writes the old home's deltas again in the new one, in their order and under the same agent names.
+
+The new store indexes each copy under its original's id, so a repeated run writes only what is
+missing. It also forgets the copies of what the old home has erased since an earlier run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+
+import trio
+
+from hive.api.admin.moving import Inventory
+from hive.api.call import OPERATOR, Call, SharedState
+from hive.api.drafts import forgetting
+from hive.errors import Refused, StateError
+from hive.memory.authoring import Draft
+from hive.memory.delta import ACTION_OF, PERMANENT_KINDS, Delta, Header, Kind
+from hive.memory.expiry import has_expired
+from hive.memory.log import Held, State
+from hive.memory.moved import moved_draft
+from hive.memory.reissue import origins_of
+from hive.moving.plan import Plan
+from hive.node import clocks, views
+from hive.node.monitoring.writes import write_refusal
+from hive.node.node import Node
+from hive.protocol import refusals
+from hive.wire.ids import DeltaId
+
+BATCH_COUNT: Final = 256
+READY_WAIT_S: Final = 60
+POLL_S: Final = 0.1
+_PASSING: Final = frozenset(
+    each.code
+    for each in (
+        refusals.NOT_FRESH,
+        refusals.NO_LEASE,
+        refusals.POLICY_UNKNOWN,
+        refusals.REPLICATION_LAG,
+    )
+)
+"""Refusals that end once the node has heard from its peers."""
+
+
+class Copier:
+    """One run. Both nodes are open in this process, so nothing else writes to either."""
+
+    def __init__(self, old: Node, new: Node, plan: Plan, inventory: Inventory) -> None:
+        self._old, self._new, self._plan, self._inventory = old, new, plan, inventory
+        self._shared = SharedState(new)
+        self._names = {
+            bytes.fromhex(each["inception"]): each["name"]
+            for each in inventory.survey["agents"]
+            if each["name"] in plan.agents
+        }
+        self._calls: dict[str, Call] = {}
+        self._new_ids: dict[DeltaId, DeltaId] = {}
+        """By real and by blinded id."""
+        self._expired: dict[DeltaId, tuple[DeltaId, ...]] = {}
+        """For an expired version without a copy: its memory's first such version, and itself."""
+        self._batch: dict[DeltaId, tuple[Delta, Draft]] = {}
+        self._place: tuple[Call, str] | None = None
+
+    async def wait_until_ready(self, namespace: str) -> None:
+        """Waits until the node may write, and so knows the federation's records and policies."""
+        agent = (await self._call(self._plan.default_agent)).agent
+        with trio.move_on_after(READY_WAIT_S):
+            while refusal := write_refusal(self._new, agent, namespace):
+                if refusal.reason.code not in _PASSING:
+                    break
+                await trio.sleep(POLL_S)
+
+    def require_retained(self) -> None:
+        """Raises `StateError` if the organisation's retention would erase a copy at once."""
+        now_ms = clocks.read().wall_us // 1_000
+        for delta in self._originals():
+            header = delta.header
+            if not self._is_content(delta) or has_expired(header, now_ms):
+                continue
+            name = self._plan.namespace(header.namespace)
+            is_over = self._new.retention.has_ended(replace(header, namespace=name))
+            if is_over and not self._old.retention.has_ended(header):
+                raise StateError(
+                    f"{delta.id.hex()[:12]} is older than the retention period of {name}",
+                    hint="forget what is too old first, or choose another --into",
+                )
+
+    async def run(self, advance: Callable[[int], object]) -> None:
+        """Copies what is missing. `advance` is told how many deltas each step dealt with."""
+        for delta in self._originals():
+            if copy := self._copy_of(delta):
+                self._note(delta, copy.delta)
+                if delta.id in self._inventory.erased:
+                    await self._forget(copy, delta.header)
+            elif self._is_content(delta):
+                await self._queue(delta)
+            elif delta.header.kind in (Kind.MEMORY, Kind.SUPERSEDE):
+                await self._pass_over(delta)
+            advance(1)
+            await trio.lowlevel.checkpoint()
+        await self._flush()
+
+    def _originals(self) -> Iterator[Delta]:
+        for id in self._inventory.ids:
+            if (held := self._old.store.delta(id)) is None:
+                raise StateError(f"{id.hex()[:12]} can no longer be read", hint="run `hive repair`")
+            yield held.delta
+
+    def _is_content(self, delta: Delta) -> bool:
+        is_erased = delta.id in self._inventory.erased or not delta.body
+        return not is_erased and delta.header.kind not in PERMANENT_KINDS
+
+    def _copy_of(self, original: Delta) -> Held | None:
+        """Only this node's copies count: any agent could claim to have written one."""
+        store = self._new.store
+        for held in filter(None, map(store.delta, store.copies_of(original.id))):
+            header = held.delta.header
+            is_own = header.writer == self._new.own.inception and held.state is not State.VOID
+            if is_own and origins_of(header)[-1].id == original.id:
+                return held
+        return None
+
+    def _note(self, original: Delta, copy: Delta) -> None:
+        self._new_ids[original.id] = self._new_ids[original.blinded_id] = copy.id
+        for origin in origins_of(copy.header):
+            self._new_ids.setdefault(origin.id, copy.id)
+
+    async def _pass_over(self, erased: Delta) -> None:
+        """Lets the next version follow the one before this one, and take an expired one's id."""
+        held = self._old.store.delta(erased.id)
+        previous = _previous(erased.header)
+        if previous in self._batch:
+            await self._flush()
+        if previous in self._new_ids:
+            self._new_ids[erased.id] = self._new_ids[previous]
+        if held and held.state is State.LIVE:
+            self._expired[erased.id] = (*self._expired.get(previous, ())[:1], erased.id)
+
+    async def _queue(self, delta: Delta) -> None:
+        header, previous = delta.header, _previous(delta.header)
+        call = await self._author(header, Kind(header.kind))
+        place = call, self._plan.namespace(header.namespace)
+        if place != self._place or len(self._batch) == BATCH_COUNT:
+            await self._flush()
+        self._place, named = place, set[DeltaId]()
+
+        def new_id(id: DeltaId) -> DeltaId:
+            named.add(id)
+            return self._new_ids.get(id, id)
+
+        draft = moved_draft(delta, new_id, self._expired.get(previous, ()))
+        if not named.isdisjoint(self._batch):
+            await self._flush()
+            draft = moved_draft(delta, new_id, self._expired.get(previous, ()))
+        content = views.content_in(delta)
+        if not (content and content.is_removal and draft.kind == Kind.MEMORY):  # nothing to remove
+            self._batch[delta.id] = delta, draft
+
+    async def _flush(self) -> None:
+        """Writes the batch. A refusal can come after a part of it was stored."""
+        while self._batch and self._place:
+            call, namespace = self._place
+            count = len(self._batch)
+            try:
+                await call.write(namespace, [draft for _, draft in self._batch.values()])
+            except Refused as error:
+                if error.reason not in _PASSING:
+                    raise
+                await self.wait_until_ready(namespace)
+                self._take_stored()
+                if len(self._batch) == count and write_refusal(self._new, call.agent, namespace):
+                    raise
+            else:
+                self._take_stored()
+                if self._batch:
+                    hint = "run `hive doctor` on the inviting node: this node may be revoked"
+                    raise StateError("a copy was written but is not in its log", hint=hint)
+
+    def _take_stored(self) -> None:
+        for delta, _ in list(self._batch.values()):
+            if copy := self._copy_of(delta):
+                self._note(delta, copy.delta)
+                del self._batch[delta.id]
+
+    async def _forget(self, copy: Held, original: Header) -> None:
+        if copy.delta.body and not self._new.retention.has_ended(copy.delta.header):
+            call = await self._author(original, Kind.FORGET)
+            if call.agent != copy.delta.header.author:
+                call = await self._call(self._plan.default_agent)
+            for namespace, draft in forgetting([copy], "erased during a move"):
+                await call.write(namespace, [draft])
+            if (held := self._new.store.delta(copy.delta.id)) and held.delta.body:
+                raise StateError(
+                    f"the copy {copy.delta.id.hex()[:12]} of an erased memory cannot be forgotten",
+                    hint="ask the organisation's operator to run `hive forget` with this id",
+                )
+
+    async def _author(self, original: Header, kind: Kind) -> Call:
+        """The agent of the same name if it may write this; otherwise the default agent."""
+        call = await self._call(self._names.get(original.author, self._plan.default_agent))
+        if call.allows(ACTION_OF[kind], self._plan.namespace(original.namespace)):
+            return call
+        return await self._call(self._plan.default_agent)
+
+    async def _call(self, name: str) -> Call:
+        if name not in self._calls:
+            self._calls[name] = Call(self._new, self._shared, OPERATOR, name, read_only=False)
+            await self._new.agents.use(self._calls[name].agent)
+        return self._calls[name]
+
+
+def _previous(header: Header) -> DeltaId:
+    """The version that a delta replaces; empty if none."""
+    replaced: Sequence[bytes] = header.parents if header.kind == Kind.SUPERSEDE else ()
+    return DeltaId(replaced[0] if replaced else b"")

@@ -1,0 +1,152 @@
+"""Decides where a personal home's namespaces go, and which rights its agents get there."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from hive.api.admin.moving import Survey
+from hive.errors import ConfigError, NotPermitted
+from hive.federation.invites import ORG, WRITER, OrgInvite, read_token
+from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace
+from hive.node.identity.agent_table import CLIENT
+from hive.node.views import View
+from hive.trust.armour import unarmour
+from hive.trust.capability import (
+    ACTIONS,
+    ALL_ACTIONS,
+    FORGET_OWN,
+    ISSUE_AGENT,
+    RECALL,
+    covers_namespace,
+)
+from hive.trust.invite import INVITE, Invite
+from hive.trust.issuing import names_of
+
+_AGENT_ACTIONS: Final = ALL_ACTIONS & ~ISSUE_AGENT
+
+
+@dataclass(frozen=True, slots=True)
+class Offer:
+    """What an invite of either kind offers."""
+
+    federation: str
+    org: str
+    node_name: str
+    addresses: tuple[str, ...]
+    rights: tuple[tuple[str, int], ...]
+    """Prefixes with their action bits."""
+    shared: tuple[str, ...]
+    """Prefixes that other organisations are known to own too."""
+    is_new_org: bool
+
+    @classmethod
+    def of(cls, untrusted: str) -> Offer:
+        """Ignores the invite's expiry, which matters only until the node has joined."""
+        kind, body = read_token(untrusted)
+        if kind == ORG:
+            org = OrgInvite.from_body_untrusted(body)
+            rights = tuple((name, ALL_ACTIONS) for name in org.namespaces)
+            shared = (COMMONS, *org.shared)
+            return cls(org.federation.hex(), org.name, "", org.addresses, rights, shared, True)
+        body = body if kind == WRITER else unarmour(INVITE, untrusted.encode())
+        node = Invite.from_body_untrusted(body)
+        rights = tuple((x.prefix, x.actions) for x in node.capabilities if x.actions & ISSUE_AGENT)
+        if node.kind != "node" or not rights:
+            hint = "ask for `hive invite NAME --writer` or `hive invite NAME --kind org`"
+            raise ConfigError("this invite does not let a node issue agents", hint=hint)
+        federation = node.federation.hex()
+        return cls(federation, node.org, node.name, node.addresses, rights, (COMMONS,), False)
+
+    def is_shared(self, name: str) -> bool:
+        return any(covers_namespace(each, name) for each in self.shared)
+
+    def default_prefix(self, node_name: str) -> str:
+        """The first private prefix. If it is a whole organisation's, this node's name below it."""
+        prefix = next((name or self.org for name, _ in self.rights if not self.is_shared(name)), "")
+        if not prefix:
+            hint = "ask for an invite with a private namespace"
+            raise ConfigError("the invite offers only shared namespaces", hint=hint)
+        return prefix if self.is_new_org or "/" in prefix else f"{prefix}/{node_name}"
+
+
+class Plan:
+    """A checked move. The constructor raises a `HiveError` if something would not fit."""
+
+    def __init__(self, offer: Offer, survey: Survey, into: str, default_agent: str) -> None:
+        self.offer, self.survey, self.into, self.default_agent = offer, survey, into, default_agent
+        if offer.is_shared(into):
+            raise shared_error(into)
+        needed = survey["actions"] | RECALL | FORGET_OWN
+        covering = [bits for name, bits in offer.rights if covers_namespace(name, into)]
+        self._actions = next((bits for bits in covering if bits & needed == needed), 0)
+        if not self._actions:
+            offered = ", ".join(name for name, _ in offer.rights)
+            raise NotPermitted(
+                f"the move needs {', '.join(names_of(needed))} in {into}; the invite gives less",
+                hint=f"choose --into below one of {offered}, or ask for another invite",
+            )
+        self.agents = {
+            each["name"]: capabilities
+            for each in survey["agents"]
+            if not (each["revoked"] or each["origin"] or each["key"] == CLIENT)
+            if (capabilities := self._capabilities_of(each)) is not None
+        }
+        """The agents to issue again. No capabilities means all that the invite offers."""
+        self._require_distinct_names()
+
+    def namespace(self, old: str) -> str:
+        """The new name. A tree that is already named like the destination keeps its names."""
+        return old if _root(old) == self.into else f"{self.into}/{old}"
+
+    def aliases(self, default_namespace: str) -> dict[str, str]:
+        """The old trees by their first segment. An unused `commons` becomes the federation's."""
+        used = [*self.survey["namespaces"], default_namespace]
+        used += (name for name in self.survey["owned"] if _root(name) != COMMONS)
+        for agent in self.survey["agents"]:
+            if self.agents.get(agent["name"]):
+                used += (each["prefix"] for each in agent["capabilities"])
+        roots = sorted({_root(name) for name in used} - {"", self.into})
+        return {root: self.namespace(root) for root in roots}
+
+    def _capabilities_of(self, agent: View) -> list[Mapping[str, Any]] | None:
+        """A restricted agent keeps its rights under the new names; None if none are left."""
+        held = [
+            (each["prefix"], sum(ACTIONS[name] for name in each["actions"]) & _AGENT_ACTIONS)
+            for each in agent["capabilities"]
+        ]
+        is_unrestricted = all((name, _AGENT_ACTIONS) in held for name in self.survey["owned"])
+        if is_unrestricted or agent["name"] == self.default_agent:
+            return []
+        kept: list[Mapping[str, Any]] = [
+            {"prefix": self.namespace(prefix), "actions": names_of(bits & self._actions)}
+            for prefix, bits in held
+            if bits & self._actions
+        ]
+        return kept or None
+
+    def _require_distinct_names(self) -> None:
+        taken: dict[str, str] = {}
+        for old in (*self.survey["namespaces"], *self.survey["owned"]):
+            new = self.namespace(old)
+            if not is_namespace(new):
+                raise ConfigError(
+                    f"{old} would become {new}, which is too long or has more than "
+                    f"{SEGMENT_COUNT_MAX} segments",
+                    hint="choose a shorter --into",
+                )
+            if taken.setdefault(new, old) != old:
+                hint = f"choose another --into, such as {self.into}/moved"
+                raise ConfigError(f"{old} and {taken[new]} would both become {new}", hint=hint)
+
+
+def shared_error(namespace: str) -> NotPermitted:
+    return NotPermitted(
+        f"other organisations can read {namespace}, so nothing is moved there",
+        hint="choose a private namespace with --into",
+    )
+
+
+def _root(namespace: str) -> str:
+    return namespace.partition("/")[0]

@@ -1,0 +1,112 @@
+"""Replaces a home's contents with those of the new home, which was built inside it.
+
+One rename commits the switch: the old `config.toml` leaves the home. Before it the old home is
+whole. After it no command opens the home until `finish` has put the new `config.toml` in place.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from pathlib import Path
+from typing import Final
+
+from hive import system
+from hive.custody.keyfile import write_private
+from hive.errors import ConfigError, StateError
+from hive.node.home import Home
+from hive.node.layout import CONFIG_FILE, MOVE_FOLDER
+
+KEPT_FOLDER: Final = "before-move"
+"""The old keys and settings. They hold no memory."""
+_OLD_STATE: Final = (
+    "store",
+    "store.compact",
+    "recall",
+    "graph",
+    "peers",
+    "leaf.der",
+    "agents.sqlite*",
+    "idempotency.sqlite*",
+    "tokens.sqlite*",
+    "tokens.json",
+)
+"""What belongs to the old federation. Anything else in the home is the user's, and stays."""
+
+
+class Switch:
+    """The folders of one home's move."""
+
+    def __init__(self, path: Path) -> None:
+        self.folder = path / MOVE_FOLDER
+        self.old, self.new = Home(path), Home(self.folder / "new")
+        self._ready = Home(self.folder / "ready")
+        """The new home's name once the old state is gone."""
+        self._kept = path / KEPT_FOLDER
+
+    @property
+    def is_committed(self) -> bool:
+        """Whether only `finish` remains."""
+        return not self.old.exists and (self.new.exists or self._ready.exists)
+
+    @property
+    def destination(self) -> str:
+        """The prefix that an earlier run began to write to; empty if none did."""
+        file = self.folder / "into"
+        return file.read_text(encoding="ascii", errors="replace") if file.exists() else ""
+
+    def fix_destination(self, into: str) -> None:
+        write_private(self.folder / "into", into.encode())
+
+    def require_continuing(self, federation: str, into: str) -> None:
+        """Raises a `HiveError` if an unfinished move goes elsewhere."""
+        if self._kept.exists() and any(self._kept.iterdir()):
+            raise StateError(f"{self._kept} is in the way", hint="move it out of the home")
+        if self.new.exists and self.new.settings().federation != federation:
+            hint = f"repeat that move with its invite, or remove {self.folder} to abandon it"
+            raise ConfigError("this home has begun a move to another federation", hint=hint)
+        if self.destination not in ("", into):
+            hint = "leave out --into"
+            raise ConfigError(f"this home has begun a move into {self.destination}", hint=hint)
+
+    def commit(self) -> None:
+        _sync(self.new.config_file, self.new.path, self.folder)
+        self._kept.mkdir(mode=0o700, exist_ok=True)
+        _rename(self.old.config_file, self._kept / CONFIG_FILE)
+
+    def finish(self) -> None:
+        """Completes a committed switch, from wherever it was interrupted."""
+        home = self.old.path
+        if self.new.exists:
+            if self.old.keys.exists():
+                _rename(self.old.keys, self._kept / self.old.keys.name)
+            for pattern in (*_OLD_STATE, *(each.name for each in self.new.path.iterdir())):
+                for each in home.glob(pattern):
+                    _remove(each)
+            _sync(home)
+            _rename(self.new.path, self._ready.path)
+        if self._ready.exists:
+            for each in sorted(self._ready.path.iterdir(), key=lambda x: x.name == CONFIG_FILE):
+                _rename(each, home / each.name)
+        if self.folder.exists():
+            shutil.rmtree(self.folder)
+
+
+def _remove(path: Path) -> None:
+    if path.is_dir():
+        shutil.rmtree(path.resolve())  # also behind a link: it holds text that must not stay
+    path.unlink(missing_ok=True)
+
+
+def _rename(source: Path, target: Path) -> None:
+    source.rename(target)
+    _sync(target.parent, source.parent)
+
+
+def _sync(*paths: Path) -> None:
+    for path in paths:
+        handle = os.open(path, os.O_RDONLY)
+        try:
+            system.fsync(handle)
+        finally:
+            os.close(handle)
