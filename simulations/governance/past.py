@@ -59,6 +59,10 @@ class PastCheck:
                 if past.final and not node.troubles:
                     self._compare(node, at_ms, self._written(node, at_ms) - past.hidden)
                     self._cluster.world.note("late write hidden", len(past.hidden))
+                    table = anchoring.roots.table
+                    is_rooted = table.is_started and at_ms > table.start_ms
+                    self._cluster.world.note("final answer from roots", is_rooted)
+                self._cluster.world.note("answer needs an archive", past.needs_archive)
 
     def _written(self, node: Node, at_ms: int) -> set[DeltaId]:
         span = Hlc(0), Hlc(at_ms << 16 | 0xFFFF), DELTA_COUNT_MAX

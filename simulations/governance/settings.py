@@ -15,6 +15,7 @@ from .policies import RACES
 GOVERNANCE_SITUATIONS: Final = (
     *(f"voter lied: {lie}" for lie in LIES),
     *("leader changed", "voters changed", "snapshot installed", "log reset"),
+    *("log pruned", "final answer from roots", "answer needs an archive"),
     *("late write hidden", "policy activated", "policy replaced"),
     *(f"policy race: {race}" for race in RACES),
     *AGGREGATE_SITUATIONS,
@@ -41,11 +42,15 @@ class GovernanceSettings:
     """Each seed draws one of these for a policy change; without any there are no policies."""
     aggregates: int = 0
     """Aggregate queries. They come with resets that lose entries, so set `operations` to 0."""
+    pruned_percent: int = 0
+    """The share of seeds in which the log is upgraded, and so is pruned and takes anchor roots."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
             if name not in ("lies", "races") and getattr(self, name) < 0:
                 raise ConfigError(f"{name} must not be negative")
+        if self.pruned_percent > 100:
+            raise ConfigError("pruned_percent must be at most 100")
         if self.voters and not max(3 * self.faults, self.liars) < self.voters <= VOTER_COUNT_MAX:
             raise ConfigError(
                 f"voters must exceed liars and 3 × faults, and be at most {VOTER_COUNT_MAX}"

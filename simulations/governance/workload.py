@@ -17,10 +17,12 @@ from hive.protocol.config import PeerConfig
 from hive.protocol.consensus.charter import ENABLE, RESET, VOTERS
 from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.service import Decided, Propose, ReadIndex
+from hive.protocol.consensus.upgrades import UPGRADE
 from hive.protocol.core import Effects
 from hive.protocol.peer import Peer
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.randomness import Stream
+from hive.wire.version import NEW_FORMATS
 
 from ..invariants.guarantees import Guarantees
 from ..world.federation import COMMONS
@@ -67,6 +69,7 @@ class GovernanceWorkload:
         self._healed_us: int | None = None
         self._probed_us = 0
         self._recovered: tuple[int, int] | None = None
+        self._is_pruned = Stream(world.seed, "pruning").below(100) < settings.pruned_percent
         world.on_start.append(self._started)
 
     def _started(self, peer: Peer, node: Node) -> None:
@@ -84,8 +87,11 @@ class GovernanceWorkload:
             times = [first_us + self._stream.below(last_us - first_us) for _ in range(count)]
             return [(at_us, partial(act, *self._stream.sample(nodes, 1))) for at_us in times]
 
+        enable_us = len(nodes) * SECOND_US // 10
+        upgrades = range(enable_us + SECOND_US, last_us, SECOND_US) if self._is_pruned else ()
         return [
-            (len(nodes) * SECOND_US // 10, self._enable),
+            (enable_us, self._enable),
+            *((at_us, self._upgrade) for at_us in upgrades),
             *(self._race.actions(first_us, last_us) if self._race else ()),
             *(self._aggregates.actions(first_us, last_us) if self._aggregates else ()),
             *draw(settings.operations, self._increment),
@@ -100,6 +106,12 @@ class GovernanceWorkload:
         voters = self._world.nodes[: self._settings.voters]
         for node in self.cluster.running:
             self.cluster.submit(node, ENABLE, voters, self._settings.faults)
+
+    def _upgrade(self) -> None:
+        for node in self.cluster.running:
+            log = self.cluster.log(node)
+            if log.is_leader and not log.ledger.is_upgraded:
+                self._world.ask(node, Propose(UPGRADE, bytes([NEW_FORMATS])))
 
     def _change_voters(self, node: Node) -> None:
         if node.is_up:
@@ -144,7 +156,11 @@ class GovernanceWorkload:
         if entry is not None and position not in self._hashes:
             note("voters changed", bool(entry.voters and entry.voters[0].configuration.outgoing))
             note("leader changed", entry.term > 1 and not entry.commands and not entry.voters)
-        note("snapshot installed", ledger.position.first > 1)
+        note("snapshot installed", 1 < ledger.position.first == ledger.position.checkpoint)
+        note(
+            "log pruned",
+            ledger.is_upgraded and 1 < ledger.position.first < ledger.position.checkpoint,
+        )
         is_same = self._hashes.setdefault(position, ledger.head) == ledger.head
         self._expect("G1", is_same, node, f"nodes applied different entries at {ledger.index}")
         if self._race:

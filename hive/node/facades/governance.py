@@ -91,8 +91,12 @@ class Governance:
             )
         if outdated := ", ".join(self.outdated(log.ledger.protocol)):
             warnings.append(f"these nodes are excluded from the log until upgraded: {outdated}")
-        if log.is_catching_up or log.ledger.position.first > 1:
+        if log.is_catching_up or log.sync.is_backfilling:
             warnings.append("this node is still fetching the log")
+        if log.sync.has_oversized_snapshot and not log.ledger.is_upgraded:
+            warnings.append(
+                "the snapshot exceeds 4 MiB, so newcomers replay the whole log: run `hive upgrade`"
+            )
         for voter in log.ledger.voters.members:
             if (chain := trust.node_chain(voter.node)) and trust.is_revoked(chain):
                 warnings.append(f"voter {voter.name!r} is revoked: replace it")
@@ -146,6 +150,6 @@ class Governance:
         """Asks the leader to make the history up to `as_of_ms` final, and waits briefly."""
         if self.is_enabled and self._anchoring.is_closable(as_of_ms, clocks.read()):
             with trio.move_on_after(CLOSE_WAIT_S):
-                while self._anchoring.index.cursor.frontier_ms < as_of_ms:
+                while self._anchoring.finality.frontier_ms < as_of_ms:
                     await self._driver.ask(RequestClose(as_of_ms))
                     await trio.sleep(CLOSE_WAIT_S / 10)

@@ -10,5 +10,7 @@ application             the interface of state machines on top of the log
 members, reconfiguration        built in: the roster, and voter changes
 upgrades                built in: the oldest protocol that may take part
 anchors, anchoring, finality    built in: which part of the past is final
+roots/                  anchors as one Merkle root per node and interval, after the upgrade
+history/                pruning, snapshots in chunks, and the checkpoint in an invite
 service                 the adapter between the log and the peer
 """

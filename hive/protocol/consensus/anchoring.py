@@ -4,6 +4,9 @@ The *frontier* is the time up to which as-of answers are final (see `finality`).
 its own logs. Any other owner of the namespace anchors what stays unanchored, which covers writers
 that are gone or run an older release. An idle log adds no entries: its frontier moves when a query
 asks for it.
+
+Until the log is upgraded, a command lists each anchor. After that it holds only their root (see
+`roots`), and the frontier waits until every node has reported its logs again.
 """
 
 from __future__ import annotations
@@ -24,6 +27,7 @@ from hive.protocol.consensus.anchors import (
     AuthorLog,
     Close,
     blinded,
+    owned_prefixes,
     path_of,
 )
 from hive.protocol.consensus.application import Application, Applied, Outcome, Validation
@@ -33,13 +37,16 @@ from hive.protocol.consensus.ledger import STATE_BYTES_MAX
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.consensus.members import Member
 from hive.protocol.consensus.messages import WantClose
+from hive.protocol.consensus.roots.application import AnchorRoots
+from hive.protocol.consensus.roots.branches import Branches
+from hive.protocol.consensus.roots.index import RootIndex
+from hive.protocol.consensus.roots.reports import NEW_HEAD_COUNT_MAX
+from hive.protocol.consensus.roots.table import CLOSE_ROOTS, REPORT, CloseRoots
 from hive.protocol.consensus.unanchored import UnanchoredLogs
 from hive.protocol.messages import WantRecords
-from hive.trust.records import OrgRecord
-from hive.trust.state import TrustState
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now
 from hive.wire.codec import Array, Octets
-from hive.wire.ids import DIGEST_BYTES, RecordId
+from hive.wire.ids import DIGEST_BYTES, Digest, RecordId
 from hive.wire.schema import Record, record
 
 RECORD_SOURCE_COUNT: Final = 3
@@ -58,22 +65,44 @@ class Anchoring(Application):
 
     name = "anchors"
     kinds = (ANCHOR, CLOSE)
-    frontier_ms: int
+    _closed_ms: int
     _reported: dict[bytes, None]
 
     def __init__(self, log: GovernanceLog) -> None:
         self._log, self._core, self._config = log, log.core, log.config
         self.index = AnchorIndex(log.storage, log.ledger, log.core.federation)
-        self.finality = Finality(log.core, self.index, log.members)
+        self.branches = Branches(log.core, log.storage)
+        root_index = RootIndex(log.core, log.storage, self.branches, self._stored_chain)
+        self.roots = AnchorRoots(log, self.branches, root_index, lambda: self._closed_ms)
+        self.finality = Finality(log.core, self.index, log.members, self.roots)
+        self._basis: tuple[object, ...] = ()
+        """What `_unanchored` was built for. A change makes it check every log again."""
         self._due_us = self._wanted_ms = 0
         self._is_proposing = False
         self.restore(b"")
 
+    def _stored_chain(self, log: AuthorLog, head: AnchoredHead) -> Digest | None:
+        return self.finality.stored_chain(log, head)
+
+    @property
+    def frontier_ms(self) -> int:
+        """The latest closed time."""
+        return max(self._closed_ms, self.roots.table.frontier_ms)
+
+    @property
+    def is_indexing(self) -> bool:
+        """Whether the index of per-log anchors still needs entries that this node holds."""
+        cursor, table = self.index.cursor, self.roots.table
+        is_done = table.is_started and cursor.frontier_ms >= table.start_ms
+        return not is_done and not self.index.is_stalled
+
     # Replicated state.
 
     def validate(self, command: Command, check: Validation) -> str:
+        if self.roots.is_enabled:
+            return "the upgraded log takes anchor roots instead"
         if command.kind == ANCHOR:
-            owned = _owned(check.trust, command.record)
+            owned = owned_prefixes(check.trust, command.record)
             anchors = Anchors.from_body_untrusted(command.payload).anchors
             is_owner = all(each.log.scope in owned and each.head.sequence for each in anchors)
             return "" if is_owner else "an anchor lies outside the organisation's namespaces"
@@ -83,9 +112,11 @@ class Anchoring(Application):
         return "" if is_past else "the frontier must lie in the past"
 
     def apply(self, command: Command, at: Applied) -> str:
+        if self.roots.table.is_started:
+            return "the upgraded log takes anchor roots instead"
         if command.kind == CLOSE:
             closed_ms = Close.from_body_untrusted(command.payload).at_ms
-            self.frontier_ms, self._reported = max(self.frontier_ms, closed_ms), {}
+            self._closed_ms, self._reported = max(self._closed_ms, closed_ms), {}
             return ""
         self._anchored_ms = at.at_ms
         if not self.frontier_ms and Anchors.from_body_untrusted(command.payload).is_complete:
@@ -93,23 +124,32 @@ class Anchoring(Application):
         return ""
 
     def snapshot(self) -> bytes:
-        return _State(self.frontier_ms, self._anchored_ms, tuple(self._reported)).to_body()
+        return _State(self._closed_ms, self._anchored_ms, tuple(self._reported)).to_body()
 
     def restore(self, state: bytes) -> None:
         kept = _State.from_body_untrusted(state) if state else _State()
-        self.frontier_ms = kept.frontier_ms
+        self._closed_ms = kept.frontier_ms
         self._anchored_ms = kept.anchored_ms
         self._reported = dict.fromkeys(kept.reported)
         self._unanchored: UnanchoredLogs | None = None
 
+    @property
+    def _first_reports(self) -> dict[bytes, None] | None:
+        """The nodes that have anchored their existing history; None once the frontier has moved."""
+        if self.roots.is_enabled:
+            return None if self.roots.table.has_closed else self.roots.table.reported
+        return None if self._closed_ms else self._reported
+
     def awaited(self, now: Now) -> list[Member]:
         """The nodes that must anchor their existing history before the frontier first moves."""
         trust, now_ms = self._core.trust, now.wall_us // MILLISECOND_US
-        awaited = []
-        for member in () if self.frontier_ms else self._log.members.nodes.values():
+        awaited, reported = [], self._first_reports
+        if reported is None:
+            return []
+        for member in self._log.members.nodes.values():
             chain = trust.chain_of(RecordId(member.record))
             is_gone = member.not_after_ms < now_ms or (chain and trust.is_revoked(chain))
-            if not is_gone and member.node not in self._reported:
+            if not is_gone and member.node not in reported:
                 awaited.append(member)
         return awaited
 
@@ -137,13 +177,17 @@ class Anchoring(Application):
         if is_due:
             self._due_us = now.monotonic_us + self._config.anchor_us
             held = self._core.access.holders.prefixes(self._core.own.org)
-            self.index.cover((*held, *_owned(self._core.trust, self._core.own.record)))
-        has_more = self.index.advance()
+            self.index.cover((*held, *owned_prefixes(self._core.trust, self._core.own.record)))
+        is_stale = self.index.cursor.rollbacks != self._log.ledger.position.rollbacks
+        has_more = (is_stale or self.is_indexing) and self.index.advance()
         self.deadline = now.monotonic_us + MILLISECOND_US if has_more else self._due_us
         if not is_due or self._is_proposing or self._log.is_catching_up:
             return
         self._fetch_records()
-        if self.index.cursor.index == self._log.index and not self._may_be_reverted():
+        is_indexed = self.index.cursor.index == self._log.index
+        if self.roots.is_enabled:
+            is_indexed = not self.roots.reports.is_indexing(self.roots.table)
+        if is_indexed and not self._may_be_reverted():
             self._anchor(now)
 
     def _may_be_reverted(self) -> bool:
@@ -160,6 +204,8 @@ class Anchoring(Application):
 
     def _anchored(self, began: Now, is_complete: bool, outcome: Outcome) -> None:
         self._is_proposing = False
+        if self.roots.is_enabled and not outcome.is_unavailable:
+            self.roots.reports.discard()
         if outcome.ok and is_complete:
             self._close(began)
         elif outcome.ok:
@@ -170,7 +216,10 @@ class Anchoring(Application):
         if self._should_close(now):
             at_ms = (now.wall_us - self._config.grace_us) // MILLISECOND_US
             self._is_proposing = True
-            self._log.propose(CLOSE, Close(at_ms).to_body(), now, self._closed)
+            kind, payload = CLOSE, Close(at_ms).to_body()
+            if self.roots.is_enabled:
+                kind, payload = CLOSE_ROOTS, CloseRoots(at_ms, self.roots.retirable(now)).to_body()
+            self._log.propose(kind, payload, now, self._closed)
 
     def _closed(self, outcome: Outcome) -> None:
         self._is_proposing = False
@@ -185,29 +234,54 @@ class Anchoring(Application):
         writer_count = sum(each.not_after_ms >= now_ms for each in log.members.nodes.values())
         if (is_new and writer_count > 1) or self.awaited(now):
             return False
-        if not frontier_ms and not log.members.is_complete(now):
+        if self._first_reports is not None and not log.members.is_complete(now):
             return False
         step_ms = self._config.grace_us // MILLISECOND_US // 2
-        is_due = self._anchored_ms > frontier_ms and self.is_closable(frontier_ms + step_ms, now)
+        has_news = max(self._anchored_ms, self.roots.table.anchored_ms) > frontier_ms
+        has_news |= bool(self.roots.retirable(now))
+        is_due = has_news and self.is_closable(frontier_ms + step_ms, now)
         return is_due or self.is_closable(self._wanted_ms, now)
 
     def _anchor(self, now: Now) -> None:
-        core, logs = self._core, self._unanchored
-        owned = _owned(core.trust, core.own.record)
-        if logs is None or logs.owned != owned:
-            logs = self._unanchored = UnanchoredLogs(core, self.finality, owned)
-        is_first = not self.frontier_ms and core.own.inception not in self._reported
-        due, is_complete = logs.due(now.monotonic_us, self._config.anchor_us, is_first=is_first)
+        roots = self.roots
+        if roots.is_enabled and (report := roots.reports.pending(roots.table)):
+            self._propose(REPORT, report, now, is_complete=False)
+            return
+        logs, reported = self._unanchored_logs(), self._first_reports
+        is_first = reported is not None and self._core.own.inception not in reported
+        awaited = {each.node for each in self.awaited(now)} if roots.is_enabled else set()
+        due, is_complete = logs.due(
+            now.monotonic_us,
+            self._config.anchor_us,
+            is_first=is_first,
+            count_max=NEW_HEAD_COUNT_MAX if roots.is_enabled else 0,
+            is_awaited=awaited.__contains__,
+        )
         described = (self._describe(head, logs.scope_of(head.namespace) or "") for head in due)
         anchors = tuple(filter(None, described))
         if not due and not is_complete:
             self.deadline = self._due_us = now.monotonic_us + MILLISECOND_US
-        elif anchors or is_first:
-            self._is_proposing = True
-            done = partial(self._anchored, now, is_complete)
-            self._log.propose(ANCHOR, Anchors(anchors, is_complete).to_body(), now, done)
-        else:
+        elif not anchors and not is_first and not roots.reports.lost(roots.table):
             self._close(now)
+        elif roots.is_enabled:
+            report = roots.reports.build(roots.table, anchors, is_complete=is_complete)
+            self._propose(REPORT, report, now, is_complete=is_complete)
+        else:
+            self._propose(ANCHOR, Anchors(anchors, is_complete), now, is_complete=is_complete)
+
+    def _propose(self, kind: str, payload: Record, now: Now, *, is_complete: bool) -> None:
+        self._is_proposing = True
+        self._log.propose(kind, payload.to_body(), now, partial(self._anchored, now, is_complete))
+
+    def _unanchored_logs(self) -> UnanchoredLogs:
+        core, roots = self._core, self.roots
+        owned = owned_prefixes(core.trust, core.own.record)
+        basis = owned, roots.is_enabled, tuple(roots.departed)
+        if self._unanchored is None or basis != self._basis:
+            self._unanchored, self._basis = UnanchoredLogs(core, self.finality, owned), basis
+        self._unanchored.recheck(roots.index.uncovered)
+        roots.index.uncovered.clear()
+        return self._unanchored
 
     def _describe(self, head: Head, scope: str) -> Anchor | None:
         held = self._core.reader.delta(head.delta)
@@ -226,10 +300,3 @@ class Anchoring(Application):
         if wanted:
             for peer in self._core.stream.sample(list(self._core.connected), RECORD_SOURCE_COUNT):
                 self._log.storage.send(peer, WantRecords(wanted))
-
-
-def _owned(trust: TrustState, node_record: bytes) -> tuple[str, ...]:
-    """The prefixes that a node's organisation owns."""
-    chain = trust.chain_of(RecordId(node_record))
-    org = trust.signed(chain.record_ids[1]) if chain else None
-    return org.record.namespaces if org and isinstance(org.record, OrgRecord) else ()

@@ -11,10 +11,11 @@ index covers the prefixes that this node's organisation may hold, and is rebuilt
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from bisect import bisect_left
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
-from typing import Annotated, Final
+from typing import Annotated, ClassVar, Final
 
 from hive.errors import DamagedMetadata
 from hive.protocol.consensus.entries import PAYLOAD_BYTES_MAX, Command, Id, Number
@@ -26,8 +27,10 @@ from hive.trust.capability import (
     REGION_COUNT_MAX,
     covers_namespace,
 )
+from hive.trust.records import OrgRecord
+from hive.trust.state import TrustState
 from hive.wire.codec import Array, Flag, Octets, Text
-from hive.wire.ids import ZERO_DIGEST, digest
+from hive.wire.ids import ZERO_DIGEST, RecordId, digest
 from hive.wire.schema import Many, Part, Record, part, record
 
 ANCHOR: Final = "anchor"
@@ -49,6 +52,18 @@ def path_of(federation: bytes, namespace: str) -> tuple[bytes, ...]:
     """The tags of a namespace's ancestors, and its own last."""
     names = namespace.split("/")
     return tuple(tag_of(federation, "/".join(names[: n + 1])) for n in range(len(names)))
+
+
+def overlaps(one: str, other: str) -> bool:
+    """Whether one of two prefixes covers the other."""
+    return covers_namespace(one, other) or covers_namespace(other, one)
+
+
+def owned_prefixes(trust: TrustState, node_record: bytes) -> tuple[str, ...]:
+    """The prefixes that a node's organisation owns."""
+    chain = trust.chain_of(RecordId(node_record))
+    org = trust.signed(chain.record_ids[1]) if chain else None
+    return org.record.namespaces if org and isinstance(org.record, OrgRecord) else ()
 
 
 def blinded(id: bytes) -> bytes:
@@ -154,40 +169,53 @@ class Prefixes(Record):
     prefixes: Annotated[tuple[str, ...], Array(Text(NAMESPACE_BYTES_MAX), 2**16)] = ()
 
 
-class AnchorIndex:
-    """An on-disk index of the anchors in the governance log. Only its groups are kept in RAM.
+class LogCatalogue(ABC):
+    """The author logs of an on-disk index of anchors. Only their groups are kept in RAM.
 
     Author logs that differ only in their `chain` (the blinded log id) form a group. A group is
     stored as a `Listing` whose `chain` is zero and whose `count` is the number of its logs.
     `Cursor.log_count` is the number of groups.
     """
 
-    def __init__(self, storage: Storage, ledger: Ledger, federation: bytes) -> None:
-        self._storage, self._ledger, self._federation = storage, ledger, federation
+    NAME: ClassVar[str]
+
+    def __init__(self, storage: Storage) -> None:
+        self._storage = storage
         self.cursor = Cursor()
         self.groups: dict[tuple[bytes, ...], dict[AuthorLog, Listing]] = {}
         """The groups, keyed by the blinded path of their namespace."""
-        self._prefixes: tuple[str, ...] = ()
+        self.prefixes: tuple[str, ...] = ()
 
     def recover(self) -> None:
         """Loads the groups."""
-        self.cursor = self._storage.get(INDEX, Cursor) or Cursor()
-        self._prefixes = (self._storage.get(f"{INDEX}/prefixes", Prefixes) or Prefixes()).prefixes
+        self.cursor = self._storage.get(self.NAME, Cursor) or Cursor()
+        self.prefixes = (
+            self._storage.get(f"{self.NAME}/prefixes", Prefixes) or Prefixes()
+        ).prefixes
         for number in range(self.cursor.log_count):
-            group = self._load(f"{INDEX}/group/{number}", Listing)
+            group = self._load(f"{self.NAME}/group/{number}", Listing)
             self.groups.setdefault(group.log.path, {})[group.log] = group
 
     def covers(self, namespace: str) -> bool:
         """Whether the anchors of a namespace are indexed."""
-        return any(covers_namespace(each, namespace) for each in self._prefixes)
+        return any(covers_namespace(each, namespace) for each in self.prefixes)
 
-    def cover(self, prefixes: tuple[str, ...]) -> None:
-        """Extends the index to these prefixes. A new one starts a rebuild."""
-        if new := tuple(each for each in prefixes if not self.covers(each)):
-            self._prefixes += new
-            self.cursor, self.groups = Cursor(self.cursor.rollbacks), {}
-            self._storage.put(f"{INDEX}/prefixes", Prefixes(self._prefixes))
-            self._storage.put(INDEX, self.cursor)
+    def concerns(self, scope: str) -> bool:
+        """Whether anchors under this prefix may belong to an indexed namespace."""
+        return any(overlaps(each, scope) for each in self.prefixes)
+
+    def extend(self, prefixes: tuple[str, ...]) -> tuple[str, ...]:
+        """Adds prefixes to the index, and returns the new ones."""
+        if new := tuple(each for each in dict.fromkeys(prefixes) if not self.covers(each)):
+            self.prefixes += new
+            self._storage.put(f"{self.NAME}/prefixes", Prefixes(self.prefixes))
+        return new
+
+    @abstractmethod
+    def rows(
+        self, listing: Listing, at_ms: int, is_void: Callable[[Row], bool]
+    ) -> list[Row] | None:
+        """The anchors that decide how much of a log counts as of a time; None if unknown."""
 
     def listings(self, group: Listing) -> Iterator[Listing]:
         """The author logs of a group."""
@@ -195,20 +223,66 @@ class AnchorIndex:
 
     def find(self, group: Listing, chain: bytes) -> Listing | None:
         """One author log of a group, by its blinded id."""
-        slot = self._storage.get(f"{INDEX}/group/{group.number}/{chain.hex()}", Slot)
+        slot = self._storage.get(f"{self.NAME}/group/{group.number}/{chain.hex()}", Slot)
         if slot is None or slot.position >= group.count:
             return None
         listing = self._listing(group, slot.position)
         return listing if listing.log.chain == chain else None  # else the slot is stale
 
     def _listing(self, group: Listing, position: int) -> Listing:
-        return self._load(f"{INDEX}/{group.number << GROUP_BITS | position}", Listing)
+        return self._load(f"{self.NAME}/{group.number << GROUP_BITS | position}", Listing)
 
     def _load(self, name: str, cls: type[R]) -> R:
         value = self._storage.get(name, cls)
         if value is None:
             raise DamagedMetadata("the index of anchors is damaged", name=PREFIX)
         return value
+
+    def _listing_for(self, log: AuthorLog) -> Listing:
+        groups = self.groups.setdefault(log.path, {})
+        shared = AuthorLog(ZERO_DIGEST, log.scope, log.path, log.residency)
+        group = groups.get(shared)
+        if group is None:
+            group = Listing(shared, self.cursor.log_count, 0)
+            self.cursor = replace(self.cursor, log_count=group.number + 1)
+        elif listing := self.find(group, log.chain):
+            return listing
+        groups[shared] = Listing(shared, group.number, group.count + 1)
+        self._storage.put(f"{self.NAME}/group/{group.number}", groups[shared])
+        self._storage.put(f"{self.NAME}/group/{group.number}/{log.chain.hex()}", Slot(group.count))
+        return Listing(log, group.number << GROUP_BITS | group.count, 0)
+
+
+class AnchorIndex(LogCatalogue):
+    """The per-log anchors of the governance log, which end when anchor roots start."""
+
+    NAME = INDEX
+
+    def __init__(self, storage: Storage, ledger: Ledger, federation: bytes) -> None:
+        super().__init__(storage)
+        self._ledger, self._federation = ledger, federation
+
+    def cover(self, prefixes: tuple[str, ...]) -> None:
+        """Extends the index to these prefixes. A new one starts a rebuild."""
+        if self.extend(prefixes):
+            self.cursor, self.groups = Cursor(self.cursor.rollbacks), {}
+            self._storage.put(INDEX, self.cursor)
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether the next entry to index is one that this node has pruned or never fetched."""
+        return self.cursor.index + 1 < self._ledger.position.first
+
+    def rows(self, listing: Listing, at_ms: int, is_void: Callable[[Row], bool]) -> list[Row]:
+        rows, number = [], self.count_before(listing, at_ms)
+        while number:
+            row = self.row(listing, number)
+            if is_void(row):
+                number -= 1
+            else:
+                rows.append(row)
+                number = row.higher
+        return rows
 
     def row(self, listing: Listing, number: int) -> Row:
         """One row of an author log."""
@@ -247,30 +321,15 @@ class AnchorIndex:
             return 0
         anchors = Anchors.from_body_untrusted(command.payload).anchors
         for anchor in anchors:
-            scope = anchor.log.scope
-            if self.covers(scope) or any(covers_namespace(scope, p) for p in self._prefixes):
+            if self.concerns(anchor.log.scope):
                 self._add(anchor, command.record)
         return len(anchors)
 
     def _may_concern(self, payload: bytes) -> bool:
         """False if the payload cannot hold an anchor for an indexed prefix. Searching the raw bytes
         for the tags of the top-level namespaces avoids decoding most commands."""
-        tops = dict.fromkeys(each.partition("/")[0] for each in self._prefixes)
+        tops = dict.fromkeys(each.partition("/")[0] for each in self.prefixes)
         return "" in tops or any(tag_of(self._federation, top) in payload for top in tops)
-
-    def _listing_for(self, log: AuthorLog) -> Listing:
-        groups = self.groups.setdefault(log.path, {})
-        shared = AuthorLog(ZERO_DIGEST, log.scope, log.path, log.residency)
-        group = groups.get(shared)
-        if group is None:
-            group = Listing(shared, self.cursor.log_count, 0)
-            self.cursor = replace(self.cursor, log_count=group.number + 1)
-        elif listing := self.find(group, log.chain):
-            return listing
-        groups[shared] = Listing(shared, group.number, group.count + 1)
-        self._storage.put(f"{INDEX}/group/{group.number}", groups[shared])
-        self._storage.put(f"{INDEX}/group/{group.number}/{log.chain.hex()}", Slot(group.count))
-        return Listing(log, group.number << GROUP_BITS | group.count, 0)
 
     def _add(self, anchor: Anchor, reporter_record: bytes) -> None:
         listing = self._listing_for(anchor.log)

@@ -121,6 +121,9 @@ class Application(ABC):
         """Called on every node at the log's first entry and at each reset, which may have lost
         entries. The rules of `apply` hold here too."""
 
+    def snapshot_installed(self) -> None:  # noqa: B027 (optional hook)
+        """Called after `restore` if the snapshot came from a peer, and so entries were skipped."""
+
     def poll(self, now: Now) -> None:  # noqa: B027 (optional hook)
         """Runs after the state changed and when `deadline` is due. It may propose and read."""
 

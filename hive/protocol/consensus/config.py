@@ -28,10 +28,12 @@ class GovernanceConfig:
     """The interval at which a node looks for writes to anchor and nodes to add to the roster."""
     grace_us: int = 10 * SECOND_US
     """How far the frontier stays behind the clock, so that writers anchor in time."""
+    is_archive: bool = False
+    """Keeps the whole log, as voters do. Other nodes prune it once it is upgraded."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
-            if getattr(self, name) < 1:
+            if name != "is_archive" and getattr(self, name) < 1:
                 raise ConfigError(f"{name} must be positive")
         if self.election_us < 2 * self.heartbeat_us:
             raise ConfigError("election_us must be at least two heartbeats")

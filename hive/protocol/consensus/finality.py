@@ -19,12 +19,15 @@ from hive.protocol.consensus.anchors import (
     AnchorIndex,
     AuthorLog,
     Listing,
+    LogCatalogue,
     Row,
     blinded,
     path_of,
     tag_of,
 )
 from hive.protocol.consensus.members import Members
+from hive.protocol.consensus.roots.application import AnchorRoots
+from hive.protocol.consensus.roots.table import OPEN
 from hive.protocol.core import Core
 from hive.protocol.state.revivals import revived_at_ms
 from hive.trust.capability import covers_namespace
@@ -32,11 +35,14 @@ from hive.trust.chain import Chain
 from hive.trust.records import RevocationRecord, chain_digest
 from hive.trust.revocation import COMPROMISED
 from hive.trust.verdicts import Sealed
+from hive.wire.codec import INTEGER_MAX
 from hive.wire.ids import DeltaId, Digest, RecordId
 
 WANTED_COUNT_MAX: Final = 256
 MISSING_BODY_COUNT_MAX: Final = 1_024
 PAGE_COUNT: Final = 256
+PATIENT_ATTEMPTS: Final = 5
+"""Requests for a missing branch before a node anchors the logs that it may contain."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,13 +52,20 @@ class Past:
     final: bool = False
     hidden: frozenset[DeltaId] = frozenset()
     """Deltas stamped at or before that time that must be treated as not yet written."""
+    needs_archive: bool = False
+    """The time is closed, but its anchors are in a part of the log that this node lacks."""
 
 
 class Finality:
     """Compares the anchors with this node's store."""
 
-    def __init__(self, core: Core, index: AnchorIndex, members: Members) -> None:
-        self._core, self._index, self._members = core, index, members
+    def __init__(
+        self, core: Core, index: AnchorIndex, members: Members, roots: AnchorRoots | None = None
+    ) -> None:
+        self._core, self._index, self._members, self._roots = core, index, members, roots
+        self._names: dict[tuple[bytes, ...], str] = {}
+        self._named: dict[str, None] = {}
+        self._named_row = -1
         self.wanted: dict[RecordId, None] = {}
         """Trust records whose absence kept an answer from being final."""
 
@@ -60,33 +73,58 @@ class Finality:
         """The `Past` at `at_ms` for the readable namespaces under a prefix that this
         node may hold.
         """
-        if not 0 < at_ms <= self._index.cursor.frontier_ms:
+        if not 0 < at_ms <= self.frontier_ms:
             return Past()
-        core = self._core
+        if unknown := self._unknown(prefix, at_ms):
+            return unknown
+        core, index = self._core, self._index_at(at_ms)
         held = {path_of(core.federation, name): name for name in core.reader.namespaces()}
         names = {n: None for n in held.values() if covers_namespace(prefix, n) and may_read(n)}
         is_final = self._holds_revocations() and self._holds_bodies(names, at_ms)
-        is_final &= all(
-            map(self._index.covers, (*names, *core.access.holders.prefixes(core.own.org)))
-        )
-        names = dict.fromkeys(filter(self._index.covers, names))
+        is_final &= all(map(index.covers, (*names, *core.access.holders.prefixes(core.own.org))))
+        names = dict.fromkeys(filter(index.covers, names))
         hidden: list[DeltaId] = []
         heads = {blinded(head.chain): head for name in names for head in core.reader.heads(name)}
         for head in heads.values():
-            sequence, is_held = self.anchored(head, at_ms)
+            sequence, is_held = self._anchored(head, at_ms)
             is_final &= is_held
             if is_held:
                 hidden += self._late(head, sequence + 1, at_ms)
             if revived_at_ms(core.reader, head.chain):  # rare, so the whole log may be scanned
                 stamped = self._late(head, 1, at_ms)
                 hidden += [id for id in stamped if revived_at_ms(core.reader, id) >= at_ms]
-        for path, groups in self._index.groups.items():
+        for path, groups in index.groups.items():
             name = held.get(path)
             for log, group in groups.items() if is_final else ():
                 if self._is_expected(log, prefix) if name is None else name in names:
-                    absent = (x for x in self._index.listings(group) if x.log.chain not in heads)
+                    absent = (x for x in index.listings(group) if x.log.chain not in heads)
                     is_final &= all(self._resolve(each, name, at_ms)[1] for each in absent)
         return Past(is_final, frozenset(hidden))
+
+    @property
+    def frontier_ms(self) -> int:
+        """The latest time for which `past` and `anchored` can answer."""
+        table = self._roots.table if self._roots else None
+        return table.frontier_ms if table and table.is_started else self._index.cursor.frontier_ms
+
+    def _roots_at(self, at_ms: int) -> AnchorRoots | None:
+        """The anchor roots, if they decide this time."""
+        roots = self._roots
+        return roots if roots and roots.table.is_started and at_ms > roots.table.start_ms else None
+
+    def _index_at(self, at_ms: int) -> LogCatalogue:
+        roots = self._roots_at(at_ms)
+        return roots.index if roots else self._index
+
+    def _unknown(self, prefix: str, at_ms: int) -> Past | None:
+        """The `Past` to give if this node lacks anchors under a prefix for a closed time."""
+        if roots := self._roots_at(at_ms):
+            if roots.index.has_gap(prefix, at_ms):
+                return Past(needs_archive=True)
+            return Past() if roots.index.missing(prefix, at_ms) else None
+        if self._index.cursor.frontier_ms < at_ms <= self.frontier_ms:
+            return Past(needs_archive=self._index.is_stalled)
+        return None
 
     def _is_expected(self, log: AuthorLog, prefix: str) -> bool:
         """Whether this node should hold an anchored log under `prefix`, although it has stored
@@ -106,25 +144,62 @@ class Finality:
         """Returns the last sequence of a log that was anchored before `at_ms` was closed, and
         whether this node holds all that those anchors cover. If not, the sequence may be too
         low."""
-        groups = self._index.groups.get(path_of(self._core.federation, head.namespace), {})
-        listings = (self._index.find(group, blinded(head.chain)) for group in groups.values())
+        return (0, False) if self._unknown(head.namespace, at_ms) else self._anchored(head, at_ms)
+
+    def covered(self, head: Head) -> tuple[int, bool]:
+        """Like `anchored`, but for the anchors on which this node may rely in future.
+
+        A node can drop its roots. So a writer relies only on its own, and nobody on those of a
+        node that has departed.
+        """
+        roots, own = self._roots, self._core.own.inception
+        if roots is None or not roots.is_enabled:
+            return self.anchored(head, INTEGER_MAX)
+        path = path_of(self._core.federation, head.namespace)
+        reached = [
+            self._reached(listing.log, span.head, head.namespace)
+            for listing, span in roots.index.spans_of(path, blinded(head.chain))
+            if span.until_ms == OPEN and covers_namespace(listing.log.scope, head.namespace)
+            if span.node == own or (head.writer != own and span.node not in roots.departed)
+        ]
+        missing = roots.index.missing(head.namespace, OPEN)
+        is_fetching = any(roots.branches.attempts(each) < PATIENT_ATTEMPTS for each in missing)
+        return max(filter(None, reached), default=0), None not in reached and not is_fetching
+
+    def stored_chain(self, log: AuthorLog, head: AnchoredHead) -> Digest | None:
+        """The id of an anchored log, if this node stores it."""
+        reader = self._core.reader
+        if log.path not in self._names and self._named_row != reader.last_row():
+            self._named_row = reader.last_row()
+            for name in reader.namespaces():
+                if name not in self._named:
+                    self._named[name], self._names[path_of(self._core.federation, name)] = (
+                        None,
+                        name,
+                    )
+        namespace = self._names.get(log.path)
+        signers = self._signers(log, head, namespace) if namespace is not None else None
+        if namespace is None or signers is None:
+            return None
+        chain = chain_digest(signers[0].identity, signers[1].identity, namespace)
+        return chain if reader.head(chain) else None
+
+    def _anchored(self, head: Head, at_ms: int) -> tuple[int, bool]:
+        index = self._index_at(at_ms)
+        groups = index.groups.get(path_of(self._core.federation, head.namespace), {})
+        listings = (index.find(group, blinded(head.chain)) for group in groups.values())
         results = [self._resolve(each, head.namespace, at_ms) for each in listings if each]
         return max((each[0] for each in results), default=0), all(each[1] for each in results)
 
     def _resolve(self, listing: Listing, namespace: str | None, at_ms: int) -> tuple[int, bool]:
         if namespace is not None and not covers_namespace(listing.log.scope, namespace):
             return 0, True
-        log, sequence, is_held = listing.log, 0, True
-        number = self._index.count_before(listing, at_ms)
-        while number:
-            row = self._index.row(listing, number)
-            if self._is_void(row, namespace, log):
-                number -= 1
-                continue
-            reached = self._reached(log, row.head, namespace)
-            sequence, is_held = max(sequence, reached or 0), is_held and reached is not None
-            number = row.higher
-        return sequence, is_held
+        log = listing.log
+        rows = self._index_at(at_ms).rows(
+            listing, at_ms, lambda x: self._is_void(x, namespace, log)
+        )
+        reached = [self._reached(log, row.head, namespace) for row in rows or ()]
+        return max(filter(None, reached), default=0), rows is not None and None not in reached
 
     def _reached(self, log: AuthorLog, head: AnchoredHead, namespace: str | None) -> int | None:
         """The last sequence of an anchor that no fork or revocation has cut off. None if this node

@@ -1,12 +1,12 @@
 """The certified log of one node, and the applications' state at its end.
 
-Every node keeps all entries: they are the audit trail. A restart loads the last snapshot and
-replays the entries after it. A node that installed a snapshot fetches the older entries later.
+A restart loads the last snapshot and replays the entries after it. Voters and archives keep all
+entries, and fetch those that a snapshot skipped. Other nodes prune them (see `history`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Annotated, Final
 
@@ -100,6 +100,10 @@ class Ledger:
         """The oldest wire protocol that understands every entry; see `upgrades`."""
         self.version = 0
         """Increases with every change."""
+        self.is_recovering = False
+        """True while `recover` applies entries that were already applied before the restart."""
+        self.on_abandon: Callable[[int, int], None] = lambda first, last: None
+        """Called with a range of stored entries that a snapshot or a rollback leaves behind."""
 
     @property
     def is_upgraded(self) -> bool:
@@ -139,8 +143,16 @@ class Ledger:
 
     def entry(self, index: int) -> Certified | None:
         """A stored entry; None if this node does not hold it."""
-        is_held = self.position.first <= index <= self.index or index in self.position.milestones
-        return self.load(index) if is_held else None
+        return self.load(index) if self.holds(index) else None
+
+    def holds(self, index: int) -> bool:
+        """Whether this node holds an entry."""
+        return self.position.first <= index <= self.index or index in self.position.milestones
+
+    def prune(self, first: int) -> None:
+        """Stops holding the entries before `first`, except milestones. The caller deletes them."""
+        assert self.position.first <= first <= self.position.checkpoint
+        self._move(replace(self.position, first=first))
 
     def load(self, index: int) -> Certified:
         """An entry that this node holds. Raises `StoreError` if it is lost."""
@@ -154,7 +166,7 @@ class Ledger:
         position = self._stored_position()
         if position is None:
             return
-        self.position = position
+        self.position, self.is_recovering = position, True
         if position.checkpoint:
             snapshot = self.stored_snapshot()
             if snapshot.digest != self.load(position.checkpoint).entry.checkpoint:
@@ -167,6 +179,7 @@ class Ledger:
             self._apply(entry)
         if position.milestones:
             self.governing = self.load(position.milestones[-1]).entry
+        self.is_recovering = False
         self.version += 1
 
     def _stored_position(self) -> Position | None:
@@ -214,6 +227,7 @@ class Ledger:
 
     def roll_back(self) -> None:
         """Discards this node's log, which a reset abandoned, so that the right one is fetched."""
+        self.on_abandon(self.position.first, self.index)
         self._restore(Snapshot())
         self.last = self.governing = None
         self._move(Position(charter=self.position.charter, rollbacks=self.position.rollbacks + 1))
@@ -320,6 +334,9 @@ class Ledger:
             raise ProtocolViolation("the snapshot does not match its checkpoint")
         snapshot = Snapshot.from_body_untrusted(state)
         self._restore(snapshot)
+        self.on_abandon(self.position.first, self.index)
+        for application in self.applications:
+            application.snapshot_installed()
         self._storage.put("snapshot", snapshot)
         for each in (*milestones, checkpoint):
             self._keep(each)

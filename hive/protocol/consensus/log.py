@@ -15,6 +15,8 @@ from hive.protocol.consensus import messages as m
 from hive.protocol.consensus.application import Application, Probe
 from hive.protocol.consensus.charter import SignedCharter
 from hive.protocol.consensus.config import GovernanceConfig
+from hive.protocol.consensus.history.pruning import Pruner
+from hive.protocol.consensus.history.transfer import Chunk, WantChunk
 from hive.protocol.consensus.ledger import Ledger
 from hive.protocol.consensus.members import Members
 from hive.protocol.consensus.raft import Role
@@ -48,7 +50,9 @@ class GovernanceLog:
         self.core, self.config, self.admit_records = core, config, admit_records
         self.storage = Storage(core.reader)
         self.ledger = Ledger(self.storage, core.trust, core.formats)
-        self.sync = Sync(core, config, self.storage, self.ledger)
+        self.pruner = Pruner(core, config, self.storage, self.ledger)
+        self.ledger.on_abandon = self.pruner.abandoned
+        self.sync = Sync(core, config, self.storage, self.ledger, self.pruner)
         self.requests = Requests(core, config, self.storage, self.ledger)
         self.propose, self.read = self.requests.propose, self.requests.read
         self.entry = self.ledger.entry
@@ -104,6 +108,7 @@ class GovernanceLog:
         return earliest(
             self.requests.deadline,
             self.sync.deadline,
+            self.pruner.deadline,
             self.storage.retry_at_us,
             self.voter.deadline if self.voter else None,
             *[each.deadline for each in self.ledger.applications],
@@ -124,6 +129,9 @@ class GovernanceLog:
 
     def receive(self, sender: PeerId, message: Record, now: Now) -> None:
         """Takes one untrusted message from an authenticated peer."""
+        if isinstance(message, WantChunk | Chunk):
+            self.sync.receive_transfer(sender, message, now)
+            return
         if isinstance(message, m.Update | m.Fetch | m.InstallSnapshot):
             self.sync.receive(sender, message)
             return
@@ -182,6 +190,7 @@ class GovernanceLog:
                 each.poll(now)
         self.requests.advance(now)
         self.sync.advance(now)
+        self.pruner.advance(now)
 
     def _update_role(self, now: Now) -> None:
         ledger = self.ledger

@@ -16,7 +16,9 @@ from hive.protocol.consensus.application import Done, Outcome
 from hive.protocol.consensus.archive import restore_page
 from hive.protocol.consensus.charter import UPGRADE_ACTION, VOTERS, SignedCharter
 from hive.protocol.consensus.config import GovernanceConfig
+from hive.protocol.consensus.history.transfer import Chunk, WantChunk
 from hive.protocol.consensus.log import GovernanceLog
+from hive.protocol.consensus.roots.branches import BranchHeads, WantBranches
 from hive.protocol.consensus.storage import SignRequest
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, Store
@@ -26,9 +28,12 @@ from hive.protocol.refusals import Refusal
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.schema import Record
-from hive.wire.version import EXTENSIONS
+from hive.wire.version import EXTENSIONS, NEW_FORMATS
 
 SIGNING_COUNT_MAX: Final = 1_024
+NEW_FRAMES: Final = (WantChunk, Chunk, WantBranches, BranchHeads)
+HEADS_PER_SIGNATURE: Final = 8
+"""About how many heads can be hashed for the cost of one signature check."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +89,7 @@ class Governance(Component):
     """Translates between the peer's events and effects and those of the log."""
 
     version = EXTENSIONS
-    frames = m.FRAMES
+    frames = (*m.FRAMES, *NEW_FRAMES)
     commands = (Propose, ReadIndex, SubmitCharter, RestoreLog, TransferLeadership, RequestClose)
 
     def __init__(
@@ -101,7 +106,9 @@ class Governance(Component):
         self.log = GovernanceLog(core, config, self._admit, is_copy=is_copy)
         self.members = self.log.members
         self.anchoring = Anchoring(self.log)
+        self.log.register(self.anchoring.roots)  # first, so that its index is current for proposals
         self.log.register(self.anchoring)
+        self.log.pruner.may_prune = lambda: not self.anchoring.is_indexing
         self.listeners: list[Callable[[Now], Effects]] = []
         """Called after entries were applied or a request finished."""
         self._effects: Effects = []
@@ -115,6 +122,8 @@ class Governance(Component):
         self._effects += self._admit_records(envelopes, None, now)
 
     def send(self, peer: PeerId, message: Record) -> Effects:
+        if isinstance(message, NEW_FRAMES) and not self.core.contacts.speaks(peer, NEW_FORMATS):
+            return []
         return [] if self._is_excluded(peer) else super().send(peer, message)
 
     def _is_excluded(self, peer: PeerId) -> bool:
@@ -132,8 +141,12 @@ class Governance(Component):
                 return sum(len(each.certificate) for each in certified), 0
             case m.Append():
                 return sum(len(each.entry.commands) for each in message.slots), 0
-            case m.Fetch():
+            case m.Fetch() | WantChunk():
                 return m.ENTRY_COUNT_MAX, 1
+            case WantBranches():
+                return len(message.numbers), 0
+            case BranchHeads():
+                return 1 + len(message.anchors) // HEADS_PER_SIGNATURE, 0
             case _:
                 return 1, 0
 
@@ -141,6 +154,7 @@ class Governance(Component):
         self.log.ledger.recover()
         if self.log.is_enabled:
             self.anchoring.index.recover()
+            self.anchoring.roots.index.recover()
             self.core.trust.appoint_issuers(self.log.reconfiguration.target.issuers)
 
     @property
@@ -164,6 +178,8 @@ class Governance(Component):
             return []
         if isinstance(message, m.WantClose):
             self.anchoring.close_wanted(message.at_ms, now)
+        elif isinstance(message, WantBranches | BranchHeads):
+            self.anchoring.roots.receive(sender, message)
         else:
             self.log.receive(sender, message, now)
         return self._advance(now)

@@ -7,6 +7,7 @@ is behind fetches from those that are ahead, one at a time. Everything received 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import cached_property
 from typing import Final
 
 from hive.errors import LocalError, MalformedFrame, ProtocolViolation, StateError
@@ -14,6 +15,9 @@ from hive.protocol.consensus.certificates import verify_certificate
 from hive.protocol.consensus.charter import VOTERS, SignedCharter, verify_charter
 from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.entries import Certified
+from hive.protocol.consensus.history import checkpoint as trusted
+from hive.protocol.consensus.history.pruning import Pruner
+from hive.protocol.consensus.history.transfer import Chunk, Package, Transfer, WantChunk
 from hive.protocol.consensus.ledger import Ledger
 from hive.protocol.consensus.messages import ENTRY_COUNT_MAX, Fetch, InstallSnapshot, Update
 from hive.protocol.consensus.storage import Storage
@@ -30,9 +34,16 @@ class Sync:
     """Keeps this node's ledger up to date with those of its peers."""
 
     def __init__(
-        self, core: Core, config: GovernanceConfig, storage: Storage, ledger: Ledger
+        self,
+        core: Core,
+        config: GovernanceConfig,
+        storage: Storage,
+        ledger: Ledger,
+        pruner: Pruner | None = None,
     ) -> None:
         self._core, self._config, self._storage, self._ledger = core, config, storage, ledger
+        self._pruner = pruner or Pruner(core, config, storage, ledger)
+        self._transfer = Transfer(config, storage, ledger)
         self.sources: dict[PeerId, tuple[int, int]] = {}
         """Peers that claim entries which this node lacks. Each claim triggers one fetch."""
         self._fetch_at_us = self._announce_at_us = 0
@@ -41,6 +52,8 @@ class Sync:
         self.last_refusal = ""
         self.has_heard = False
         """Whether any peer has reported its log position since this node started."""
+        self.has_oversized_snapshot = False
+        """Whether a peer had to replay the log, because chunks need the upgrade."""
         self.forked_at = 0
         """An index at which the voters certified another entry than this node holds, or 0."""
 
@@ -48,11 +61,29 @@ class Sync:
     def _position(self) -> tuple[int, int]:
         return self._ledger.generation, self._ledger.index
 
+    @cached_property
+    def _invited(self) -> trusted.TrustedCheckpoint | None:
+        return self._storage.get(trusted.NAME, trusted.TrustedCheckpoint)
+
+    @property
+    def awaited_checkpoint(self) -> trusted.TrustedCheckpoint | None:
+        """The invite's checkpoint, until this node has passed it or a reset has replaced it."""
+        invited, charter = self._invited, self._ledger.charter
+        is_reset = invited and charter and charter.generation > invited.generation
+        return invited if invited and not is_reset and self._ledger.index < invited.index else None
+
+    @property
+    def is_backfilling(self) -> bool:
+        """Whether this node keeps the history and still lacks some of it."""
+        return self._ledger.position.first > 1 and self._pruner.keeps_history
+
     @property
     def deadline(self) -> int | None:
         """The next fetch or announcement."""
         has_audience = self._ledger.charter is not None and self._core.connected
         fetch_at_us = self._fetch_at_us if self.sources else None
+        if download := self._transfer.download:
+            fetch_at_us = min(download.ask_at_us, download.ends_us)
         return earliest(fetch_at_us, self._announce_at_us if has_audience else None)
 
     @property
@@ -63,7 +94,7 @@ class Sync:
     def heard(self, peer: PeerId, generation: int, index: int) -> None:
         """Notes how far a peer says the log has grown."""
         self.has_heard |= peer != self._core.own.peer
-        if (generation, index) > self._position or self._ledger.position.first > 1:
+        if (generation, index) > self._position or self.is_backfilling:
             self.sources[peer] = generation, index
 
     def publish(self, now: Now, *, is_leader: bool) -> None:
@@ -90,11 +121,13 @@ class Sync:
         if now_us >= self._announce_at_us and ledger.charter is not None:
             self._announce_at_us = now_us + self._config.announce_us
             self._broadcast(Update(*self._position))
-        while self.sources and now_us >= self._fetch_at_us:
+        self._transfer.advance(now_us)
+        while self.sources and now_us >= self._fetch_at_us and not self._transfer.download:
             peer = next(iter(self.sources))
             if self.sources.pop(peer) > self._position:
-                self._storage.send(peer, Fetch(*self._position))
-            elif ledger.position.first > 1:
+                is_invited = ledger.charter is not None and self.awaited_checkpoint is not None
+                self._storage.send(peer, WantChunk() if is_invited else Fetch(*self._position))
+            elif self.is_backfilling:
                 self._storage.send(peer, Fetch(ledger.generation, ledger.position.first, True))
             else:
                 continue
@@ -130,12 +163,34 @@ class Sync:
                 case Update():
                     self._update(sender, message)
                 case InstallSnapshot() if message.checkpoint.entry.index > self._ledger.index:
-                    self._ledger.install(message.milestones, message.checkpoint, message.state)
-                    self.heard(sender, self._ledger.generation, self._ledger.index + 1)
+                    self._install(sender, message)
         except (ProtocolViolation, MalformedFrame, LocalError) as error:
             self.last_refusal = f"from {sender.hex()[:12]}: {error}"
         if self._ledger.version != version:
             self._fetch_at_us = 0
+
+    def receive_transfer(self, sender: PeerId, message: WantChunk | Chunk, now: Now) -> None:
+        """Takes one message of a snapshot that travels in chunks."""
+        ledger = self._ledger
+        if isinstance(message, WantChunk):
+            self._transfer.serve(sender, message)
+            return
+        try:
+            package = self._transfer.receive(sender, message, now.monotonic_us)
+            if package is None or package.checkpoint.entry.index <= ledger.index:
+                return
+            if ledger.index and not ledger.is_current:  # the sender may have pruned the fork
+                self._suspect_own_branch(sender)
+            self._install(sender, package)
+            self._fetch_at_us = 0
+        except (ProtocolViolation, MalformedFrame, LocalError) as error:
+            self.last_refusal = f"from {sender.hex()[:12]}: {error}"
+
+    def _install(self, sender: PeerId, snapshot: InstallSnapshot | Package) -> None:
+        if invited := self.awaited_checkpoint:
+            invited.check(snapshot.milestones, snapshot.checkpoint.entry)
+        self._ledger.install(snapshot.milestones, snapshot.checkpoint, snapshot.state)
+        self.heard(sender, self._ledger.generation, self._ledger.index + 1)
 
     def _update(self, sender: PeerId, update: Update) -> None:
         ledger = self._ledger
@@ -147,8 +202,15 @@ class Sync:
                 self.adopt(signed)
         if ledger.charter is not None and update.generation < ledger.charter.generation:
             return
+        if self.awaited_checkpoint:
+            self.heard(sender, update.generation, update.index)
+            return
+        first = ledger.position.first
         for certified in update.entries:
             self._take(sender, certified)
+        self._pruner.received(sender, update)
+        if ledger.is_upgraded and ledger.position.first < first:  # few peers have the history
+            self.sources = {sender: (update.generation, update.index), **self.sources}
         if update.generation == ledger.generation and update.index <= ledger.index:
             ledger.mark_synced()
         self.heard(sender, update.generation, update.index)
@@ -163,7 +225,7 @@ class Sync:
                     verify_certificate(certified, ledger.governing, self._core.trust)
                     self.forked_at = ledger.index
                 ledger.append(certified)
-        elif 0 < entry.index == ledger.position.first - 1:
+        elif 0 < entry.index == ledger.position.first - 1 and self.is_backfilling:
             ledger.backfill(certified)
 
     def _suspect_own_branch(self, sender: PeerId) -> None:
@@ -182,15 +244,18 @@ class Sync:
         is_older = fetch.generation < self._ledger.generation
         indexes = range(fetch.index + 1, position.last + 1)
         is_far = position.checkpoint - fetch.index > self._config.checkpoint_entries
-        snapshot = None
+        snapshot, needs_snapshot = None, is_far or fetch.index + 1 < position.first
+        is_chunked = needs_snapshot and self._ledger.is_upgraded and not fetch.is_backward
         if fetch.is_backward:
             indexes = range(fetch.index - 1, 0, -1)
-        elif (is_far or fetch.index + 1 < position.first) and (snapshot := self._snapshot(fetch)):
+        elif is_chunked or (needs_snapshot and (snapshot := self._snapshot(fetch))):
             indexes = indexes[:1]
         charter = position.charter if is_older else ()
         self._storage.send(peer, Update(*self._position, self.page(indexes), charter))
         if snapshot is not None:
             self._storage.send(peer, snapshot)
+        elif is_chunked:
+            self._transfer.serve(peer, WantChunk())
 
     def page(self, indexes: Iterable[int]) -> tuple[Certified, ...]:
         """As many of these entries as fit one frame, up to the first that is not held."""
@@ -212,5 +277,6 @@ class Sync:
         try:
             message.to_body()
         except MalformedFrame:
-            return None  # too large for a frame: the peer replays the entries instead
+            self.has_oversized_snapshot = True
+            return None
         return message

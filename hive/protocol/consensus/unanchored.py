@@ -7,6 +7,7 @@ a start, the stored logs of other writers are added a page at a time, newest fir
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import Final
 
@@ -17,7 +18,6 @@ from hive.protocol.core import Core
 from hive.protocol.ports import Row
 from hive.protocol.state.namespace_scan import namespaces_under
 from hive.trust.capability import covers_namespace
-from hive.wire.codec import INTEGER_MAX
 from hive.wire.ids import Digest
 
 CHECK_COUNT_MAX: Final = 512
@@ -43,21 +43,40 @@ class UnanchoredLogs:
     def scope_of(self, namespace: str) -> str | None:
         return next((each for each in self.owned if covers_namespace(each, namespace)), None)
 
-    def due(self, now_us: int, patience_us: int, *, is_first: bool) -> tuple[list[Head], bool]:
+    def recheck(self, chains: Iterable[Digest]) -> None:
+        """Checks these logs again, because they may have lost their anchor."""
+        heads = filter(None, map(self._core.reader.head, chains))
+        for head in (each for each in heads if self.scope_of(each.namespace) is not None):
+            if head.writer == self._core.own.inception:
+                self._urgent[head.chain] = None
+            elif head.chain not in self._urgent:
+                self._watched.setdefault(head.chain, (0, 0))
+
+    def due(
+        self,
+        now_us: int,
+        patience_us: int,
+        *,
+        is_first: bool,
+        count_max: int = 0,
+        is_awaited: Callable[[bytes], bool] = lambda writer: False,
+    ) -> tuple[list[Head], bool]:
         """The heads to anchor in one command, and whether no other head is known to be due.
 
-        Before a node's first report (`is_first`), every log is urgent.
+        Before a node's first report (`is_first`), every log is urgent, except those of writers
+        whose own first report `is_awaited`.
         """
         self._collect(is_first=is_first)
         due: list[Head] = []
-        is_complete = len(self._urgent) <= CHECK_COUNT_MAX
-        chains = *islice(self._urgent, CHECK_COUNT_MAX), *islice(self._watched, CHECK_COUNT_MAX)
+        urgent_max, count_max = count_max or CHECK_COUNT_MAX, count_max or ANCHOR_COUNT_MAX
+        is_complete = len(self._urgent) <= urgent_max
+        chains = *islice(self._urgent, urgent_max), *islice(self._watched, CHECK_COUNT_MAX)
         for chain in chains:
             seen, overdue_us = self._watched.get(chain, (0, 0))
             head = self._core.reader.head(chain)
-            sequence, is_held = self._finality.anchored(head, INTEGER_MAX) if head else (0, True)
+            sequence, is_held = self._finality.covered(head) if head else (0, True)
             is_open = head is not None and sequence < head.sequence
-            if is_open and len(due) == ANCHOR_COUNT_MAX:
+            if is_open and len(due) == count_max:
                 return due, False
             # A log that is still unanchored moves to the back, so busy logs cannot starve the
             # others.
@@ -65,7 +84,8 @@ class UnanchoredLogs:
             self._watched.pop(chain, None)
             if head is None or not is_open:
                 continue
-            if head.writer == self._core.own.inception or (is_first and is_held):
+            is_history = is_first and is_held and not is_awaited(head.writer)
+            if head.writer == self._core.own.inception or is_history:
                 self._urgent[chain] = None
                 due.append(head)
             elif seen > sequence:
