@@ -294,7 +294,8 @@ _BOUND: Final = (("residency.commons/bound", '["eu"]'),)
 
 def _governed(name: str, promise: str, around: Around | None, **section: object) -> Mutant:
     """A mutant in the governance scenario, without random faults and with this section."""
-    section = {"liars": int("lies" in section), "voter_changes": 0, "races": []} | section
+    quiet = {"voter_changes": 0, "races": [], "pruned_percent": 0}
+    section = {"liars": int("lies" in section), **quiet} | section
     settings = [(f"governance.{key}", json.dumps(value)) for key, value in section.items()]
     return Mutant(
         name=name,
