@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
@@ -136,7 +137,7 @@ def _require_own(session: Session, directory: Path, records: Sequence[Proposable
     """
     if not (directory / CARD_FILE).exists():
         return
-    own = _parsed(directory / CARD_FILE, read_card)
+    own = _with_grants(session, _parsed(directory / CARD_FILE, read_card), records)
     for proposed in records:
         is_changed = False
         if isinstance(proposed, IssuerRecord) and proposed.org == own.org:
@@ -165,6 +166,29 @@ def _require_own(session: Session, directory: Path, records: Sequence[Proposable
                 "the proposal does not match your card",
                 hint="do not sign; contact the proposal's author",
             )
+
+
+def _with_grants(session: Session, own: Card, records: Sequence[Proposable]) -> Card:
+    """The card with the rights that the proposal adds to it, as after `hive org grant`."""
+    if any(isinstance(each, RootRecord) for each in records):
+        return own
+    for org in (each for each in records if isinstance(each, OrgRecord) and each.name == own.name):
+        wider = replace(
+            own, assertions=org.assertions, regions=org.regions, node_quota=org.node_quota
+        )
+        if (
+            wider != own
+            and {*own.assertions} <= {*org.assertions}
+            and {*own.regions} <= {*org.regions}
+            and bool(own.regions) == bool(org.regions)
+            and own.node_quota <= org.node_quota
+        ):
+            session.say(
+                f"Note: this gives {own.name} more assertions, regions or nodes than your card. Do "
+                "not sign unless you expect that."
+            )
+            return wider
+    return own
 
 
 def _require_succession(

@@ -29,12 +29,18 @@ from hive.federation.ceremony import (
     sign_ceremony,
     write_proposal,
 )
-from hive.federation.file import Founded, newest, require_living_root, what_rests_under
+from hive.federation.file import (
+    Founded,
+    newest,
+    read_envelopes,
+    require_living_root,
+    what_rests_under,
+)
 from hive.federation.invites import Names, Namespaces
 from hive.federation.renewal import propose_succession, require_holders
 from hive.federation.rights import Rights
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
-from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, unarmour
+from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.capability import NAME_BYTES_MAX, covers_namespace
 from hive.trust.envelope import Signed
 from hive.trust.issuing import org_inception
@@ -84,7 +90,7 @@ class Request(Record):
     """The proposal's date."""
     expires_ms: Annotated[int, Integer()]
     card: Annotated[bytes, Octets(0, TERMS_BYTES_MAX)] = b""
-    """The newcomer's `Card`, the `Rights` of a grant, or the draft revocation of an expulsion."""
+    """The newcomer's `Card`, the `Rights` of a grant, or the draft `Ceremony` of an expulsion."""
     shared: Namespaces = ()
     holders: Names = ()
     threshold: Annotated[int, Integer(0, KEY_COUNT_MAX)] = 0
@@ -308,9 +314,11 @@ class Tally:
             generation=org.record.generation,
             at_ms=request.at_ms,
         )
-        # Not the organisation's record: nodes may know different renewals of it.
-        evidence = what_rests_under(founded.state, [founded.root.id])
-        return propose_revocation(revocation, [entry.key for entry in self._root.keys], evidence)
+        # The draft names the organisation's record, because nodes may know different renewals.
+        drafted = Ceremony.from_body_untrusted(request.card).evidence
+        evidence = dict.fromkeys((*what_rests_under(founded.state, [founded.root.id]), *drafted))
+        read_envelopes(tuple(evidence), request.at_ms)
+        return propose_revocation(revocation, [e.key for e in self._root.keys], tuple(evidence))
 
     def _propose_root(self) -> bytes:
         request, founded = self.request, self._founded
@@ -382,7 +390,10 @@ def fingerprint_of(request: Request, founded: Founded) -> str:
 
 def expulsion_of(request: Request) -> RevocationRecord:
     """The draft revocation in a request to expel an organisation."""
-    return RevocationRecord.from_body_untrusted(request.card)
+    draft = read_ceremony(armour(PROPOSAL, request.card))[0]
+    if not isinstance(draft, RevocationRecord):
+        raise MalformedFrame("the request to expel holds no revocation", hint="reject it")
+    return draft
 
 
 def require_sponsoring_holder(founded: Founded, sponsor: str) -> None:

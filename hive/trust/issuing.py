@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from hive.errors import NotPermitted
-from hive.trust.capability import ACTIONS, FOREVER_MS, Capability, covers_namespace
+from hive.trust.capability import ACTIONS, FOREVER_MS, Capability, are_within, covers_namespace
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.keys import PublicKey, SigningKey
 from hive.trust.links import capabilities_of, issuable_of
@@ -36,6 +36,7 @@ from hive.wire.ids import Digest, Inception, RecordId
 
 NODE_QUOTA: Final = 64
 """Nodes of an org that nobody said more about."""
+_MORE_ASSERTIONS: Final = ". An organisation gets more with `hive org grant ORG --assertion TEXT`"
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +93,7 @@ def _hint(held: Sequence[Capability], wanted: Capability) -> str:
                 f"held under {parent.prefix!r}: {', '.join(names_of(parent.actions))}; "
                 f"regions {', '.join(parent.regions) or 'all'}; "
                 f"assertions {', '.join(parent.assertions) or 'none'}"
-            )
+            ) + ("" if are_within(wanted.assertions, parent.assertions) else _MORE_ASSERTIONS)
     prefixes = ", ".join(repr(parent.prefix) for parent in held)
     return f"held prefixes are {prefixes}" if held else "no capability is held"
 

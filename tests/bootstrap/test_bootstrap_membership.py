@@ -90,6 +90,9 @@ def test_with_offline_keys_a_grant_takes_effect_at_the_issuers_renewal(world, tm
     world.ask("acme", "org renew --dir acme-founder")
     assert "rights_not_issued" not in codes(world, "acme")
     world.ask("acme", "agent issue doctor --allow acme=recall --assertion x")
+    world.ask("acme", "org export -o granted")
+    world.ask("acme", "org propose --renew acme --federation granted -o renewal")
+    world.ask("acme", "org sign renewal --dir acme-founder -o sig")  # its card has no assertion
 
 
 @pytest.mark.slow
@@ -123,7 +126,10 @@ def test_an_expelled_node_learns_it_after_a_restart_and_the_owners_forget_its_me
     assert world.ask("bell", "org requests")["requests"][0]["writes_cut_off"] == 0
     world.fails("bell", "org expel corp --yes", 1, asked["fingerprint"])
     world.fails("acme", "org forget corp -n commons --yes", 1, "has left or was expelled")
-    world.ask("bell", f"org approve corp --fingerprint {asked['fingerprint']}")
+    world.ask("bell", "org requests corp -o proposal")
+    signed = world.type("-", "org sign proposal --dir bell/keys -o sig")
+    assert "the whole organisation corp" in signed.stderr
+    world.ask("bell", f"org approve corp --fingerprint {asked['fingerprint']} --signature sig")
     eventually(lambda: "expelled" in world.type("bell", "org list").stdout, "bell knows", 90)
     assert "from corp in bell/joint" in logged(world, "bell")  # acme may not hold it
     assert "from corp in commons" in logged(world, "acme")

@@ -22,7 +22,7 @@ from hive.api.policy.actions import policy_action, policy_approve
 from hive.api.versions import version_ids
 from hive.errors import ConfigError, NotPermitted, StateError
 from hive.federation.cards import ORG_KEY, ROOT_KEY
-from hive.federation.ceremony import combine_ceremony, read_ceremony, sign_ceremony
+from hive.federation.ceremony import PROPOSAL, combine_ceremony, sign_ceremony
 from hive.federation.file import issuers_of, read_revocation
 from hive.federation.requests import (
     EXPEL,
@@ -42,6 +42,7 @@ from hive.node.views import View
 from hive.policy.actions import Party
 from hive.policy.decisions import DENY
 from hive.protocol.policy.proposals import departed_forget_orgs
+from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, unarmour
 from hive.trust.capability import FORGET_ANY
 from hive.trust.departures import Departure, departures
 from hive.trust.records import OrgRecord
@@ -68,8 +69,8 @@ async def org_expel(
     drafted = await revocations.propose_after_asking(
         node, name, revocations.ORG, reason, revocations.HOLDERS, keep_nothing=False, wait_s=wait_s
     )
-    (revocation,) = read_ceremony(drafted["proposal"].encode())
-    done = await open_request(node, replace(ledger.draft(EXPEL, name), card=revocation.to_body()))
+    terms = unarmour(PROPOSAL, drafted["proposal"].encode(), SEALED_ARMOUR_BYTES_MAX)
+    done = await open_request(node, replace(ledger.draft(EXPEL, name), card=terms))
     return done | {"warnings": [*drafted["warnings"], *warnings]}
 
 
