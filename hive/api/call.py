@@ -357,6 +357,18 @@ class Call:
         classes_of = self.node.writes.durability_classes
         return not names or any(classes_of(name, self.durability) for name in names)
 
+    def _require_interest(self, namespace: str, drafts: Sequence[Draft]) -> None:
+        """Refuses a write outside a strict interest, except a forget in a namespace stored here."""
+        if not self.node.settings.is_outside_strict_interest(namespace):
+            return
+        is_erasure = all(each.kind == Kind.FORGET for each in drafts)
+        if not (is_erasure and self.node.store.heads(namespace, 1)):
+            raise StateError(
+                f"{namespace} is outside this node's strict interest, so nothing was written",
+                hint="write through a node that replicates it, or add it to `interest` in "
+                "config.toml and restart this node",
+            )
+
     async def _check_durability(self, namespace: str, drafts: Sequence[Draft]) -> None:
         """Forgets are exempt, so that an outage cannot prevent erasure."""
         if not self.node.writes.depends_on_replicas(namespace, self.durability):
@@ -378,6 +390,7 @@ class Call:
         if task := self.caller.task:
             drafts = _for_task(task, namespace, drafts)
         await paced_map(require_sayable, drafts)
+        self._require_interest(namespace, drafts)
         await self._check_durability(namespace, drafts)
         command = Author(self.agent, namespace, tuple(drafts))
         if preparation := self.caller.preparation:
@@ -418,6 +431,7 @@ class Call:
         namespace = batch.head.namespace
         if not self.node.store.has(batch.ids[-1]):
             command = Author(self.agent, namespace, drafts_of(batch), (batch, signature))
+            self._require_interest(namespace, command.drafts)
             if isinstance(answer := await self.node.driver.ask(command), Declined):
                 raise refused(Declined(with_nodes(self.node, answer.refusal, namespace)))
         self.stored += batch.ids

@@ -16,8 +16,9 @@ from hive.api.mistakes import namespace_warnings, require_unambiguous, time_warn
 from hive.api.operation import Operation
 from hive.api.registry import find_operation, operations
 from hive.api.schema import ECHO_MAX
+from hive.api.strict_interest import interest_notice
 from hive.api.tokens import token_hash
-from hive.errors import ConfigError, DeltaTooLarge, HiveError, NotPermitted, StateError
+from hive.errors import ConfigError, DeltaTooLarge, HiveError, NotFound, NotPermitted, StateError
 from hive.node import clocks
 from hive.node.credentials.task_scope import TaskScope
 from hive.node.credentials.task_tokens import TASK_TOKEN_PREFIX
@@ -139,6 +140,10 @@ class Api:
         try:
             resolved = resolve_scope(call, found, named)
             result = cast("View", await found.handler(call, **resolved))
+        except NotFound as error:
+            if self.node.settings.strict_interest:
+                error.hint = f"{interest_notice(call, found, named)} {error.hint}".strip()
+            raise
         except (ConfigError, DeltaTooLarge) as error:  # both promise that nothing was written
             if not call.stored:
                 raise
@@ -149,6 +154,8 @@ class Api:
         if found.place == "prefix" or verb == "log":
             prefix = named.get("prefix") or named.get("namespace")
             call.warnings += namespace_warnings(call, prefix, result)
+            if self.node.settings.strict_interest:
+                call.warnings += filter(None, [interest_notice(call, found, resolved)])
         if warnings := [*time_warnings(arguments), *call.warnings]:
             result = {**result, "warnings": [*result.get("warnings", ()), *warnings]}
         if caller.preparation and caller.preparation.batches:

@@ -105,6 +105,8 @@ class NodeConfig:
     """Namespace prefixes to replicate; empty means all that the node may hold. It also replicates
     what its agents write to or query and, as a super-peer, what its cell wants. Narrowing this
     deletes nothing."""
+    strict_interest: bool = False
+    """Queries and super-peer duty do not widen `interest`, and writes outside it are refused."""
     retention: tuple[str, ...] = ()
     """`prefix=days` rules. A memory's body is erased that long after it was written; its header
     stays. If prefixes nest, the shortest period applies. Use the same rules on every node."""
@@ -201,6 +203,9 @@ class NodeConfig:
         for prefix in self.interest:
             if not is_namespace(prefix):
                 raise ConfigError(f"{prefix!r} is not a valid interest prefix", hint=GRAMMAR_HINT)
+        if self.strict_interest and not self.interest:
+            hint = 'list the prefixes to replicate, such as interest = ["acme/support"]'
+            raise ConfigError("strict_interest is set, but interest is empty", hint=hint)
         self.rules()
         _by_prefix(map(_parse_alias, self.namespace_aliases))
         if self.namespace and not is_namespace(self.namespace):
@@ -240,6 +245,10 @@ class NodeConfig:
     def outbound_proxy(self) -> Proxy | None:
         """The proxy for connections to other nodes. Raises `ConfigError` for a bad variable."""
         return proxy_from(self.proxy, self.no_proxy)
+
+    def is_outside_strict_interest(self, prefix: str) -> bool:
+        """True if the interest is strict and does not cover all of the prefix."""
+        return self.strict_interest and not any(covers_namespace(x, prefix) for x in self.interest)
 
     @property
     def lives_ms(self) -> dict[str, int]:

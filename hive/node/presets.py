@@ -25,10 +25,12 @@ def peer_config(settings: NodeConfig) -> PeerConfig:
             budget=BudgetConfig.for_lan(),
             quota=quota_config(settings),
             interest=interest,
+            strict_interest=settings.strict_interest,
             expiry=expiry,
         )
     return PeerConfig(
         interest=interest,
+        strict_interest=settings.strict_interest,
         expiry=expiry,
         quota=quota_config(settings),
         membership=SwimConfig.for_internet(),

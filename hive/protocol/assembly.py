@@ -96,7 +96,8 @@ class Assembly:
             Ingress(self.view, steps), config.waiting, self.core.tokens.fresh
         )
         self._build_storage_and_trust(config, ports)
-        self.read_log = ReadLog(self.core, self.authoring, seed)
+        scope = config.interest if config.strict_interest else ("",)
+        self.read_log = ReadLog(self.core, self.authoring, seed, scope)
         self._build_network(config, ports, seed)
         self.dispatcher: Dispatcher = Dispatcher(
             self.ingress, self.write_queue, self.authoring, self.fork_proofs, self.replication
@@ -114,6 +115,7 @@ class Assembly:
             self.authoring,
             self.legacy_forgets,
             self.replication.pins,
+            self.replication.strict_peers,
             self.erasure,
             DepartureErasure(self.core, self.write_queue),
             self.repairs,

@@ -54,6 +54,10 @@ class PeerConfig:
     """Namespace prefixes that this node keeps, beside what its agents write to; "" is everything it
     may hold. A super-peer that links its cell to others also keeps what the cell's members want.
     """
+    strict_interest: bool = False
+    """Queries and super-peer duty do not widen `interest`. A namespace in which the node has a log
+    is still kept, so that no write is stranded; the API refuses new writes outside `interest`.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

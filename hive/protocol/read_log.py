@@ -26,6 +26,7 @@ from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId
 from hive.protocol.refusals import Refusal
+from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import DIGEST_BYTES, PeerId, digest
@@ -63,8 +64,13 @@ class ReadLog(Component):
     version = ANY_VERSION
     commands = (RecordReads,)
 
-    def __init__(self, core: Core, authoring: Authoring, seed: bytes) -> None:
+    def __init__(
+        self, core: Core, authoring: Authoring, seed: bytes, scope: Sequence[str] = ("",)
+    ) -> None:
+        """`scope` is the node's interest if that is strict. A node replicates the namespaces of its
+        logs, so it starts none outside `scope` unless it has data there."""
         super().__init__(core)
+        self._scope = scope
         self._authoring, self._seed = authoring, seed
         self._queued: dict[str, _Group] = {}
         self._writing: dict[str, _Group] = {}
@@ -125,6 +131,8 @@ class ReadLog(Component):
         """Whether a namespace is audited, and this node may hold its read log."""
         core = self.core
         is_audited = core.policies.of(namespace).audits_reads
+        if is_audited and not any(covers_namespace(each, namespace) for each in self._scope):
+            is_audited = bool(core.reader.namespaces(namespace, "", 1))
         return is_audited and core.access.may_hold(core.own.peer, namespace)
 
     def _log_of(self, namespace: str) -> str:
@@ -137,7 +145,10 @@ class ReadLog(Component):
             return namespace
         policies = core.policies.of(namespace).in_force[-1].policies
         is_held = bool(policies) and core.access.may_hold(core.own.peer, policies[-1].namespace)
-        return policies[-1].namespace if is_held else namespace
+        if not is_held:
+            return namespace
+        wanted = min((x for x in self._scope if covers_namespace(x, namespace)), default="")
+        return max(policies[-1].namespace, wanted, key=len)
 
     def after_event(self, now: Now) -> Effects:
         if not self._has_work:

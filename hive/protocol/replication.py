@@ -24,6 +24,7 @@ from hive.protocol.connections.holder_links import HolderLinks
 from hive.protocol.connections.metering import Metering
 from hive.protocol.connections.pins import StreamPins
 from hive.protocol.connections.providers import name_digest
+from hive.protocol.connections.strict_peers import StrictPeers
 from hive.protocol.core import Core, Effects
 from hive.protocol.directory import Directories
 from hive.protocol.dissemination import events as gossip
@@ -107,6 +108,7 @@ class Replication(Component):
         super().__init__(core)
         own = core.own
         self._config = config.dissemination
+        self._is_strict = config.strict_interest
         self._handshakes, self._hierarchy, self._directories = handshakes, hierarchy, directories
         self._metering, self._agents, self._expired_in = metering, agents, expired_in
         self._is_joining = directories.main.discovery.is_joining
@@ -131,7 +133,10 @@ class Replication(Component):
             is_durable=lambda payload: core.reader.has(DeltaId(payload.last_delta)),
         )
         self.pins = StreamPins(core, self._pin_changed, self._connect)
-        self.holder_links = HolderLinks(core, handshakes, self.disseminator, self.pins)
+        self.strict_peers = StrictPeers(core, is_own_strict=config.strict_interest)
+        self.holder_links = HolderLinks(
+            core, handshakes, self.disseminator, self.pins, self._is_in_other_cell
+        )
         self.reconciler = Reconciler(
             config.reconciliation,
             core.reader,
@@ -158,6 +163,18 @@ class Replication(Component):
         return self._is_one_cell and self.disseminator.cell.is_mesh
 
     @property
+    def _is_gateway(self) -> bool:
+        """Whether this node must link to other cells itself, because a neighbouring super-peer of
+        its cell has a strict interest."""
+        strict, hierarchy = self.strict_peers.peers, self._hierarchy
+        if not strict or self._is_one_cell or hierarchy.is_super_peer:
+            return False
+        return any(peer in strict for peer in hierarchy.super_peers())
+
+    def _is_in_other_cell(self, peer: PeerId) -> bool:
+        return self._hierarchy.place_of(peer) != self._hierarchy.place
+
+    @property
     def _inputs(self) -> tuple[int, int, bool]:
         return self._handshakes.change_count, self._hierarchy.change_count, self._is_joining()
 
@@ -165,7 +182,7 @@ class Replication(Component):
         effects = self._update_members(now)
         if now.monotonic_us >= self._review_at:
             self._review_at = now.monotonic_us + REVIEW_US
-            self.holder_links.update(now, is_mesh=self.is_mesh)
+            self.holder_links.update(now, is_mesh=self.is_mesh, is_gateway=self._is_gateway)
             effects += self._tell(gossip.AccessChanged(), now)
         if is_due(self.disseminator.deadline, now):
             effects += self._tell(Ticked(), now)
@@ -191,7 +208,12 @@ class Replication(Component):
         """A subscription lasts until the process ends."""
         assert isinstance(command, Subscribe)
         effects, prefix = Effects(), command.prefix
-        if prefix and may_subscribe(self.core, self._agents.get(command.agent), prefix, now):
+        is_allowed = not self._is_strict or self.disseminator.wants(prefix)
+        if (
+            prefix
+            and is_allowed
+            and may_subscribe(self.core, self._agents.get(command.agent), prefix, now)
+        ):
             for providers in self._directories.providers:
                 providers.asked_about(prefix, now)
             if not self.disseminator.wants(prefix):
@@ -257,6 +279,8 @@ class Replication(Component):
 
         Not for another super-peer, or the two would keep each other's old interests alive.
         """
+        if self._is_strict:
+            return False
         hierarchy = self._hierarchy
         is_same_cell = hierarchy.place_of(peer) == hierarchy.place
         return is_same_cell and peer not in hierarchy.super_peers()

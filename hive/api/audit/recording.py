@@ -157,6 +157,8 @@ def _named_ids(node: Node, arguments: Mapping[str, Any]) -> Iterator[tuple[str, 
 
 def _is_audited_here(node: Node, namespace: str) -> bool:
     is_audited = bool(namespace) and node.access.policies.of(namespace).audits_reads
+    if is_audited and node.settings.is_outside_strict_interest(namespace):
+        is_audited = bool(node.store.namespaces(namespace, "", 1))  # a log would subscribe to it
     return is_audited and node.access.may_hold(node.own.peer, namespace)
 
 

@@ -30,6 +30,7 @@ def findings(node: Node) -> list[View]:
         _crowded,
         _exposed,
         _small_buffer,
+        _beyond_interest,
     )
     return [finding for check in checks for finding in check(node)]
 
@@ -173,6 +174,26 @@ def _crowded(node: Node) -> list[View]:
             ),
             "remedy": "Put new nodes in another cell: `hive join --cell CLUSTER/CELL`.",
             "detail": f"{len(cell.view)} members, {cell.view.live_count} of them live",
+        }
+    ]
+
+
+def _beyond_interest(node: Node) -> list[View]:
+    interest = node.peer.replication.disseminator.interest
+    extra = list(filter(node.settings.is_outside_strict_interest, interest))
+    if not extra:
+        return []
+    return [
+        {
+            "code": "interest_exceeded",
+            "step": 0,
+            "severity": "info",
+            "cause": (
+                "This node replicates namespaces outside its strict interest, because it has "
+                "written to them and must deliver those writes."
+            ),
+            "remedy": "Add them to `interest`, or replace this node with a new one.",
+            "detail": f"{len(extra)} in all: {', '.join(extra[:ADDRESSES_SHOWN_MAX])}",
         }
     ]
 

@@ -10,11 +10,14 @@ be connected in it. For each private prefix that it wants, a node therefore pins
 Push and reconciliation use these streams like any other. Candidates are the node's contacts. To
 meet the rest, it looks up the holder organisations in the DHT (see `providers`). A federation
 small enough to be a full mesh needs none of this.
+
+Shared prefixes normally cross cells through the super-peers. A node next to a super-peer with a
+strict interest acts as a *gateway*: it pins such streams for them too, but only to other cells.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from hive.protocol.connections.handshake import Handshakes
@@ -37,19 +40,26 @@ INTEREST_LIFE_US: Final = 300 * SECOND_US
 
 
 class _Group(NamedTuple):
-    """A private prefix, or the part of it that is bound to some regions."""
+    """A prefix, or the part of it that is bound to some regions."""
 
     prefix: str
     orgs: tuple[Inception, ...]
     regions: tuple[str, ...]
+    is_shared: bool
 
 
 class HolderLinks:
     """Chooses the holders to which this node keeps streams."""
 
     def __init__(
-        self, core: Core, handshakes: Handshakes, disseminator: Disseminator, pins: StreamPins
+        self,
+        core: Core,
+        handshakes: Handshakes,
+        disseminator: Disseminator,
+        pins: StreamPins,
+        is_in_other_cell: Callable[[PeerId], bool] = lambda peer: True,
     ) -> None:
+        self._is_in_other_cell = is_in_other_cell
         self._core = core
         self._handshakes = handshakes
         self._disseminator = disseminator
@@ -69,9 +79,9 @@ class HolderLinks:
                 found |= dict.fromkeys(ring[:ORGS_SOUGHT_MAX])
         return tuple(found)
 
-    def update(self, now: Now, *, is_mesh: bool) -> None:
+    def update(self, now: Now, *, is_mesh: bool, is_gateway: bool = False) -> None:
         """Chooses the streams to pin, from the current contacts, holders and interests."""
-        groups = [] if is_mesh else self._private_groups()
+        groups = [] if is_mesh else self._wanted_groups(is_gateway=is_gateway)
         if groups != self._groups:
             self._groups = groups
             self._interests.clear()
@@ -91,12 +101,12 @@ class HolderLinks:
         self._chosen = list(dict.fromkeys(successors + shortcuts))[:LINK_COUNT_MAX]
         self._pins.keep(self, self._chosen)
 
-    def _private_groups(self) -> list[_Group]:
+    def _wanted_groups(self, *, is_gateway: bool) -> list[_Group]:
         core, holders = self._core, self._core.access.holders
         return [
-            _Group(prefix, holders.of(prefix), regions)
+            _Group(prefix, holders.of(prefix), regions, holders.is_shared(prefix))
             for prefix in within(self._disseminator.interest, holders.prefixes(core.own.org))
-            if not holders.is_shared(prefix)
+            if is_gateway or not holders.is_shared(prefix)
             for regions in core.access.rules.region_sets(prefix)
             if not regions or core.own.region in regions
         ]
@@ -117,6 +127,8 @@ class HolderLinks:
     def _is_member(self, peer: PeerId, group: _Group, now: Now) -> bool:
         """Whether the peer may hold and wants the group's prefix. An unknown interest counts."""
         if self._core.contacts.org_of(peer) not in group.orgs:
+            return False
+        if group.is_shared and not self._is_in_other_cell(peer):
             return False
         if group.regions and self._core.contacts.regions.get(peer) not in group.regions:
             return False

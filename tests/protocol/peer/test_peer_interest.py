@@ -13,6 +13,7 @@ from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.messages import PREFIX_COUNT_MAX, Interest
 from tests.protocol.peer.peer_federation import found
 from tests.protocol.peer.peer_world import Node, World
+from tests.protocol.peer.test_peer_holder_links import unelected_names
 
 ORGS = ("acme", "bell", "corp")
 MEMBERS = 7
@@ -145,3 +146,44 @@ def test_a_peer_that_keeps_changing_its_interest_pays_for_the_super_peers_forwar
         effects = speaker.peer.handle(frame, now)
         told += sum(len(each.payload) for each in effects if isinstance(each, SendFrame))
     assert 0 < told < 200_000
+
+
+def test_a_recall_does_not_widen_a_strict_interest() -> None:
+    federation = found("acme", threshold=1)
+    agent = federation.orgs["acme"].agent("ada")
+    world = World(federation)
+    config = PeerConfig(interest=(LOCKS,), strict_interest=True)
+    node = world.add("acme", "one", agents=(agent,), is_issuer=True, config=config)
+    for prefix in (TIDES, "commons"):
+        world.recall(node, agent, "otters", prefix)
+    world.run(1)
+    assert node.peer.replication.disseminator.interest == (LOCKS,)
+
+
+@pytest.mark.slow
+def test_strict_super_peers_store_nothing_for_their_cell_and_do_not_cut_it_off() -> None:
+    federation = found(*ORGS)
+    world, org = World(federation), federation.orgs["acme"]
+    agent = org.agent("ada")
+    full = PeerConfig(dissemination=VIEWS)
+    small = PeerConfig(interest=(LOCKS,), strict_interest=True, dissemination=VIEWS)
+    far = [
+        world.add(name, f"{name}-far", cell="rhine/a", is_issuer=True, agents=agents, config=full)
+        for name, agents in zip(ORGS, ((agent,), (), ()), strict=True)
+    ]
+    # More members than `holders_max`, so that none lacks neighbours and looks up providers.
+    names = unelected_names(org, "eu", "rhine/b")
+    speakers = [world.add("acme", name, "eu", cell="rhine/b", config=small) for name in names[-3:]]
+    members = [
+        world.add("acme", name, "eu", cell="rhine/b", agents=(agent,), config=full)
+        for name in names[:6]
+    ]
+    world.join_all(*far, *speakers, *members)
+    world.run(120)
+    assert all(node.peer.hierarchy.is_super_peer for node in speakers)
+    ids = [written(world, node, agent, TIDES) for node in (far[0], members[0])]
+    locks = written(world, far[0], agent, LOCKS)
+    world.run_until(lambda: all(node.store.has(id) for node in far + members for id in ids), 10)
+    world.run(60)
+    assert all(node.store.has(locks) for node in speakers)
+    assert {node.store.namespaces() for node in speakers} == {(LOCKS,)}
