@@ -20,6 +20,8 @@ def interest_notice(call: Call, operation: Operation, arguments: Mapping[str, An
     if not is_read or arguments.get("reach") == "federation":
         return ""
     can_reach = any(each.name == "reach" for each in operation.parameters)
+    if operation.is_feed and not arguments.get("query"):  # only a watch can ask other nodes
+        can_reach = False
     remedy = _FEDERATION if can_reach else _ELSEWHERE
     is_outside = call.node.settings.is_outside_strict_interest
     place = arguments.get("prefix") or arguments.get("namespace")

@@ -5,6 +5,8 @@ from node_world import found, living, run, settled, until
 
 from hive.errors import ConfigError, NotFound, StateError
 from hive.node.config import NodeConfig
+from hive.node.home import Home, initialise
+from tests.node.issuer.test_node_head_collection import enrol
 
 INSIDE, OUTSIDE = "commons/faq", "commons/news"
 STRICT = {"interest": (INSIDE,), "strict_interest": True}
@@ -68,5 +70,43 @@ def test_writes_from_before_the_setting_are_delivered_and_can_be_forgotten(tmp_p
             assert OUTSIDE in findings["interest_exceeded"]["detail"]
             await small.call("forget", ids=[earlier])
             assert (await small.call("show", id=earlier))["state"] != "live"
+
+    run(scene)
+
+
+def test_revoking_at_such_a_node_keeps_the_writes_that_it_does_not_store(tmp_path):
+    acme = found(tmp_path, ("acme",), threshold=1).member("acme")
+
+    async def scene():
+        async with (
+            living(acme, **STRICT) as issuer,
+            living(await enrol(issuer, "web", ("scribe",))) as web,
+        ):
+            await settled([issuer, web])
+            ids = [await write(web, OUTSIDE, agent="scribe") for _ in range(3)]
+            done = await issuer.call("revoke", name="scribe", reason="retired", wait_s=60)
+            assert (done["sealed_chains"], done["holders_unanswered"]) == (1, [])
+            record, trust = web.node.renewal.agent("scribe").id, web.node.trust
+            await until(lambda: trust.is_revoked(trust.chain_of(record)), "web learns of it")
+            assert [(await web.call("show", id=id))["state"] for id in ids] == ["live"] * 3
+            assert issuer.node.store.namespaces() == ()
+
+    run(scene)
+
+
+def test_audited_reads_do_not_widen_it(tmp_path):
+    initialise(path := tmp_path / "home")
+    ward = "home/patients/ward-1"
+
+    async def scene():
+        async with living(Home(path), interest=(ward,), strict_interest=True) as small:
+            policy = 'namespace = "home/patients/*"\naudit_reads = true\n'
+            await small.call("policy_propose", source=policy, approve=True)
+            await until(lambda: small.node.access.policies.audited, "the policy is active")
+            for prefix in ("home/patients/ward-2", f"{ward}/empty"):
+                await small.call("recall", text="otter", prefix=prefix)
+            reads = (await small.call("audit_log"))["reads"]
+            assert [each["namespace"] for each in reads] == [f"{ward}/empty"]
+            assert small.node.peer.replication.disseminator.interest == (ward,)
 
     run(scene)

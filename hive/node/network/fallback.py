@@ -144,11 +144,12 @@ class FallbackDatagrams(Datagrams):
         self._attend(handle)
 
     def _transmit(self, address: Address, datagram: bytes) -> None:
+        kind = datagram[0] if datagram else None
         if not is_tunnel(address):
             self._transmit_udp(address, datagram)
-            if datagram[0] == packets.HELLO:
+            if kind == packets.HELLO:
                 self._fall_back_if_unanswered(address)
-        elif not self.tunnels.transmit(address, datagram) and datagram[0] == packets.SEALED:
+        elif not self.tunnels.transmit(address, datagram) and kind == packets.SEALED:
             self._transmit_udp(udp_address(address), datagram)
 
     # Falling back.

@@ -171,19 +171,19 @@ def test_strict_super_peers_store_nothing_for_their_cell_and_do_not_cut_it_off()
         world.add(name, f"{name}-far", cell="rhine/a", is_issuer=True, agents=agents, config=full)
         for name, agents in zip(ORGS, ((agent,), (), ()), strict=True)
     ]
-    # More members than `holders_max`, so that none lacks neighbours and looks up providers.
+    # So many members that each has enough neighbours with its interest, and looks up no providers.
+    shared = PeerConfig(interest=("commons",), dissemination=VIEWS)
     names = unelected_names(org, "eu", "rhine/b")
     speakers = [world.add("acme", name, "eu", cell="rhine/b", config=small) for name in names[-3:]]
     members = [
-        world.add("acme", name, "eu", cell="rhine/b", agents=(agent,), config=full)
-        for name in names[:6]
+        world.add("acme", name, "eu", cell="rhine/b", agents=(agent,), config=shared)
+        for name in names[:12]
     ]
     world.join_all(*far, *speakers, *members)
-    world.run(120)
+    world.run(90)
     assert all(node.peer.hierarchy.is_super_peer for node in speakers)
     ids = [written(world, node, agent, TIDES) for node in (far[0], members[0])]
     locks = written(world, far[0], agent, LOCKS)
-    world.run_until(lambda: all(node.store.has(id) for node in far + members for id in ids), 10)
-    world.run(60)
-    assert all(node.store.has(locks) for node in speakers)
+    world.run_until(lambda: all(node.store.has(id) for node in far + members for id in ids), 20)
+    world.run_until(lambda: all(node.store.has(locks) for node in speakers), 60)
     assert {node.store.namespaces() for node in speakers} == {(LOCKS,)}
