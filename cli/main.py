@@ -49,7 +49,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
     "Simulate": ("simulate",),
     "Permissions and keys": ("agent", "token", "workload", "capabilities", "keys", "revoke"),
     "Federation": ("found", "org", "governance", "policy", "upgrade"),
-    "Compliance": ("audit",),
+    "Compliance": ("audit", "subject"),
     "Shell": ("completion",),
 }
 _LOCATIONS: Final = {

@@ -33,7 +33,7 @@ BENCHES: Final[dict[str, str]] = {
     "governance": "Measure commits to the governance log beside etcd, and leader failover.",
     "holders": "Simulate how fast shared namespaces spread with and without private ones.",
     "ingest": "Measure ingress of single and batched deltas against raw signature verification.",
-    "latency": "Measure recall through the client on a running node, beside chromadb.",
+    "latency": "Measure recall through the client beside chromadb, and a subject search.",
     "mcp": "Measure the context that MCP profiles take, and the start-up of `hive mcp`.",
     "network": "Run all network benchmarks and compare them with baselines and goals.",
     "node": "Measure the memory and CPU use of an idle node with 10^4 memories.",

@@ -109,6 +109,7 @@ def _show_status(session: Session, id: str) -> None:
         for org in found["orgs_without_known_nodes"]
     ]
     session.emit(found, table([("NODE", "ORG", "ERASURE"), *rows]))
+    session.warn(found)
     session.say(f"{len(found['confirmed'])} of {len(holders)} known holders have confirmed.")
     if len(rows) > 1 and not found["from_roster"]:
         session.say("Without a governance log, holders that this node never met are not listed.")

@@ -59,10 +59,14 @@ def verify(
 
     FILE may also be the --json output of a write or of `hive wait`. Its storage receipts are then
     checked against the durability class that it states.
+
+    FILE may also be an erasure certificate, from `hive subject certificate` or `hive forget
+    --status ID --json`. The exit code is then 0 only if every holder that it lists has confirmed.
     """
     if root is not None and federation is not None:
         raise click.UsageError("use --root or --federation, not both")
     trusted = _digest(root) if root is not None else _of_file(federation)
+    from hive.api.erasure.certificates import parse_certificate, verify_certificate
     from hive.memory import read_log_file
     from hive.memory.bundle import FILE_BYTES_MAX, LINEAGE_MAGIC, verify_bundle
     from hive.memory.lineage import verify_lineage
@@ -72,6 +76,9 @@ def verify(
     content = read_file_bounded(file, FILE_BYTES_MAX)
     now_ms = clocks.read().wall_us // 1_000
     known, lineage = _known(revocations, now_ms), None
+    if (certificate := parse_certificate(content)) is not None:
+        _report_erasure(session, verify_certificate(certificate, trusted, now_ms, known))
+        return
     if (acknowledgement := _acknowledgement(content)) is not None:
         _report_receipts(session, verify_acknowledgement(acknowledgement, trusted, now_ms, known))
         return
@@ -132,6 +139,18 @@ def _report_read_log(session: Session, report: dict[str, Any]) -> None:
         click.get_current_context().exit(FAILED)
     if not report["is_root_trusted"]:
         session.say("No trusted root was given: the file was checked only against its own root.")
+
+
+def _report_erasure(session: Session, report: dict[str, Any]) -> None:
+    session.emit(report, outline(report))
+    if not report["is_valid"]:
+        session.say(f"The certificate does not verify: {report['problems'][0]}.")
+    elif not report["is_complete"]:
+        session.say("The certificate is authentic, but the erasure is incomplete.")
+    if report["is_valid"] and not report["is_root_trusted"]:
+        session.say("No trusted root was given: the certificate was checked only against its own.")
+    if not report["is_complete"]:
+        click.get_current_context().exit(FAILED)
 
 
 def _known(revocations: tuple[Path, ...], now_ms: int) -> list[bytes]:

@@ -7,7 +7,7 @@ from contextlib import aclosing
 from dataclasses import replace
 from functools import partial
 from itertools import compress
-from typing import Annotated, Final, Unpack
+from typing import Annotated, Final, Unpack, cast
 
 from hive.api.arguments import (
     ITEM_COUNT_MAX,
@@ -27,6 +27,7 @@ from hive.api.cut_off.lookup import (
     with_cut_off_relatives,
 )
 from hive.api.drafts import forgetting, normalised, require_forgettable
+from hive.api.erasure.leftovers import leftovers
 from hive.api.filters import parse_filter
 from hive.api.log import entry
 from hive.api.memories.keys import current_of, require_version, require_within, versions_by_key
@@ -125,7 +126,10 @@ async def forget_matching(
             except NotPermitted:
                 skipped += 1
         done = await _erase(call, (each for some in matches for each in some), reason, dry_run)
-    return {**done, "skipped": skipped, "more": more}
+    result = cast("ForgottenMatches", {**done, "skipped": skipped, "more": more})
+    if contains and not more:
+        result["left"] = await leftovers(call, contains, prefix, done["targets"])
+    return result
 
 
 async def _matching(

@@ -26,6 +26,7 @@ TOPICS: Final = (
     "admin.monitoring",
     "admin.data",
     "admin.erasure",
+    "erasure.subjects",
     "cut_off.operations",
     "admin.postgres",
     "admin.keys",

@@ -301,11 +301,26 @@ class Forgotten(Acknowledged):
     memory: NotRequired[Annotated[Memory, "What the key held, for a forget by key."]]
 
 
+class SubjectEntry(TypedDict):
+    """A stored delta that concerns a search term, without its content."""
+
+    id: str
+    kind: str
+    state: Annotated[str, "current, superseded, expired or cut_off."]
+    namespace: str
+    author_name: str
+    org_name: str
+    foreign: bool
+    hlc_ms: int
+    fields: Annotated[list[str], "Where the term is; empty for another version of a match."]
+
+
 class ForgottenMatches(Forgotten):
     """The result of forgetting by filter."""
 
     skipped: Annotated[int, "Matching memories that the agent may not forget."]
     more: Annotated[bool, "Whether the limit was reached; repeat the call for the rest."]
+    left: NotRequired[Annotated[list[SubjectEntry], "Up to 100 that still contain `contains`."]]
 
 
 class Change(Entry):

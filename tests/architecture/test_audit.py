@@ -17,6 +17,7 @@ DISCLOSING = {
     "policy_action": "`Call.disclose`",
     "remembered": "`Call.disclose`",
     "signing_prepare": "`Call.disclose`",
+    **dict.fromkeys(("subject_find", "subject_export", "subject_erase"), "`Call.disclose`"),
     "authored": "its untyped versions have `id` and `text`",
 }
 """Operations that return content which their result's type does not tie to an id."""

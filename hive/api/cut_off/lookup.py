@@ -105,7 +105,7 @@ async def with_cut_off_relatives(call: Call, versions: Iterable[Held]) -> list[H
     pending = list(found.values())
     while pending:
         held = pending.pop()
-        for relative in await _relatives(call, held):
+        for relative in await relatives_of(call, held):
             header = relative.delta.header
             is_kin = header.namespace == held.delta.header.namespace and is_visible(call, header)
             if is_kin and relative.delta.id not in found and _is_named(call, relative):
@@ -135,7 +135,8 @@ async def cut_off_with_key(call: Call, namespace: str, key: str) -> list[Held]:
     return list(map(as_held, await restorable(call, namespace, has_key)))
 
 
-async def _relatives(call: Call, held: Held) -> list[Held]:
+async def relatives_of(call: Call, held: Held) -> list[Held]:
+    """The deltas one step across a cut: originals, restored copies and their versions."""
     store, header = call.node.store, held.delta.header
     earlier = predecessors(header)
     cut = [as_held(kept) for kept in map(store.cut_off, earlier) if kept]

@@ -17,6 +17,13 @@ class Approvals:
         """The open actions, every approved policy and the recent other actions."""
         return list(self._service.approvals.actions.values())
 
+    def held_writes(self) -> list[tuple[bytes, str, list[bytes]]]:
+        """The action id, namespace and bodies of each write of this node that awaits approval."""
+        return [
+            (id, each.write.proposal.namespace, [draft.body for draft in each.write.drafts])
+            for id, each in self._service.held_writes.held.items()
+        ]
+
     def refreshed(self, action: Action) -> Action:
         """The latest state of an action."""
         return self._service.approvals.actions.get(action.id, action)

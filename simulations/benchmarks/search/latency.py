@@ -11,8 +11,10 @@ import json
 import os
 import subprocess
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -21,7 +23,7 @@ from typing import Any, Final
 import numpy as np
 
 from hive.client.client import Client, connect
-from hive.errors import ConfigError
+from hive.errors import ConfigError, StateError
 from hive.node.home import initialise
 from hive.search.embedders.static import StaticEmbedder
 
@@ -33,6 +35,9 @@ CHROMADB_PYTHON: Final = "HIVE_BENCH_CHROMADB_PYTHON"
 P95_GOAL_MS: Final = 10.0
 RATIO_GOAL: Final = 1.5
 RESIDENT_GOAL_BYTES: Final = 350 * 10**6
+SUBJECT_GOAL_S: Final = 5.0
+SUBJECT: Final = "Zoë Quandt"
+SUBJECT_MATCH_COUNT: Final = 100
 BATCH_COUNT: Final = 1_000
 TURN_COUNT: Final = 25
 DOCUMENT_COUNT: Final = 20
@@ -58,6 +63,16 @@ for line in sys.stdin:
 
 
 @dataclass(frozen=True, slots=True)
+class SubjectSearch:
+    """One `subject_find` over the whole store."""
+
+    wall_s: float
+    node_cpu_s: float
+    slowest_get_ms: float
+    """Of the calls that another client makes meanwhile. A stalled event loop would show here."""
+
+
+@dataclass(frozen=True, slots=True)
 class LatencyReport:
     """The result of `hive bench latency`."""
 
@@ -68,6 +83,7 @@ class LatencyReport:
     resident_bytes: int
     node_cpu_ms: float
     """Mean CPU time of the node per recall, which depends less on other load."""
+    subject: SubjectSearch | None = None
 
     @property
     def ratio(self) -> float | None:
@@ -79,6 +95,7 @@ class LatencyReport:
     def goal_met(self) -> bool:
         """Whether every measured figure meets its target."""
         is_fast = self.recall.p95_ms <= P95_GOAL_MS and (self.ratio or 0) <= RATIO_GOAL
+        is_fast &= self.subject is None or self.subject.wall_s <= SUBJECT_GOAL_S
         return is_fast and self.resident_bytes <= RESIDENT_GOAL_BYTES
 
     def as_dict(self) -> dict[str, object]:
@@ -97,6 +114,11 @@ class LatencyReport:
                 f"node CPU        {self.node_cpu_ms:8.2f} ms per recall",
                 f"resident MB     {self.resident_bytes / 1e6:8.0f}"
                 f" (target {RESIDENT_GOAL_BYTES / 1e6:.0f})",
+                *(
+                    f"subject search  {each.wall_s:8.2f} s (target {SUBJECT_GOAL_S}), node CPU "
+                    f"{each.node_cpu_s:.2f} s, slowest get meanwhile {each.slowest_get_ms:.0f} ms"
+                    for each in filter(None, [self.subject])
+                ),
             ]
         )
 
@@ -129,6 +151,7 @@ def measure(memories_count: int = 6_000, queries_count: int = 300) -> LatencyRep
                     hive.remember(texts[number % memories_count])
                     after_write.append(_recall_ms(hive, query))
             resident = resident_bytes(pid)
+            subject = _search_subject(hive, home, pid)
     other = _summary(baseline) if baseline else None
     return LatencyReport(
         memories_count,
@@ -137,7 +160,35 @@ def measure(memories_count: int = 6_000, queries_count: int = 300) -> LatencyRep
         other,
         resident,
         1_000 * used_s / queries_count,
+        subject,
     )
+
+
+def _search_subject(hive: Client, home: Path, pid: int) -> SubjectSearch:
+    item = {"text": "A customer's order", "metadata": {"customer": SUBJECT}}
+    ids = hive.remember_many([item] * SUBJECT_MATCH_COUNT)
+    hive.get(ids[-1])  # waits for the index
+    done = threading.Event()
+
+    def slowest_get_s(other: Client) -> float:
+        slowest = 0.0
+        while not done.wait(0.02):
+            started = time.perf_counter()
+            other.get(ids[0])
+            slowest = max(slowest, time.perf_counter() - started)
+        return slowest
+
+    with connect(home) as other, ThreadPoolExecutor(1) as pool:
+        probe = pool.submit(slowest_get_s, other)
+        started, cpu_before = time.perf_counter(), cpu_s(pid)
+        try:
+            found = hive.call("subject_find", term=SUBJECT)["entries"]
+        finally:
+            done.set()
+        wall_s, used_s = time.perf_counter() - started, cpu_s(pid) - cpu_before
+        if {each["id"] for each in found} != set(ids):
+            raise StateError(f"the subject search found {len(found)} of {len(ids)} memories")
+        return SubjectSearch(wall_s, used_s, 1_000 * probe.result())
 
 
 def numbered_item(number: int, text: str) -> dict[str, Any]:

@@ -1,0 +1,1 @@
+"""Data-subject requests, and the receipts and certificates that prove an erasure."""

@@ -1,0 +1,111 @@
+"""Carries out a selection: forgets this organisation's entries, and asks for the others."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from hive.api.call import Call
+from hive.api.drafts import forgetting, require_forgettable
+from hive.api.erasure.receipts import org_names
+from hive.api.erasure.requests import Request, send_request, stored_requests
+from hive.api.erasure.selection import Match, Selection
+from hive.api.pacing import paced_map
+from hive.errors import HiveError, Refused
+from hive.memory.delta import Delta, Kind
+from hive.memory.subject_requests import reference_to
+from hive.protocol.refusals import APPROVAL_REQUIRED
+from hive.trust.departures import departures
+from hive.wire.ids import DeltaId
+
+_PENDING_ACTION: Final = re.compile(r"pending action ([0-9a-f]+)")
+
+
+class Erasure:
+    """One run. A failure in one namespace is recorded, and does not stop the others.
+
+    `outcomes` has what happened to each entry, or in a dry run what would.
+    """
+
+    def __init__(self, call: Call, selection: Selection, answering: Request | None) -> None:
+        self._call, self._selection, self._answering = call, selection, answering
+        self._departed = departures(call.node.trust)
+        self.outcomes: dict[DeltaId, str] = {}
+        self.pending_actions: list[str] = []
+        self.problems: list[str] = []
+
+    async def plan(self) -> None:
+        await paced_map(self._plan, self._selection.groups)
+
+    def _plan(self, group: list[Match]) -> None:
+        call, first, outcome = self._call, group[0], "failed"
+        if first.held.delta.header.kind == Kind.FORGET:
+            outcome = "permanent"
+        elif first.org != call.node.own.org and first.org not in self._departed:
+            holders = call.node.access.holders.of(first.namespace)
+            is_covered = self._answering and self._answering.sender in holders
+            outcome = "left_to_sender" if is_covered else "requested"
+        else:  # for a former member's entry, the error names `hive org forget`
+            with self._recording(f"cannot forget in {first.namespace}"):
+                for each in group:
+                    require_forgettable(call.node, call.agent, call.chain.leaf, each.held)
+                outcome = "forgotten"
+        self.outcomes |= {each.id: outcome for each in group}
+
+    def having(self, *outcomes: str) -> list[Match]:
+        return [each for each in self._selection.matches if self.outcomes[each.id] in outcomes]
+
+    async def forget(self, reason: str) -> None:
+        targets = [each.held for each in self.having("forgotten")]
+        for namespace, draft in forgetting(targets, reason):
+            outcome = "failed"
+            with self._recording(f"cannot forget in {namespace}"):
+                try:
+                    await self._call.write(namespace, (draft,))
+                    outcome = "forgotten"
+                except Refused as error:
+                    action = _PENDING_ACTION.search(str(error))
+                    if error.reason != APPROVAL_REQUIRED.code or action is None:
+                        raise
+                    self.pending_actions.append(action[1])
+                    outcome = "awaiting_approval"
+            self.outcomes |= dict.fromkeys(getattr(draft.body, "targets", ()), outcome)
+
+    async def request(self, case: bytes) -> None:
+        """Asks other organisations for the entries that this case has not asked for yet."""
+        call, term = self._call, self._selection.term
+        if not (foreign := self.having("requested")):
+            return
+        sent = {ref for each in await sent_requests(call, case) for ref in each.entries}
+        new: dict[tuple[bytes, str], list[Delta]] = defaultdict(list)
+        for each in foreign:
+            if reference_to(each.held.delta) not in sent:
+                new[each.org, each.namespace].append(each.held.delta)
+        for (org, namespace), deltas in new.items():
+            outcome = "failed"
+            with self._recording(f"cannot ask {org_names(call).get(org, '?')} about {namespace}"):
+                await send_request(call, case, org, term, deltas)
+                outcome = "requested"
+            self.outcomes |= {delta.id: outcome for delta in deltas}
+
+    async def remove_bytes(self) -> None:
+        """Runs an erasure pass now, instead of within `erase_within_s`."""
+        if self._call.node.eraser.pending_count:
+            with self._recording("the text is forgotten, but still in this node's files"):
+                await self._call.node.eraser.erase()
+
+    @contextmanager
+    def _recording(self, what: str) -> Iterator[None]:
+        try:
+            yield
+        except HiveError as error:
+            if not any(each.startswith(f"{what}:") for each in self.problems):
+                self.problems.append(f"{what}: {error}; {error.hint}")
+
+
+async def sent_requests(call: Call, case: bytes) -> list[Request]:
+    found = await stored_requests(call)
+    return [each for each in found if (each.sender, each.case) == (call.node.own.org, case)]

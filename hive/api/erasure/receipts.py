@@ -1,0 +1,259 @@
+"""Collects erasure receipts from the holders of deltas, and issues certificates of them.
+
+Receipts are kept in the store, so a holder stays confirmed after it goes offline.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Annotated, Final
+
+import trio
+
+from hive.api.call import Call
+from hive.api.erasure.certificates import (
+    FORMAT,
+    LABEL,
+    Certificate,
+    CertifiedEntry,
+    CertifiedRequest,
+    is_complete,
+    signed_digest,
+)
+from hive.api.pacing import paced_map
+from hive.api.schema import Range
+from hive.errors import StateError
+from hive.memory.bundle import needed_records
+from hive.memory.delta import Header
+from hive.memory.log import Held, State
+from hive.node import clocks
+from hive.node.labels import NodeLabels
+from hive.node.views import View
+from hive.policy.regions import admits
+from hive.protocol.consensus.members import Member
+from hive.protocol.persistence.erasure import AskHolder, HolderAnswer, Progress, erasable
+from hive.protocol.ports import PutMeta, StoreReader, is_dropped, noted
+from hive.trust.records import OrgRecord
+from hive.wire.clock import SECOND_US
+from hive.wire.ids import DeltaId, RecordId, peer_id
+from hive.wire.version import EXTENSIONS
+
+ASKED_AT_ONCE: Final = 32
+ASKED_OF_ONE_AT_ONCE: Final = 4
+
+Wait = Annotated[int, Range(1, 60), "How long to wait for each holder."]
+Rows = dict[str, View]
+"""What each node, by hex inception, answered about one delta."""
+
+
+def is_erased(store: StoreReader, held: Held) -> bool:
+    """Whether a delta is forgotten or has lost its body to expiry. Its bytes may await a pass."""
+    return held.state is State.FORGOTTEN or is_dropped(store, held)
+
+
+def org_names(call: Call) -> dict[bytes, str]:
+    chains = (call.node.trust.chain_of(each.id) for each in call.node.trust.records_of(OrgRecord))
+    return {chain.org: chain.org_name for chain in chains if chain}
+
+
+def _key(id: DeltaId) -> str:
+    return f"erasure-receipts/{id.hex()}"
+
+
+def _saved(call: Call, id: DeltaId, held: Held | None) -> Rows:
+    found: Rows = noted(call.node.store, _key(id), json.loads) or {}
+    if held and call.node.eraser.progress(held) is Progress.PENDING:  # again, as after a failover
+        found.pop(call.node.own.inception.hex(), None)
+    return found
+
+
+def _is_provable(call: Call, row: View) -> bool:
+    """Whether a row has a receipt, and this node still has the record that verifies it."""
+    if "receipt" not in row:
+        return False
+    id = RecordId(bytes.fromhex(row["receipt"]["node_record"]))
+    return bool(call.node.trust.recalled(id) or call.node.store.record(id))
+
+
+async def collect_receipts(call: Call, erased: Sequence[Held], wait_s: int) -> dict[DeltaId, Rows]:
+    """Asks each holder about the deltas that it has not confirmed, until it fails to answer."""
+    names, labels = org_names(call), NodeLabels(call.node.trust)
+    limiter, silent = trio.CapacityLimiter(ASKED_AT_ONCE), set[Member]()
+    found: dict[DeltaId, Rows] = {held.delta.id: {} for held in erased}
+    questions: dict[Member, list[Held]] = defaultdict(list)
+    writes: list[PutMeta] = []
+
+    def plan(held: Held) -> None:
+        earlier = _saved(call, held.delta.id, held)
+        for member in _holders(call, held.delta.header):
+            if not _is_provable(call, earlier.get(member.node.hex(), {})):
+                questions[member].append(held)
+
+    async def ask(member: Member, queue: Iterator[Held]) -> None:
+        label = labels.label(member.org, member.name, member.node)
+        for held in queue:
+            answer = HolderAnswer("no_answer")
+            async with limiter:
+                if member not in silent:
+                    answer = await _ask(call, member, held, wait_s)
+            if answer.state == "no_answer":
+                silent.add(member)
+            row = _row(member, names.get(member.org, ""), answer)
+            found[held.delta.id][member.node.hex()] = row | {"label": label}
+
+    def merge(held: Held) -> None:
+        rows = found[held.delta.id]
+        earlier = _saved(call, held.delta.id, held)  # a concurrent call may have added receipts
+        for node, row in earlier.items():
+            if "receipt" in row and "receipt" not in rows.get(node, {}):
+                rows[node] = row
+            rows.setdefault(node, {**row, "state": "not_asked"})
+        if rows != earlier:
+            writes.append(PutMeta(_key(held.delta.id), json.dumps(rows).encode()))
+
+    await paced_map(plan, erased)
+    async with trio.open_nursery() as nursery:
+        for member, asked in questions.items():
+            queue = iter(asked)
+            for _ in asked[:ASKED_OF_ONE_AT_ONCE]:
+                nursery.start_soon(ask, member, queue)
+    async with call.shared.editing:
+        await paced_map(merge, erased)
+        if writes:
+            await trio.to_thread.run_sync(call.node.store.apply, writes)
+    return found
+
+
+def orgs_without_known_nodes(call: Call, namespace: str, rows: Rows) -> list[str]:
+    """The names of the holding organisations of which no node could be asked."""
+    seen = {row["org"] for row in rows.values()}
+    seen |= {each.org.hex() for each in call.node.governance.known_nodes()}
+    unseen = [org for org in call.node.access.holders.of(namespace) if org.hex() not in seen]
+    return sorted(org_names(call).get(org, org.hex()) for org in unseen)
+
+
+async def issue_certificate(
+    call: Call,
+    ids: Sequence[DeltaId],
+    receipts: Mapping[DeltaId, Rows],
+    *,
+    case: str = "",
+    requests: Sequence[CertifiedRequest] = (),
+    report_digest: str = "",
+) -> Certificate:
+    """Signs, with the node's key, what `collect_receipts` found for the erased among these ids."""
+    node = call.node
+    issuer = node.trust.chain_of(node.own.record)
+    key = node.signers.find(issuer.key.digest) if issuer else None
+    if issuer is None or key is None:
+        raise StateError("this node has no key to sign a certificate", hint="see `hive doctor`")
+    nodes: dict[str, dict[str, str]] = {}
+    cited = {issuer.leaf: None}
+
+    def entry(id: DeltaId) -> CertifiedEntry:
+        held = erasable(node.store, id)
+        rows = receipts.get(id) or ({} if held else _saved(call, id, None))
+        state = "forgotten" if rows else "not_forgotten" if held else "not_stored"
+        unknown = orgs_without_known_nodes(call, held.delta.header.namespace, rows) if held else []
+        found = CertifiedEntry(
+            id=id.hex(), state=state, receipts=[], unconfirmed={}, orgs_without_known_nodes=unknown
+        )
+        for holder, row in sorted(rows.items()):
+            nodes[holder] = {name: row[name] for name in ("name", "org_name", "region")}
+            if not _is_provable(call, row):
+                found["unconfirmed"][holder] = "not_asked" if "receipt" in row else row["state"]
+                continue
+            receipt = row["receipt"]
+            if node.records.is_revoked(record := RecordId(bytes.fromhex(receipt["node_record"]))):
+                found["unconfirmed"][holder] = "revoked"
+                continue
+            cited[record] = None
+            found["receipts"].append(
+                {
+                    "node": holder,
+                    "node_record": receipt["node_record"],
+                    "at_ms": receipt["at_ms"],
+                    "signature": receipt["signature"],
+                }
+            )
+        return found
+
+    entries = await paced_map(entry, ids)
+    records = needed_records(node.trust, cited, node.store.record)
+    certificate = Certificate(
+        format=FORMAT,
+        case=case,
+        issued_at_ms=clocks.read().wall_us // 1_000,
+        issuer_record=issuer.leaf.hex(),
+        is_complete=is_complete(entries),
+        from_roster=node.governance.is_enabled,
+        requests=list(requests),
+        nodes=nodes,
+        entries=entries,
+        report_digest=report_digest,
+        records=[base64.b64encode(each).decode() for each in records],
+        signature="",
+    )
+    signature = await trio.to_thread.run_sync(
+        lambda: key.signer.sign(LABEL, signed_digest(certificate))
+    )
+    return {**certificate, "signature": signature.hex()}
+
+
+def _holders(call: Call, header: Header) -> list[Member]:
+    """Includes organisations and regions that a policy has since excluded: they may have a copy."""
+    node, name = call.node, header.namespace
+    orgs, policy = node.access.holders.of(name), node.access.policies.of(name)
+    epochs = [*header.epochs, *(v.epoch for v in policy.versions if v.epoch > header.epochs[0])]
+    bounds = [policy.at(epoch).regions or header.residency for epoch in epochs]
+    bounds.append(node.access.rules.regions(name))
+    return [
+        each
+        for each in call.node.governance.known_nodes()
+        if each.node == node.own.inception
+        or (
+            (each.org in orgs or policy.was_holder(each.org))
+            and any(admits(regions, each.region) for regions in bounds)
+        )
+    ]
+
+
+async def _ask(call: Call, member: Member, held: Held, wait_s: int) -> HolderAnswer:
+    node, peer = call.node, peer_id(member.node, member.org)
+    if peer != node.own.peer:
+        if node.records.is_revoked(RecordId(member.record)):
+            return HolderAnswer("revoked")
+        name = held.delta.header.namespace
+        is_holder = member.org in node.access.holders.of(name) and node.access.may_be_in(
+            (member.region,), name
+        )
+        if call.node.address is None or not is_holder:
+            return HolderAnswer("not_asked")
+        if node.network.is_older_than(peer, EXTENSIONS):
+            return HolderAnswer("old_protocol")
+    answer = await call.node.driver.ask(AskHolder(peer, held, wait_s * SECOND_US))
+    return answer if isinstance(answer, HolderAnswer) else HolderAnswer("not_asked")
+
+
+def _row(member: Member, org_name: str, answer: HolderAnswer) -> View:
+    row: View = {
+        "node": member.node.hex(),
+        "name": member.name,
+        "org": member.org.hex(),
+        "org_name": org_name,
+        "region": member.region,
+        "state": answer.state,
+    }
+    if answer.receipt and answer.signer:
+        row["receipt"] = {
+            "at_ms": answer.receipt.at_ms,
+            "body": answer.receipt.to_body().hex(),
+            "signature": answer.signature.hex(),
+            "algorithm": answer.signer.key.algorithm,
+            "key": answer.signer.key.octets.hex(),
+            "node_record": answer.signer.leaf.hex(),
+        }
+    return row

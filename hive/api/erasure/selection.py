@@ -1,0 +1,317 @@
+"""The one selector behind `subject_find`, `subject_export` and `subject_erase`.
+
+It reads the stored bodies and not an index, so it also finds earlier versions, unindexed and
+expired memories, and cut-off deltas. Like a forget, it then takes every version of each memory.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import islice
+from typing import Final
+
+import trio
+
+from hive.api.call import Call
+from hive.api.cut_off.lookup import as_held, relatives_of
+from hive.api.erasure.requests import is_message
+from hive.api.graph.arguments import scope_of
+from hive.api.pacing import paced_map
+from hive.api.results import SubjectEntry
+from hive.api.versions import version_ids
+from hive.errors import StateError
+from hive.graph.entities import Entities
+from hive.graph.index import GraphIndex
+from hive.graph.view import View, WorkLimitReached
+from hive.memory.bodies import EntityBody, LinkBody, LinkBodyV2
+from hive.memory.delta import Delta, Kind
+from hive.memory.log import Held, State
+from hive.memory.terms import Term, text_in
+from hive.node import views
+from hive.protocol.ports import all_cut_offs
+from hive.store.errors import DAMAGED_HINT
+from hive.store.lmdb.body_scan import scan_bodies
+from hive.store.lmdb.store import LmdbStore
+from hive.trust.capability import covers_namespace
+from hive.wire.clock import HLC_MAX, Hlc
+from hive.wire.ids import DeltaId, RecordId
+
+MATCH_COUNT_MAX: Final = 10_000
+PAGE_COUNT: Final = 2_048
+TERM_LENGTH_MIN: Final = 4
+BROAD_COUNT_MIN: Final = 10
+"""Fewer matches than this are never "most of a namespace": a person can review them."""
+_NARROW_SHARE: Final = 8
+"""Below one part in this many of the store, reading a prefix's logs is faster than a scan."""
+
+
+@dataclass(frozen=True, slots=True)
+class Match:
+    held: Held
+    org: bytes
+    fields: tuple[str, ...]
+    """Where the term is. Empty for another version of a memory that matches."""
+    is_cut_off: bool
+
+    @property
+    def id(self) -> DeltaId:
+        return self.held.delta.id
+
+    @property
+    def namespace(self) -> str:
+        return self.held.delta.header.namespace
+
+
+@dataclass(slots=True)
+class Selection:
+    term: Term
+    groups: list[list[Match]] = field(default_factory=list)
+    """One for each memory, with its versions, and one for each other delta."""
+    aliases: list[str] = field(default_factory=list)
+    replaced: set[DeltaId] = field(default_factory=set)
+    """The versions that are not their memory's current one."""
+
+    @property
+    def matches(self) -> list[Match]:
+        return [match for group in self.groups for match in group]
+
+
+async def select(call: Call, term: Term, prefix: str) -> Selection:
+    """Everything readable at or below a prefix that concerns the term; raises `StateError` if that
+    is more than `MATCH_COUNT_MAX`."""
+    selection = Selection(term)
+    found = {each.id: each for each in await containing(call, term, prefix, MATCH_COUNT_MAX + 1)}
+    _require_few(len(found))
+    if aliases := await _aliases(call, term, prefix, list(found.values())):
+        selection.aliases = sorted({name for _, name in aliases})
+        found = {each.id: each for each in await _using(call, prefix, aliases)} | found
+    taken: set[DeltaId] = set()
+    for match in sorted(found.values(), key=lambda each: (each.held.delta.header.hlc, each.id)):
+        if match.id not in taken:
+            versions = await _versions(call, match, selection.replaced)
+            new = [held for held in versions if held.delta.id not in taken]
+            selection.groups.append([found.get(x.delta.id) or _match(call, x, ()) for x in new])
+            taken.update(held.delta.id for held in new)
+            _require_few(len(taken))
+    return selection
+
+
+def _require_few(count: int) -> None:
+    if count > MATCH_COUNT_MAX:
+        raise StateError(
+            f"the term matches more than {MATCH_COUNT_MAX:,} entries",
+            hint="use a longer term, or take one namespace at a time with --namespace",
+        )
+
+
+async def containing(call: Call, term: Term, prefix: str, count_max: int) -> list[Match]:
+    """The readable deltas whose own body contains the term."""
+
+    def fields(delta: Delta) -> tuple[str, ...]:
+        if (body := views.body_of(delta)) is None:
+            return ("body",)  # damaged, or of an unknown version
+        names = term.fields_in(body)
+        return tuple(x for x in names if x != "metadata") if is_message(delta) else names
+
+    return await _scan(call, prefix, term.may_be_in, fields, count_max)
+
+
+async def _scan(
+    call: Call,
+    prefix: str,
+    is_candidate: Callable[[bytes], bool],
+    fields: Callable[[Delta], tuple[str, ...]],
+    count_max: int,
+) -> list[Match]:
+    def judge(held: Held) -> Match | None:
+        name = held.delta.header.namespace
+        is_content = held.delta.header.kind != Kind.READS
+        is_visible = is_content and covers_namespace(prefix, name) and call.may_read(name)
+        names = fields(held.delta) if is_visible else ()
+        return _match(call, held, names) if names else None
+
+    damaged: list[int] = []
+    narrow = None if call.sees_everything and not prefix else call.namespaces(prefix)
+    pages, found = _candidates(call.node.store, narrow, is_candidate, damaged), list[Match]()
+    while len(found) < count_max:
+        if (page := await trio.to_thread.run_sync(next, pages, None)) is None:
+            break
+        found += filter(None, await paced_map(judge, page))
+    if sum(damaged) and call.sees_everything:
+        call.warnings.append(f"{sum(damaged)} damaged entries were not searched: {DAMAGED_HINT}")
+    return found[:count_max]
+
+
+def _candidates(
+    store: LmdbStore,
+    namespaces: Sequence[str] | None,
+    is_wanted: Callable[[bytes], bool],
+    damaged: list[int],
+) -> Iterator[list[Held]]:
+    """Pages of deltas, which may include other namespaces. Advance it in a worker thread."""
+
+    def pages(deltas: Iterator[Held]) -> Iterator[list[Held]]:
+        while page := list(islice(deltas, PAGE_COUNT)):
+            yield [held for held in page if held.delta.body and is_wanted(held.delta.body)]
+
+    row, last = 0, store.last_row()
+    heads = [head for name in namespaces or () for head in store.heads(name)]
+    if namespaces is not None and sum(head.sequence for head in heads) * _NARROW_SHARE < last:
+        yield from pages(held for head in heads for held in views.log_of(store, head))
+    else:
+        while (
+            row < last and (page := scan_bodies(store, row, PAGE_COUNT, is_wanted)).last_row > row
+        ):
+            row = page.last_row
+            damaged.append(page.damaged_count)
+            yield page.hits
+    yield from pages(map(as_held, all_cut_offs(store)))
+
+
+def _match(call: Call, held: Held, fields: tuple[str, ...]) -> Match:
+    org = call.node.trust.org_of(RecordId(held.delta.header.leaf)) or b""
+    stored = call.node.store.delta(held.delta.id)
+    return Match(held, org, fields, stored is None or stored.state is State.VOID)
+
+
+def _entity_names(delta: Delta) -> tuple[str, ...]:
+    match body := views.body_of(delta):
+        case EntityBody():
+            return (body.name, *body.aliases)
+        case LinkBody() | LinkBodyV2():
+            return body.subject, body.object
+        case _:
+            return ()
+
+
+async def _aliases(
+    call: Call, term: Term, prefix: str, found: list[Match]
+) -> set[tuple[bytes, str]]:
+    """The other names of the entities named by the term, with the organisation behind each."""
+    named = {
+        (match.org, name)
+        for match in found
+        if match.held.delta.header.kind == Kind.ENTITY
+        for name in _entity_names(match.held.delta)
+        if term.equals(name)
+    }
+    if not named:
+        return set()
+    scope = scope_of(call, call.namespaces(prefix))
+
+    def resolve(index: GraphIndex) -> set[tuple[bytes, str]]:
+        entities = Entities(View(index, scope))
+        return {(org, each) for org, name in named for each in entities.names(org.hex(), name)}
+
+    try:
+        return {each for each in await call.node.graph.read(resolve) if not term.is_in(each[1])}
+    except WorkLimitReached:
+        hint = "take one namespace at a time with --namespace"
+        raise StateError("the entity has too many aliases", hint=hint) from None
+
+
+async def _using(call: Call, prefix: str, aliases: set[tuple[bytes, str]]) -> list[Match]:
+    """The links and entity statements in which an organisation uses one of its aliases."""
+    names = {name for _, name in aliases}
+
+    def fields(delta: Delta) -> tuple[str, ...]:
+        org = call.node.trust.org_of(RecordId(delta.header.leaf))
+        return ("alias",) if any((org, name) in aliases for name in _entity_names(delta)) else ()
+
+    def is_candidate(body: bytes) -> bool:
+        return not names.isdisjoint(text_in(body).split("\0"))
+
+    return await _scan(call, prefix, is_candidate, fields, MATCH_COUNT_MAX + 1)
+
+
+async def _versions(call: Call, match: Match, replaced: set[DeltaId]) -> list[Held]:
+    """The match and its other versions, also across a cut, oldest first."""
+    store, found = call.node.store, {match.id: match.held}
+    if match.held.delta.header.kind in (Kind.MEMORY, Kind.SUPERSEDE) and not match.is_cut_off:
+        ids = await version_ids(call, match.held)
+        replaced.update(ids[:-1])
+        found |= {held.delta.id: held for held in await paced_map(call.get, ids) if held}
+    pending = list(found.values()) if store.cut_off_ids(b"", 1) or store.restored_pairs(1) else []
+    while pending:
+        for held in await relatives_of(call, pending.pop()):
+            header = held.delta.header
+            place = header.namespace, call.node.trust.org_of(RecordId(header.leaf))
+            is_new = held.delta.body and held.delta.id not in found
+            if is_new and place == (match.namespace, match.org):
+                found[held.delta.id] = held
+                pending.append(held)
+    await trio.lowlevel.checkpoint()
+    return sorted(found.values(), key=lambda held: held.delta.header.hlc)
+
+
+def entry_of(call: Call, match: Match, *, is_replaced: bool) -> SubjectEntry:
+    """A match without its content. It reveals that the term is there, so it counts as a read."""
+    call.disclose(match.namespace, (match.id,))
+    header = match.held.delta.header
+    author = call.node.trust.chain_of(RecordId(header.leaf))
+    if match.is_cut_off:
+        state = "cut_off"
+    elif call.node.retention.has_ended(header):
+        state = "expired"
+    else:
+        state = "superseded" if is_replaced else "current"
+    return {
+        "id": match.id.hex(),
+        "kind": Kind(header.kind).name.lower(),
+        "state": state,
+        "namespace": header.namespace,
+        "author_name": author.name if author else "",
+        "org_name": author.org_name if author else "",
+        "foreign": match.org != call.node.own.org,
+        "hlc_ms": header.hlc >> 16,
+        "fields": list(match.fields),
+    }
+
+
+async def why_broad(call: Call, selection: Selection) -> list[str]:
+    """The reasons to doubt that the term names one person."""
+    reasons = []
+    if len(selection.term.folded) < TERM_LENGTH_MIN:
+        reasons.append(f"the term is shorter than {TERM_LENGTH_MIN} characters")
+    counts = Counter(match.namespace for match in selection.matches)
+    for name, count in sorted(counts.items()):
+        if count >= BROAD_COUNT_MIN:
+            live = await trio.to_thread.run_sync(_live_count, call.node.store, name, 2 * count)
+            if live < 2 * count:
+                reasons.append(f"the term matches most of {name} ({count:,} entries)")
+    return reasons
+
+
+def _live_count(store: LmdbStore, namespace: str, enough: int) -> int:
+    count, first, behind = 0, Hlc(0), b""
+    while count < enough and (
+        page := store.summaries(namespace, first, Hlc(HLC_MAX), PAGE_COUNT, behind)
+    ):
+        count += sum(each.state is State.LIVE for each in page)
+        first, behind = page[-1].hlc, page[-1].id
+    return count
+
+
+async def unerasable_places(call: Call, term: Term, prefix: str) -> list[str]:
+    """Warnings about the places outside deltas that contain the term."""
+    node = call.node
+    names = await paced_map(lambda name: term.is_in(name) and name, call.namespaces(prefix))
+    found = [
+        f"the name of the namespace {name} contains the term and cannot be erased; its memories "
+        f"are selected only if they contain it too: see `hive forget --namespace {name}`"
+        for name in islice(filter(None, names), BROAD_COUNT_MIN)
+    ]
+    found += [
+        f"the write {id.hex()[:16]} contains the term and waits for approval: run "
+        f"`hive policy withdraw {id.hex()[:16]}`, then `hive compact`"
+        for id, namespace, bodies in node.approvals.held_writes()
+        if covers_namespace(prefix, namespace) and any(map(term.may_be_in, bodies))
+    ]
+    return found + [
+        f"the action {action.id.hex()[:16]} has the term in a policy or a comment, and the "
+        "governance log cannot be erased"
+        for action in node.approvals.actions()
+        if any(map(term.is_in, (action.proposal.source, *(v.comment for v in action.votes))))
+    ]
