@@ -2,6 +2,7 @@
 
 import json
 import re
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -31,9 +32,19 @@ def codes(world, home):
     ]
 
 
+def scan(contains):
+    """Starts again if an erasure pass replaces a file meanwhile."""
+    while True:
+        with suppress(FileNotFoundError):
+            return contains()
+
+
 def on_disk(home, text):
-    files = (each for each in Path(home).rglob("*") if each.is_file())
-    return any(text.encode() in each.read_bytes() for each in files)
+    def contains():
+        files = (each for each in Path(home).rglob("*") if each.is_file())
+        return any(text.encode() in each.read_bytes() for each in files)
+
+    return scan(contains)
 
 
 def logged(world, home):
@@ -180,6 +191,7 @@ def test_an_organisation_leaves(world, monkeypatch):
     invite = world.ask("corp", "invite corp-2 --writer")["invite"]
     world.ask("corp-2", f"join {invite} --listen {address()}")
     world.up("corp-2")
+    world.settle()
     world.share("bell", "corp-2", "commons")
     world.share("bell", "corp", "commons")
     world.fails("acme", "org leave --yes", 1, "holds a part of the root")
@@ -197,8 +209,9 @@ def test_an_organisation_leaves(world, monkeypatch):
     eventually(lambda: len(corp.governance.status().configuration.voters) == 3, "3 voters", 90)
     eventually(lambda: not corp.governance.status().is_changing, "the change ends", 90)
 
-    world.ask("corp", "remember 'last words' -n commons")
-    left = world.ask("corp", "org leave --yes --wait 2")
+    succeeds(world, "corp", "remember 'last words' -n commons")
+    eventually(lambda: "last words" in logged(world, "acme"), "one member has it", 90)
+    left = world.ask("corp", "org leave --yes")
     assert any("replace its voters" in each for each in left["warnings"])
     assert not on_disk("corp", "from bell in commons")
     for home in ("acme", "bell"):
@@ -230,6 +243,9 @@ def test_an_organisation_leaves(world, monkeypatch):
 def test_a_former_member_clears_postgres_and_exports_its_audited_data(
     world, postgres_server, postgres_url
 ):
+    def in_postgres(text):
+        return scan(lambda: is_in_files(postgres_server, postgres_url, text.encode()))
+
     world.start()
     world.ask("acme", "governance enable")
     world.enrol("corp")
@@ -244,10 +260,10 @@ def test_a_former_member_clears_postgres_and_exports_its_audited_data(
     lines = (json.dumps({"text": f"quokka {number}"}) for number in range(300))  # a long cut
     Path("many.jsonl").write_text("\n".join(lines))
     world.ask("acme", "import many.jsonl -n commons")
-    eventually(lambda: is_in_files(postgres_server, postgres_url, b"quokka 299"), "copied", 90)
+    eventually(lambda: in_postgres("quokka 299"), "copied", 90)
 
     assert world.ask("acme", "org expel corp --yes")["state"] == "approved"
-    eventually(lambda: not is_in_files(postgres_server, postgres_url, b"quokka"), "erased", 120)
-    assert not on_disk("corp", "quokka")
-    assert is_in_files(postgres_server, postgres_url, b"our patient")
+    eventually(lambda: not in_postgres("quokka"), "erased", 120)
+    eventually(lambda: not on_disk("corp", "quokka"), "erased in the home", 90)
+    eventually(lambda: in_postgres("our patient"), "its own data stays", 90)
     assert world.ask("corp", "export -o own.jsonl")["count"] == 1
