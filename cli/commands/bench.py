@@ -22,6 +22,7 @@ from ..simulation.options import module
 BENCHES: Final[dict[str, str]] = {
     "agents": "Measure the start time and memory of a node among 10^5 agents.",
     "aggregate": "Measure private aggregates over 10^5 memories, beside one governance commit.",
+    "audit": "Measure what the read log adds to a recall, with one client and with many.",
     "compare": "Run the main speed benchmarks beside a baseline and peers, and print one table.",
     "context": "Measure how much neighbouring memories improve recall.",
     "custody": "Measure writes with keys in a SoftHSM token beside key files.",
@@ -54,6 +55,7 @@ BENCHES: Final[dict[str, str]] = {
 LEAST: Final[dict[str, dict[str, int]]] = {
     "agents": {"agent_count": 1, "day_count": 1},
     "aggregate": {"memories_count": 1, "queries_count": 1},
+    "audit": {"memories_count": 1, "queries_count": 1, "client_count": 1, "round_count": 1},
     "compare": {"memories_count": 1, "call_count": 1, "client_count": 1, "round_count": 1},
     "context": {"queries_count": 100},
     "custody": {"write_count": 1, "round_count": 1},

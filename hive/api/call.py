@@ -107,6 +107,8 @@ class SharedState:
         self.cursors = Cursors()
         self.locks = LogLocks()
         self.watches: BoundedMap[object, WatchState] = BoundedMap(WATCH_COUNT_MAX)
+        self.reading_count = 0
+        """The reads whose handlers are running, without long polls."""
         self.editing = trio.Lock()
         """Serialises updates and forgets, so that neither misses a version being written."""
 

@@ -11,6 +11,7 @@ from typing import Annotated, Any, Final, TypeVar, get_args, get_type_hints
 from hive.api.arguments import ScopeId
 from hive.api.schema import Invalid, JsonType, Schema, compile_type, object_type
 from hive.errors import ConfigError
+from hive.trust.capability import RECALL
 
 Handler = Callable[..., Awaitable[Mapping[str, Any]]]
 H = TypeVar("H", bound=Handler)
@@ -44,6 +45,11 @@ class Operation:
     def parameters(self) -> tuple[inspect.Parameter, ...]:
         """The handler's parameters after the `Call`."""
         return tuple(inspect.signature(self.handler).parameters.values())[1:]
+
+    @cached_property
+    def is_read(self) -> bool:
+        """Whether its purpose is to return stored content."""
+        return self.read_only and bool(self.needs & RECALL)
 
     @cached_property
     def is_feed(self) -> bool:

@@ -137,6 +137,8 @@ class Api:
                 resolve_aliases(self.node.settings, named)
         call = Call(self.node, self._shared, caller, agent, found.read_only)
         began(call)
+        is_brief_read = found.is_read and not found.is_feed
+        self._shared.reading_count += is_brief_read
         try:
             resolved = resolve_scope(call, found, named)
             result = cast("View", await found.handler(call, **resolved))
@@ -149,6 +151,8 @@ class Api:
                 raise
             told = f"{error}; {len(call.stored)} earlier writes of this request were stored"
             raise StateError(told, hint=error.hint) from None
+        finally:
+            self._shared.reading_count -= is_brief_read
         if self.node.access.policies.audited:
             await record_answer(call, found, resolved, result)
         if found.place == "prefix" or verb == "log":

@@ -2,7 +2,9 @@
 
 Callers pass their entries to `record`, and release the answer only when it reports success. Each
 namespace has at most one write in progress. Entries that arrive meanwhile share the next one, so
-concurrent reads cost one signature and one fsync together.
+concurrent reads cost one signature and one fsync together. A write costs about as much as a recall,
+and finishes too soon to collect many. So under load the next write also waits briefly for the reads
+that are still being computed, like `commit_delay` in Postgres. A lone reader never waits.
 
 The writes go through `Authoring` and ingress like any other, with the node as their author. They
 need neither a policy lease nor freshness, so a node that is cut off keeps serving local reads.
@@ -28,13 +30,16 @@ from hive.protocol.events import Reply, RequestId
 from hive.protocol.refusals import Refusal
 from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
-from hive.wire.clock import MILLISECOND_US, Now
+from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import DIGEST_BYTES, PeerId, digest
 
 WAITING_COUNT_MAX: Final = 16_384
 """Answers that wait for their entries. Further reads are refused until there is room."""
 WRITING_COUNT_MAX: Final = 256
 """Namespaces with a write in progress."""
+GATHER_US: Final = 50 * MILLISECOND_US
+GATHER_COUNT: Final = 16
+"""Under load, a write starts after this time or with this many answers, whichever is first."""
 _READ_BYTES_MAX: Final = 1_024
 """An upper bound for an encoded entry without its ids."""
 
@@ -46,6 +51,8 @@ class RecordReads(Command):
     """Records the entries of one answer; answered by `ReadsRecorded` or `Declined`."""
 
     reads: tuple[Read, ...]
+    expects_more: bool = False
+    """Whether other reads are in progress on this node, and may soon need entries too."""
 
 
 @dataclass(slots=True)
@@ -75,16 +82,32 @@ class ReadLog(Component):
         self._queued: dict[str, _Group] = {}
         self._writing: dict[str, _Group] = {}
         self._finished: deque[tuple[str, Answer]] = deque()
-        self._waiting_count = 0
+        self._waiting_count = self._queued_count = 0
         self._has_work = False
+        self._is_busy = False
+        """Whether the last write met other reads, so that waiting is likely to pay."""
+        self._gather_until: MonotonicUs | None = None
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        return self._gather_until
+
+    def ticked(self, now: Now) -> Effects:
+        if self._gather_until is not None and now.monotonic_us >= self._gather_until:
+            self._gather_until, self._has_work = None, True
+        return []
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         assert isinstance(command, RecordReads)
+        gather_until = self._gather_until
 
         def reply(refusal: Refusal | None, now: Now) -> Effects:
             return [Reply(request, Declined(refusal) if refusal else ReadsRecorded())]
 
-        return self.record(command.reads, reply, now)
+        effects = self.record(command.reads, reply, now)
+        if command.expects_more and self._is_busy and self._queued_count < GATHER_COUNT:
+            self._gather_until = gather_until or MonotonicUs(now.monotonic_us + GATHER_US)
+        return effects
 
     def record(self, reads: Sequence[Read], done: Recorded, now: Now) -> Effects:
         """Calls `done` once: with None when every entry is on disk, or else with the refusal."""
@@ -98,8 +121,10 @@ class ReadLog(Component):
         waiter = _Waiter(done, len(by_log))
         for namespace, some in by_log.items():
             self._queued.setdefault(namespace, []).append((waiter, some))
+        self._is_busy |= self._waiting_count > 0
         self._waiting_count += 1
-        self._has_work = True
+        self._queued_count += 1
+        self._gather_until, self._has_work = None, True
         return []
 
     def remote_read(
@@ -158,10 +183,12 @@ class ReadLog(Component):
             self._has_work = False
             while self._finished:
                 effects += self._release(*self._finished.popleft(), now)
-            effects += self._start_writes(now)
+            if self._gather_until is None and self._queued:
+                effects += self._start_writes(now)
         return effects
 
     def _start_writes(self, now: Now) -> Effects:
+        self._is_busy, self._queued_count = self._waiting_count > 1, 0
         room = WRITING_COUNT_MAX - len(self._writing)
         effects: Effects = []
         for namespace in [each for each in self._queued if each not in self._writing][:room]:

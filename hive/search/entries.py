@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from hive.errors import MalformedFrame
 from hive.memory.bodies import InvalidateBody, content_of, parse_body_untrusted, searchable_text
+from hive.memory.delta import Kind
 from hive.memory.log import Held, State
 from hive.memory.metadata import parse_metadata
 from hive.memory.where import flatten
@@ -20,6 +21,8 @@ def entry_of(held: Held, org_of: Callable[[bytes], bytes | None]) -> Entry | Non
     if held.state is not State.LIVE or not held.delta.body:
         return None
     header = held.delta.header
+    if header.kind == Kind.READS:  # frequent, and slow to decode
+        return None
     try:
         body = parse_body_untrusted(header.kind, held.delta.body)
     except MalformedFrame:

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from operator import attrgetter
 from typing import Any
 
 from hive.memory.authoring import Pen
+from hive.memory.reads import Read
 from hive.protocol import events as ev
 from hive.protocol.aggregates.messages import Charge
 from hive.protocol.consensus.application import Done, Outcome
 from hive.protocol.consensus.voter import VoterRole
 from hive.protocol.core import Effects
 from hive.protocol.peer import Peer
+from hive.protocol.read_log import Recorded
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 
 from ..world.nodes import Machine, Node
@@ -42,6 +44,17 @@ def _override(peer: Peer, method: str, function: Callable[..., object]) -> None:
 never_rejudges = returning(
     True, "core.access.gate.is_current", "core.access.gate.epochs_hold_at_ack"
 )
+
+
+def answers_before_recording(peer: Peer, node: Node, world: World) -> Machine:
+    """Records every read, but does not wait for the disk."""
+    record = peer.read_log.record
+
+    def hasty(reads: Sequence[Read], done: Recorded, now: Now) -> Effects:
+        return [*record(reads, lambda refusal, now: [], now), *done(None, now)]
+
+    _override(peer, "read_log.record", hasty)
+    return peer
 
 
 def reuses_first_wait(peer: Peer, node: Node, world: World) -> Machine:

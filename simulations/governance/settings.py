@@ -11,6 +11,7 @@ from hive.protocol.consensus.quorum import VOTER_COUNT_MAX
 from .aggregates import AGGREGATE_SITUATIONS
 from .lying_voter import LIES
 from .policies import RACES
+from .reads import READ_SITUATIONS
 
 GOVERNANCE_SITUATIONS: Final = (
     *(f"voter lied: {lie}" for lie in LIES),
@@ -19,6 +20,7 @@ GOVERNANCE_SITUATIONS: Final = (
     *("late write hidden", "policy activated", "policy replaced"),
     *(f"policy race: {race}" for race in RACES),
     *AGGREGATE_SITUATIONS,
+    *READ_SITUATIONS,
 )
 
 
@@ -44,6 +46,8 @@ class GovernanceSettings:
     """Aggregate queries. They come with resets that lose entries, so set `operations` to 0."""
     pruned_percent: int = 0
     """The share of seeds in which the log is upgraded, and so is pruned and takes anchor roots."""
+    reads: int = 0
+    """Rounds of local and federation-wide reads of an audited namespace."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
@@ -57,6 +61,8 @@ class GovernanceSettings:
             )
         if self.aggregates and (self.operations or self.races or not self.voters):
             raise ConfigError("aggregates need voters, and neither operations nor races")
+        if self.reads and not self.voters:
+            raise ConfigError("reads need voters, because a policy turns the read log on")
         if any(race not in RACES for race in self.races):
             raise ConfigError("races must name known races", hint=f"some of: {', '.join(RACES)}")
         if not self.lies or any(lie not in LIES for lie in self.lies):

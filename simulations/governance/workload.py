@@ -34,6 +34,7 @@ from .counter import INCREMENT, TOKEN_BYTES, Operation, is_linearizable
 from .lying_voter import LyingVoter
 from .past import PastCheck, backdate
 from .policies import PolicyRace, race_of
+from .reads import AuditWorkload
 from .settings import GovernanceSettings
 
 RESET_AFTER_US: Final = 20 * SECOND_US
@@ -62,6 +63,9 @@ class GovernanceWorkload:
         self._race = PolicyRace(self.cluster, guarantees, race) if race else None
         count = settings.aggregates
         self._aggregates = AggregateWorkload(self.cluster, guarantees, count) if count else None
+        self._reads = None
+        if settings.reads:
+            self._reads = AuditWorkload(self.cluster, guarantees, settings.reads)
         liars = stream.sample(range(settings.voters), settings.liars)
         self._lies = {number: stream.sample(settings.lies, 1)[0] for number in liars}
         self._history: list[Operation] = []
@@ -94,6 +98,7 @@ class GovernanceWorkload:
             *((at_us, self._upgrade) for at_us in upgrades),
             *(self._race.actions(first_us, last_us) if self._race else ()),
             *(self._aggregates.actions(first_us, last_us) if self._aggregates else ()),
+            *(self._reads.actions(first_us, last_us) if self._reads else ()),
             *draw(settings.operations, self._increment),
             *draw(settings.voter_changes, self._change_voters),
             *draw(settings.backdated_writes, self._backdate),
@@ -202,6 +207,8 @@ class GovernanceWorkload:
 
     def conclude(self) -> None:
         """The last checks."""
+        if self._reads:
+            self._reads.conclude()
         self._expect("G1", self.recover(), None, "the log did not recover after the faults")
         self._check_history()
         for node in self.cluster.running:

@@ -42,6 +42,7 @@ class GroundTruth:
     def learn(self, node: Node) -> None:
         """A node and its agents are genuine."""
         self.nodes[node.identity.record.id] = node.identity.record.record
+        self.orgs[node.identity.record.id] = node.identity.org  # the author of its read logs
         for agent in node.identity.agents:
             self.agents[agent.id] = agent.record
             self.orgs[agent.id] = node.identity.org

@@ -60,6 +60,7 @@ PROMISES: Final[dict[str, str]] = {
     "P15": "only its holders receive a namespace",
     "P16": "aggregates stay within the privacy budget, with one noise draw for each charge",
     "P17": "only a deliberate erasure destroys text",
+    "P18": "every answered read of an audited namespace is in the read log",
     "G1": "the governance log is linearizable, and recovers when the faults end",
     "M1": "a live, reachable node is not declared dead",
 }
@@ -298,7 +299,8 @@ class Guarantees:
         return True
 
     def _is_signed(self, delta: Delta) -> bool:
-        agent = self.truth.agents.get(delta.header.leaf)
+        is_read_log = delta.header.kind == Kind.READS
+        agent = (self.truth.nodes if is_read_log else self.truth.agents).get(delta.header.leaf)
         subject = delta.signed_subject()
         if agent is None or subject is None or not delta.receipt:
             return False

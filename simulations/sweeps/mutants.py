@@ -310,6 +310,10 @@ def _spending(name: str, around: Around) -> Mutant:
     return Mutant(name=name, promises=("P16",), around=around, scenario_name="aggregates")
 
 
+def _reading(name: str, around: Around) -> Mutant:
+    return Mutant(name=name, promises=("P18",), around=around, scenario_name="audit")
+
+
 def _racing(name: str, around: Around, race: str) -> Mutant:
     return _governed(name, "P6", around, races=[race], operations=0)
 
@@ -352,6 +356,8 @@ _GOVERNANCE: Final = (
     ),
     _spending("answers before the charge commits", defects.answers_before_charging),
     _spending("accepts a voucher twice", returning(False, "aggregates.budgets.is_used")),
+    _reading("answers before the read is recorded", defects.answers_before_recording),
+    _reading("records no remote reads", returning([], "reach_holder._unrecorded")),
     _spending("refunds at a reset", returning(None, "aggregates.budgets.generation_started")),
 )
 

@@ -84,6 +84,7 @@ COMMENTS: Final[dict[str, str]] = {
     f"seed draws one. Needs inject_s of at least {RACE_PHASE_S_MIN}. Any of: {_listed(RACES)}.",
     "governance.aggregates": "Private aggregate queries, which check P16. Needs operations = 0 and "
     "no races.",
+    "governance.reads": "Rounds of reads of an audited namespace, which check P18.",
     "durability": "Writes that wait for storage receipts. After the last one, as many disks are "
     "destroyed as its class tolerates.",
     "durability.writes": "Number of such writes. 0 disables this table.",

@@ -18,7 +18,6 @@ from hive.memory.bundle import parse_bundle_untrusted, write_bundle
 from hive.node import clocks
 from hive.node.config import write
 from hive.node.home import Home, initialise
-from hive.trust.capability import RECALL
 from hive.wire.codec import decode_untrusted, encode
 from tests.node.server.server_world import bearer, http_client, serving
 
@@ -90,7 +89,7 @@ def reads_of(served):
 
 def test_every_read_operation_is_recorded_with_its_ids(served):
     reads = reads_of(served)
-    declared = {name for name, op in operations().items() if op.read_only and op.needs & RECALL}
+    declared = {name for name, op in operations().items() if op.is_read}
     assert declared <= set(reads), "add the new operation to `reads_of`"
     for name, (arguments, id) in reads.items():
         result, added = recorded(served, lambda: served.operator.call(name, **arguments))  # noqa: B023

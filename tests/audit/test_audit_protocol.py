@@ -14,7 +14,7 @@ from hive.policy.document import parse
 from hive.policy.grants import RHO_UNITS
 from hive.policy.table import STALE_AFTER_MS
 from hive.protocol.commands import Author, ReadsRecorded
-from hive.protocol.read_log import RecordReads
+from hive.protocol.read_log import GATHER_US, RecordReads
 from hive.store.errors import full
 from hive.wire.version import RECOVERY
 from tests.policy.policy_world import Governed
@@ -66,6 +66,22 @@ def test_concurrent_reads_share_a_record_and_large_answers_are_split(world):
     assert record(world, world.eu, replace(READ, ids=ids)) == ReadsRecorded()
     world.until(lambda: tuple(id for each in entries(world.us) for id in each.ids) == ids)
     assert not records(world.bell)
+
+
+def test_a_write_waits_for_running_reads_only_while_that_pays(world):
+    def spaced(count):
+        """The number of new records for reads that arrive too far apart to meet at the disk."""
+        before, asked = len(records(world.eu)), []
+        for _ in range(count):
+            asked.append(world.ask(world.eu, RecordReads((READ,), expects_more=True)))
+            world.run(GATHER_US / 5e6)
+        assert {world.answer(world.eu, each) for each in asked} == {ReadsRecorded()}
+        return len(records(world.eu)) - before
+
+    assert spaced(4) == 4
+    burst = [world.ask(world.eu, RecordReads((READ,))) for _ in range(3)]
+    assert all(world.answer(world.eu, each) for each in burst)
+    assert [spaced(4), spaced(1), spaced(4)] == [1, 1, 4]
 
 
 def test_records_stay_in_the_policys_regions():

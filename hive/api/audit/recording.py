@@ -41,7 +41,7 @@ async def record_answer(
     call: Call, operation: Operation, arguments: Mapping[str, Any], result: Mapping[str, Any]
 ) -> None:
     """Raises `ResourceError` unless the read logs have all that the result needs."""
-    node, is_read = call.node, _is_read(operation)
+    node, is_read = call.node, operation.is_read
     found = {name: dict.fromkeys(ids) for name, ids in call.disclosed.items()}
     for namespace, id in _quoted(call, operation, result):
         found.setdefault(namespace, {})[id] = None
@@ -67,7 +67,8 @@ async def record_answer(
         for name, ids in found.items()
     ]
     reads += _denials(base, denied)
-    await _record(node, reads, was_carried_out=bool(call.stored))
+    command = RecordReads(tuple(reads), expects_more=call.shared.reading_count > 0)
+    await _record(node, command, was_carried_out=bool(call.stored))
 
 
 async def record_failure(
@@ -95,8 +96,9 @@ async def record_failure(
     agent = caller.agent
     if agent is None and isinstance(name := arguments.get("agent"), str):
         agent = node.agents.find(name)
+    reads = _denials(_entry(node, caller, agent, operation.name), denied)
     with suppress(ResourceError):  # `_record` has logged it
-        await _record(node, _denials(_entry(node, caller, agent, operation.name), denied))
+        await _record(node, RecordReads(tuple(reads)))
 
 
 async def record_copy(call: Call, operation: str, namespaces: Sequence[str]) -> None:
@@ -104,17 +106,14 @@ async def record_copy(call: Call, operation: str, namespaces: Sequence[str]) -> 
     of = call.node.access.policies.of
     if audited := [name for name in namespaces if of(name).audits_reads]:
         base = _entry(call.node, call.caller, call.caller.agent, operation)
-        await _record(call.node, [replace(base, namespace=x, is_whole=True) for x in audited])
-
-
-def _is_read(operation: Operation) -> bool:
-    return operation.read_only and bool(operation.needs & RECALL)
+        reads = tuple(replace(base, namespace=name, is_whole=True) for name in audited)
+        await _record(call.node, RecordReads(reads))
 
 
 def _quoted(call: Call, operation: Operation, result: object) -> Iterator[tuple[str, bytes]]:
     """The namespace and id of each delta in a result. Of other operations than reads, such as
     a forget, only those that come with their content."""
-    node, is_read = call.node, _is_read(operation)
+    node, is_read = call.node, operation.is_read
     waiting: list[Any] = [result]
     while waiting:
         item = waiting.pop()
@@ -203,18 +202,18 @@ def _entry(node: Node, caller: Caller, agent: Inception | None, operation: str) 
     )
 
 
-async def _record(node: Node, reads: Sequence[Read], *, was_carried_out: bool = False) -> None:
+async def _record(node: Node, command: RecordReads, *, was_carried_out: bool = False) -> None:
     if node.departure.is_erased:
         return  # a former member can sign no log, and must be able to export its own data
     if node.store.is_read_only:
         cause, remedy = "this home is read-only", "make it writable, or ask another node"
-    elif isinstance(answer := await node.driver.ask(RecordReads(tuple(reads))), Declined):
+    elif isinstance(answer := await node.driver.ask(command), Declined):
         reason, detail = answer.refusal.reason, answer.refusal.detail
         cause = f"{reason.cause} ({reason.code}{': ' * bool(detail)}{detail})"
         remedy = reason.remedy if reason in _NOT_WRITABLE else "see `hive doctor`"
     else:
         return
-    name = reads[0].namespace
+    name = command.reads[0].namespace
     node.metrics.counts["reads_not_recorded"] += 1
     node.log.write("error", "read_not_recorded", namespace=name, reason=cause)
     outcome = "the change was made, but its result is withheld" if was_carried_out else "refused"

@@ -22,6 +22,7 @@ import trio
 
 from hive.errors import ConfigError, StoreError
 from hive.memory.authority import org_in
+from hive.memory.delta import Kind
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.log import Held
 from hive.memory.ranking import Candidate
@@ -403,7 +404,8 @@ class Indexer(StoreFollower):
         """Indexes a few short rows. It needs no lock: no erasure is applied while it runs."""
         if self.row < last <= self.row + FEW_ROWS:
             held = self._reader.rows_after(Row(self.row), FEW_ROWS)
-            if held and sum(len(each.delta.body) for each in held) <= QUICK_FEED_BYTES:
+            indexed = (each.delta for each in held if each.delta.header.kind != Kind.READS)
+            if held and sum(len(each.body) for each in indexed) <= QUICK_FEED_BYTES:
                 self._feed(held, FEW_ROWS)
         return self.row >= last
 
