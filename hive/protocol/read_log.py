@@ -37,7 +37,7 @@ WAITING_COUNT_MAX: Final = 16_384
 """Answers that wait for their entries. Further reads are refused until there is room."""
 WRITING_COUNT_MAX: Final = 256
 """Namespaces with a write in progress."""
-GATHER_US: Final = 50 * MILLISECOND_US
+GATHER_US: Final = 100 * MILLISECOND_US
 GATHER_COUNT: Final = 16
 """Under load, a write starts after this time or with this many answers, whichever is first."""
 _READ_BYTES_MAX: Final = 1_024

@@ -120,7 +120,7 @@ def test_http_mcp_the_dashboard_and_task_tokens_name_their_caller(served):
     assert (read["operator"], read["agent_name"]) == (False, "me")
     assert read["ids"] == [served.id, served.child]  # `get` also quotes what cites the memory
 
-    call = {"name": "memory_recall", "arguments": {"text": "otitis"}}
+    call = {"name": "memory_recall", "arguments": {"context": "otitis"}}
     message = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": call}
     accept = {"Accept": "application/json, text/event-stream"}
     _, (read,) = recorded(served, lambda: served.http.post("/mcp", json=message, headers=accept))

@@ -1,5 +1,6 @@
 """The read log between whole peers, in virtual time."""
 
+from copy import deepcopy
 from dataclasses import replace
 from unittest import mock
 
@@ -18,6 +19,7 @@ from hive.protocol.read_log import GATHER_US, RecordReads
 from hive.store.errors import full
 from hive.wire.version import RECOVERY
 from tests.policy.policy_world import Governed
+from tests.policy.test_policy_enforcement import revoke
 from tests.privacy.privacy_world import Private, grant
 from tests.reach.test_reach_protocol import Reaching, outcomes
 
@@ -103,6 +105,25 @@ def test_a_node_that_is_cut_off_records_without_a_lease_and_across_a_policy_chan
     assert record(world, world.us) == ReadsRecorded()
     world.heal()
     world.until(lambda: entries(world.eu) == [READ])
+
+
+def test_records_survive_a_snapshot_revert_and_the_revocation_of_their_node(world):
+    snapshot, reads = deepcopy(world.us.store), [replace(READ, at_ms=n) for n in range(3)]
+    record(world, world.us, reads[0])
+    world.until(lambda: entries(world.eu))
+    world.stop(world.us)
+    world.us.store = snapshot
+    us = world.restart(world.us)
+    world.isolate(us)
+    record(world, us, reads[1])
+    world.heal()
+    world.until(lambda: len(entries(world.eu)) == len(entries(us)) == 2)
+    assert us.peer.core.quarantine.withdrawn.by_id
+    record(world, us, reads[2])
+    world.until(lambda: len(entries(world.eu)) == 3)
+    revoke(world, us, "compromised")
+    world.run(2)
+    assert sorted(entries(world.eu), key=lambda each: each.at_ms) == reads
 
 
 def test_a_forget_does_not_erase_a_record(world):

@@ -90,6 +90,7 @@ async def policy_show(
         "readers": sorted({name for names in active.values("readers") for name in names}),
         "retention_days": active.retention_ms // DAY_MS or None,
         "durability": list(active.durability or ("local",)),
+        "audit_reads": table.of(namespace).audits_reads,
     }
     return {"policies": shown, "effective": effective}
 
