@@ -15,6 +15,7 @@ from hive import Client, connect, initialise
 from hive.client.http import KEEP_ALIVE_S
 from hive.node.home import Home
 from hive.server import control
+from hive.server.dashboard import server as dashboard
 from hive.server.http import listener
 
 HIVE = [sys.executable, "-P", "-m", "hive.cli"]
@@ -80,6 +81,7 @@ def serving(path, address="127.0.0.1:0", **settings):
     async def running():
         async with living(Home(path), **settings) as node, trio.open_nursery() as nursery:
             await nursery.start(control.serve, node.node)
+            await nursery.start(dashboard.serve, node.node)
             yield node, await nursery.start(listener.serve, node.node, address)
             node.node.stop.set()
             nursery.cancel_scope.cancel()
