@@ -5,7 +5,7 @@ agents write under that record, which then expires; the others write after it ha
 their renewal. A step that is refused, or lost in a crash, is retried.
 
 The workload signs records with the issuer's key and hands them to the agent's node. The issuer
-service is not a state machine, so its requests and rate limit are not simulated.
+service is not a state machine, so its requests are not simulated, but its rate limit applies.
 """
 
 from __future__ import annotations
@@ -15,10 +15,11 @@ from dataclasses import dataclass, field
 from heapq import heappop, heappush
 from typing import Final
 
-from hive.errors import ConfigError
+from hive.errors import ConfigError, NotPermitted
 from hive.memory.authoring import Draft
 from hive.memory.bodies import MemoryBody
 from hive.memory.delta import Kind
+from hive.node.issuer.rate_limit import IssuanceLimit, IssuanceLimitConfig
 from hive.protocol.commands import AdmitRecords, Author, Authored, Command, RecordsTaken
 from hive.trust.envelope import Signed
 from hive.trust.issuing import renew_agent
@@ -57,11 +58,15 @@ class AgentSettings:
     """How many of them are revoked afterwards."""
     region_lost_s: int = 0
     """For how long one region is down, in the middle of the inject phase."""
+    writes_per_s: int = 24
+    """The most that one node writes. A real node with one core manages 24 with `quorum:2`."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
             if getattr(self, name) < 0:
                 raise ConfigError(f"{name} must not be negative")
+        if not self.writes_per_s:
+            raise ConfigError("writes_per_s must be positive")
         for name in ("sharing", "revoked"):
             if getattr(self, name) > self.population:
                 raise ConfigError(f"{name} must not exceed population", hint=f"lower agents.{name}")
@@ -151,17 +156,32 @@ class AgentWorkload:
 
     def _start(self, host: _Host) -> None:
         world, node, attested = self._world, host.node, []
+        writes_left = self._settings.writes_per_s
         for _ in range(self._step_count_max):
-            if not host.due or host.due[0][0] > world.now_us:
+            if not (host.due and writes_left) or host.due[0][0] > world.now_us:
                 break
             agent = heappop(host.due)[2]
             if agent.plan[0] == WRITE:
+                writes_left -= 1
                 host.asked[world.ask(node, self._write(node, agent))] = [agent]
+            elif agent.plan[0] == RENEW and not self._may_renew(node, agent):
+                heappush(host.due, (world.now_us + SECOND_US, agent.number, agent))
             else:
                 attested.append(agent)
         if attested:
             records = tuple(self._issue(node, agent) for agent in attested)
             host.asked[world.ask(node, AdmitRecords(records))] = attested
+
+    def _may_renew(self, node: Node, agent: _Agent) -> bool:
+        assert agent.record is not None
+        now_ms = (START_US + self._world.now_us) // MILLISECOND_US
+        limit = IssuanceLimit(node.machine.core.trust, IssuanceLimitConfig())
+        try:
+            limit.require(agent.record.record, now_ms, is_rebirth=False)
+        except NotPermitted:
+            self._world.note("renewal refused")
+            return False
+        return True
 
     def _issue(self, node: Node, agent: _Agent) -> bytes:
         org, truth = self._world.federation.orgs[node.identity.org], self._guarantees.truth

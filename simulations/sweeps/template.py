@@ -94,6 +94,7 @@ COMMENTS: Final[dict[str, str]] = {
     "agents.sharing": "How many of them write to the commons instead of a private namespace.",
     "agents.revoked": "How many of them are revoked after writing.",
     "agents.region_lost_s": "Seconds for which one region is down, at most inject_s.",
+    "agents.writes_per_s": "The most writes of these agents that one node admits in a second.",
 }
 """By key, table or `table.key`."""
 
