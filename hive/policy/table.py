@@ -9,11 +9,12 @@ at most two epochs in force. Old versions stay, because a delta is judged by the
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Final
 
 from hive.policy.actions import WriteRef
+from hive.policy.cuts import Cuts
 from hive.policy.decisions import ALLOWED, EFFECTS, Decision, decide
 from hive.policy.epochs import FIRST_EPOCH
 from hive.policy.model import EffectivePolicy, Policy, Request
@@ -40,6 +41,14 @@ class Version:
     epoch: int
     policy: Policy
     activated_at_ms: int = 0
+    write_rules: EffectivePolicy | None = field(init=False, compare=False, repr=False)
+    """What a delta beyond this version's cut must pass, or None if that is nothing. It has no
+    regions: those apply to stored deltas anyway, and a former holder must hand its own over."""
+
+    def __post_init__(self) -> None:
+        policy = replace(self.policy, regions=())
+        restricts = policy.rules or policy.custody or (policy.approval and policy.approval.actions)
+        object.__setattr__(self, "write_rules", EffectivePolicy((policy,)) if restricts else None)
 
 
 class NamespacePolicy:
@@ -142,6 +151,7 @@ class PolicyTable:
         "_by_prefix",
         "approved",
         "audited",
+        "cuts",
         "has_log",
         "is_incomplete",
         "is_syncing",
@@ -164,6 +174,7 @@ class PolicyTable:
         """The oldest wire protocol that can enforce these policies."""
         self.approved: dict[bytes, None] = {}
         """The `WriteRef.approval_key` of every approved write."""
+        self.cuts = Cuts()
         self.has_log = has_log
         """Whether this node knows that the governance log is enabled."""
         self.is_syncing = is_syncing

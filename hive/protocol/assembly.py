@@ -44,6 +44,9 @@ from hive.protocol.persistence.erasure import ErasureReceipts
 from hive.protocol.persistence.legacy_forgets import LegacyForgets
 from hive.protocol.persistence.record_retention import RecordRetention
 from hive.protocol.persistence.write_queue import WriteQueue
+from hive.protocol.policy.cut_commands import CutCommands
+from hive.protocol.policy.cut_proofs import CutProofs
+from hive.protocol.policy.cut_review import CutReview
 from hive.protocol.policy.service import PolicyService
 from hive.protocol.reach.access import ReadAccess
 from hive.protocol.reach.asker import Asker
@@ -58,6 +61,7 @@ from hive.protocol.recovery.version_survey import VersionSurvey
 from hive.protocol.replication import Replication
 from hive.protocol.state.access_policy import AccessPolicy
 from hive.protocol.state.contacts import Contacts
+from hive.protocol.state.cut_check import CutCheck
 from hive.protocol.state.freshness import Freshness
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
@@ -91,7 +95,8 @@ class Assembly:
             known,
             wants_stream=lambda contact: self.replication.wants_stream(contact),
         )
-        self.view = _make_view(self.core, config, ports)
+        self.cut_check = CutCheck(self.core.policies, lambda *log: self.cut_proofs.coverage(*log))
+        self.view = _make_view(self.core, config, ports, self.cut_check)
         self.ingress = IngressPipeline(
             Ingress(self.view, steps), config.waiting, self.core.tokens.fresh
         )
@@ -126,6 +131,7 @@ class Assembly:
             self.policy,
             self.policy.handover,
             self.policy.held_writes,
+            self.cut_review,
             self.receipts,
             self.receipts.signer,
             self.lag,
@@ -272,7 +278,7 @@ class Assembly:
             copied=lambda receipt, copy: self.lag.receipt_counted(receipt, copy),
         )
         self.lag: LagMonitor = LagMonitor(self.receipts)
-        self.policy: PolicyService = PolicyService(log, dispatcher, self.receipts, self.lag)
+        self._build_policy()
         self.healing: Healing = Healing(core, dispatcher, placement.ranked)
         reading = ReadAccess(core, lambda: disseminator.interest)
         kinds = {each.LABEL: reading for each in (RecallQuestion, WhereQuestion, GraphQuestion)}
@@ -284,8 +290,21 @@ class Assembly:
             core, self.aggregates.budgets, routing, (sessions, agents)
         )
 
+    def _build_policy(self) -> None:
+        log, anchoring, pages = self.governance.log, self.governance.anchoring, self.head_pages
+        make_cuts = partial(CutCommands, log, anchoring, pages)
+        self.policy: PolicyService = PolicyService(
+            log, self.dispatcher, self.receipts, self.lag, make_cuts
+        )
+        assert self.policy.cuts is not None
+        self.cut_proofs: CutProofs = CutProofs(
+            self.core.pending, pages, anchoring.branches, self.policy.cuts.branches_of
+        )
+        self.cut_review = CutReview(self.dispatcher, self.cut_check, pages)
+        anchoring.finality.is_settled = self.cut_review.is_settled
 
-def _make_view(core: Core, config: PeerConfig, ports: PeerPorts) -> View:
+
+def _make_view(core: Core, config: PeerConfig, ports: PeerPorts, cuts: CutCheck) -> View:
     return View(
         federation=core.federation,
         access=core.access,
@@ -301,4 +320,6 @@ def _make_view(core: Core, config: PeerConfig, ports: PeerPorts) -> View:
         durability=ports.durability,
         sessions=lambda peer: peer in core.connected or peer == core.own.peer,
         writer_record=lambda: core.own.record,
+        cuts=cuts,
+        is_import=lambda sender: sender == core.own.peer,
     )

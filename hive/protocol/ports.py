@@ -170,6 +170,18 @@ class DropBody:
 
 
 @dataclass(frozen=True, slots=True)
+class VoidDelta:
+    """Makes a stored delta void, under a new row and without its body.
+
+    For a forget, `targets` are its targets. It no longer applies to them, and each that no other
+    forget covers becomes live with a missing body.
+    """
+
+    delta: Delta
+    targets: tuple[DeltaId, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class Truncate:
     """Removes a log's deltas above `last_sequence` from the log and the indexes.
 
@@ -239,6 +251,7 @@ Write = (
     | PutBody
     | PutForget
     | DropBody
+    | VoidDelta
     | Truncate
     | PutCutOff
     | DropCutOff

@@ -358,6 +358,13 @@ LAW_DENIED = _reason(
     "The federation's policy forbids this delta.",
     "Check the named policy, and change the write to comply with it.",
 )
+BEYOND_POLICY_CUT = _reason(
+    "beyond_policy_cut",
+    12,
+    Fault.NOBODY,
+    "The delta is dated before a policy that would refuse it, but was not known by then.",
+    "It is held: `hive cut-off list` shows it, and `hive cut-off restore` submits it again.",
+)
 APPROVAL_REQUIRED = _reason(
     "approval_required",
     12,

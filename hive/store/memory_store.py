@@ -32,6 +32,7 @@ from hive.protocol.ports import (
     Summary,
     Truncate,
     Usage,
+    VoidDelta,
     Write,
     is_mended,
 )
@@ -211,6 +212,8 @@ class MemoryStore:
                 self._put_cut_off(write)
             case DropCutOff():
                 self._cut_off.drop(write.delta)
+            case VoidDelta():
+                self._void(write)
             case Truncate():
                 self._truncate(write)
             case PutRecord():
@@ -309,6 +312,25 @@ class MemoryStore:
         self._rows[row] = Held(row, replace(held.delta, body=b""), State.LIVE)
         self._missing.pop(id, None)
         self._erased[row] = None
+
+    def _void(self, write: VoidDelta) -> None:
+        id = write.delta.id
+        if (held := self.delta(id)) is None or held.state is State.VOID:
+            return
+        self._move(held, State.VOID)
+        for target in write.targets:
+            kept = self._forgets.get(target, {})
+            if kept.pop(id, None) and not kept:
+                del self._forgets[target]
+            held = self.delta(target)
+            if held and held.state is State.FORGOTTEN and not self._is_bound(held.delta):
+                self._move(held, State.LIVE)
+
+    def _move(self, held: Held, state: State) -> None:
+        self._take_row(held.row)
+        if held.state is State.LIVE:
+            self._erased[held.row] = None
+        self._give_row(replace(held.delta, body=b""), state)
 
     def _truncate(self, write: Truncate) -> None:
         chain = self._chains.get(write.chain, [])

@@ -9,6 +9,7 @@ from hive.errors import ConfigError
 from hive.protocol.consensus.quorum import VOTER_COUNT_MAX
 
 from .aggregates import AGGREGATE_SITUATIONS
+from .backdating import BACKDATING_SITUATIONS
 from .lying_voter import LIES
 from .policies import RACES
 from .reads import READ_SITUATIONS
@@ -21,6 +22,7 @@ GOVERNANCE_SITUATIONS: Final = (
     *(f"policy race: {race}" for race in RACES),
     *AGGREGATE_SITUATIONS,
     *READ_SITUATIONS,
+    *BACKDATING_SITUATIONS,
 )
 
 
@@ -48,11 +50,15 @@ class GovernanceSettings:
     """The share of seeds in which the log is upgraded, and so is pruned and takes anchor roots."""
     reads: int = 0
     """Rounds of local and federation-wide reads of an audited namespace."""
+    backdated_forgets: int = 0
+    """1: in those seeds, a node dates a forget before the policy that wants it approved."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
             if name not in ("lies", "races") and getattr(self, name) < 0:
                 raise ConfigError(f"{name} must not be negative")
+        if self.backdated_forgets > 1:
+            raise ConfigError("backdated_forgets must be 0 or 1")
         if self.pruned_percent > 100:
             raise ConfigError("pruned_percent must be at most 100")
         if self.voters and not max(3 * self.faults, self.liars) < self.voters <= VOTER_COUNT_MAX:

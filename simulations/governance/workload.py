@@ -29,6 +29,7 @@ from ..world.federation import COMMONS
 from ..world.nodes import Node
 from ..world.simulation import World
 from .aggregates import AggregateWorkload
+from .backdating import Backdating
 from .cluster import Cluster
 from .counter import INCREMENT, TOKEN_BYTES, Operation, is_linearizable
 from .lying_voter import LyingVoter
@@ -74,6 +75,8 @@ class GovernanceWorkload:
         self._probed_us = 0
         self._recovered: tuple[int, int] | None = None
         self._is_pruned = Stream(world.seed, "pruning").below(100) < settings.pruned_percent
+        is_attacked = self._is_pruned and settings.backdated_forgets
+        self._backdating = Backdating(self.cluster, guarantees) if is_attacked else None
         world.on_start.append(self._started)
 
     def _started(self, peer: Peer, node: Node) -> None:
@@ -99,6 +102,7 @@ class GovernanceWorkload:
             *(self._race.actions(first_us, last_us) if self._race else ()),
             *(self._aggregates.actions(first_us, last_us) if self._aggregates else ()),
             *(self._reads.actions(first_us, last_us) if self._reads else ()),
+            *(self._backdating.actions(enable_us, last_us) if self._backdating else ()),
             *draw(settings.operations, self._increment),
             *draw(settings.voter_changes, self._change_voters),
             *draw(settings.backdated_writes, self._backdate),
@@ -216,4 +220,6 @@ class GovernanceWorkload:
             is_proposed = all(int.from_bytes(each, "big") < len(self._history) for each in tokens)
             self._expect("G1", is_proposed, node, "a forged command was applied")
             self._expect("G1", len(set(tokens)) == len(tokens), node, "a command was applied twice")
+        if self._backdating:
+            self._backdating.conclude()
         self._past.look()

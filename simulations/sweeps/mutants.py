@@ -354,6 +354,13 @@ _GOVERNANCE: Final = (
         returning((), "governance.anchoring.finality._late"),
         backdated_writes=6,
     ),
+    _governed(
+        "obeys a backdated forget",
+        "P6",
+        returning(None, "cut_check.required_cut"),
+        pruned_percent=100,
+        operations=0,
+    ),
     _spending("answers before the charge commits", defects.answers_before_charging),
     _spending("accepts a voucher twice", returning(False, "aggregates.budgets.is_used")),
     _reading("answers before the read is recorded", defects.answers_before_recording),

@@ -56,7 +56,7 @@ class CutOffEntry(TypedDict):
     hlc_ms: int
     text: str
     body: dict[str, Any]
-    cause: Annotated[str, "The reason of the revocation, `fork`, or `replaced`."]
+    cause: Annotated[str, "The reason of the revocation, `policy`, `fork`, or `replaced`."]
     cut_at_ms: int
     kept_until_ms: int
     restored_as: str | None
@@ -78,7 +78,7 @@ async def cut_off_list(
     count: Annotated[int, Range(1, LIST_COUNT_MAX)] = 100,
     cursor: Cursor = "",
 ) -> CutOffPage:
-    """List what a fork or a seal cut off this organisation's logs, as far as this node keeps it."""
+    """List what a fork, a seal or a policy cut off this organisation's logs, as kept here."""
     key = partial(call.shared.cursors.key, call.node, "cut_off_list")  # may write to the store
     opened = open_cursor(await key(), cursor) if cursor else b""
     after = (int.from_bytes(opened[:8]), opened[8:]) if opened else None

@@ -11,7 +11,7 @@ from hive.api.call import Call
 from hive.api.cut_off.lookup import is_visible
 from hive.api.memories.keys import current_of, versions_by_key
 from hive.api.versions import version_ids
-from hive.errors import MalformedFrame
+from hive.errors import MalformedFrame, Refused
 from hive.memory.authoring import Draft
 from hive.memory.bodies import ForgetBody, InvalidateBody, body_for, content_of
 from hive.memory.delta import PARENT_COUNT_MAX, SALT_BYTES, Delta, Kind
@@ -19,7 +19,9 @@ from hive.memory.expiry import markers_of
 from hive.memory.log import Held
 from hive.memory.reissue import first_signed_ms, origins_of, references, reissue_draft
 from hive.node import clocks, views
+from hive.policy.actions import WRITE_COUNT_MAX
 from hive.protocol.ports import CutOff
+from hive.protocol.refusals import APPROVAL_REQUIRED
 from hive.wire.ids import DeltaId
 
 BATCH_COUNT: Final = 256
@@ -62,6 +64,7 @@ class Restoration:
         self._call = call
         self._batch: dict[DeltaId, Draft] = {}
         self._namespace = ""
+        self._pending: set[DeltaId] = set()
         self.copies: dict[DeltaId, DeltaId] = {}
         self.unrestorable: dict[DeltaId, str] = {}
 
@@ -74,9 +77,13 @@ class Restoration:
             self.unrestorable[delta.id] = "this version of hive cannot read its body"
             return
         is_dependent = any(id in self._batch for id in needed)
-        if is_dependent or header.namespace != self._namespace or len(self._batch) == BATCH_COUNT:
+        count_max = WRITE_COUNT_MAX if call.node.history.is_held(delta) else BATCH_COUNT
+        if is_dependent or header.namespace != self._namespace or len(self._batch) >= count_max:
             await self.flush()
         if restored_as(call, delta):
+            return
+        if any(id in self._pending for id in needed):
+            self._defer([delta.id], "it refers to an entry that awaits approval; repeat this later")
             return
         self._namespace = header.namespace
         draft = reissue_draft(delta, partial(call.node.history.current_id, like=header))
@@ -90,9 +97,20 @@ class Restoration:
     async def flush(self) -> None:
         """Writes what is queued."""
         batch, self._batch = self._batch, {}
-        if batch:
+        if not batch:
+            return
+        try:
             made = await self._call.write(self._namespace, list(batch.values()))
+        except Refused as error:
+            if error.reason != APPROVAL_REQUIRED.code:
+                raise
+            self._defer(batch, str(error))
+        else:
             self.copies.update(zip(batch, made, strict=True))
+
+    def _defer(self, ids: Iterable[DeltaId], reason: str) -> None:
+        self._pending.update(ids)
+        self.unrestorable |= dict.fromkeys(ids, reason)
 
     def _queue_forget(self, delta: Delta, draft: Draft, body: ForgetBody) -> None:
         """Only targets that the original erased: the restoring agent may have more rights."""
@@ -101,7 +119,9 @@ class Restoration:
             id
             for id in map(DeltaId, body.targets)
             if (target := node.history.header_of(id))
-            if any(each.binds(target, node.trust.org_of) for each in node.store.forgets_of(id))
+            if any(
+                each.binds(target, node.trust.org_of) for each in node.history.forgets_by(delta, id)
+            )
         )
         if targets:
             self._batch[delta.id] = replace(draft, body=replace(body, targets=targets))
@@ -129,6 +149,8 @@ class Restoration:
         await self.flush()
         self._batch[delta.id] = _replacing(newer.delta.id, draft)
         await self.flush()
+        if delta.id in self._pending:
+            return
         header, body = newer.delta.header, views.body_of(newer.delta)
         assert body is not None
         repeated = Draft(

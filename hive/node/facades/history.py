@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 
-from hive.memory.delta import Header
+from hive.memory.delta import Delta, Header
 from hive.memory.fork import ForkProof
 from hive.memory.log import Held
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.protocol.core import Core
+from hive.protocol.ingress.batches import forgets_in
 from hive.protocol.peer import Peer
 from hive.protocol.persistence import cut_off
-from hive.protocol.ports import CutOff, all_cut_offs
+from hive.protocol.ports import CutOff, Forget, PutForget, all_cut_offs
 from hive.trust.verdicts import Sealed
 from hive.wire.ids import DeltaId, RecordId
 
@@ -34,6 +36,7 @@ def foreign_data(core: Core) -> dict[str, int]:
 class History:
     def __init__(self, peer: Peer) -> None:
         self._core, self._keeper = peer.core, peer.write_queue.cut_off
+        self._cut_review = peer.cut_review
 
     def forks(self) -> list[ForkProof]:
         """The proofs of forks that are not healed."""
@@ -50,8 +53,10 @@ class History:
         return self._keeper.kept_until_ms(kept)
 
     def cause(self, kept: CutOff) -> str:
-        """Why a delta was cut off: a revocation's reason, `fork` or `replaced`."""
+        """Why a delta was cut off: a revocation's reason, `policy`, `fork` or `replaced`."""
         core, delta, header = self._core, kept.delta, kept.delta.header
+        if self.is_held(delta):
+            return "policy"
         writer = parse_receipt_untrusted(delta.receipt).receipt.node_record
         chains = [core.trust.chain_of(RecordId(id)) for id in (header.leaf, writer)]
         for chain in filter(None, chains):
@@ -61,6 +66,23 @@ class History:
         generation = chains[0].generation if chains[0] else 0
         is_forked = core.quarantine.excludes(header.chain, header.sequence, generation)
         return "fork" if is_forked else "replaced"
+
+    def is_held(self, kept: Delta) -> bool:
+        """Whether a cut-off delta is void because it is beyond a policy's cut."""
+        return self._cut_review.holding_cut(kept) is not None
+
+    def forgets_by(self, forget: Delta, target: DeltaId) -> Sequence[Forget]:
+        """The forgets of a target, or those that `forget` would make if it were not held."""
+        if not self.is_held(forget):
+            return self._core.reader.forgets_of(target)
+        receipt, trust = parse_receipt_untrusted(forget.receipt).receipt, self._core.trust
+        agent = trust.chain_of(RecordId(forget.header.leaf))
+        writer = trust.chain_of(RecordId(receipt.node_record))
+        assert agent is not None
+        assert writer is not None
+        at_ms = receipt.admitted_at_ms
+        writes = forgets_in(forget, agent, writer.region, at_ms, self._core.access)
+        return [w.forget for w in writes if isinstance(w, PutForget) and w.forget.target == target]
 
     def header_of(self, id: DeltaId) -> Header | None:
         """The header of a delta, whether it is in a log or cut off."""

@@ -2,9 +2,37 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 from hive.node.views import View
 from hive.policy import dead_rules
 from hive.protocol.core import Core
+from hive.protocol.peer import Peer
+
+
+def held_findings(peer: Peer) -> list[View]:
+    """A warning while writes or forgets of this organisation are held beyond a policy's cut."""
+    reader = peer.core.reader
+    kept = (reader.cut_off(id) for id in peer.cut_review.held if not reader.copies_of(id))
+    names = Counter(each.delta.header.namespace for each in kept if each and each.delta.body)
+    if not names:
+        return []
+    return [
+        {
+            "code": "writes_held",
+            "step": 12,
+            "severity": "warning",
+            "cause": (
+                "Writes or forgets were not known when a policy that refuses them took effect. "
+                "Their node was cut off at the time, or backdated them. They have no effect."
+            ),
+            "remedy": (
+                "Read them with `hive cut-off list`. `hive cut-off restore` submits them under "
+                "the current policy, and `hive cut-off drop --local` discards them."
+            ),
+            "detail": ", ".join(f"{count} in {name}" for name, count in names.most_common(8)),
+        }
+    ]
 
 
 def findings(core: Core) -> list[View]:

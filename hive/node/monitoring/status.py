@@ -241,6 +241,7 @@ def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
         *postgres.findings(node),
         *custody.findings(node),
         *policy_checks.findings(node.peer.core),
+        *policy_checks.held_findings(node.peer),
         *holder_checks.findings(node.peer),
         *copies.findings(node.peer.core),
         *_other_findings(node),

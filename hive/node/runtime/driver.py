@@ -46,6 +46,7 @@ from hive.protocol.ports import (
     Row,
     StoreReader,
     Truncate,
+    VoidDelta,
     Write,
     delta_count,
 )
@@ -400,7 +401,7 @@ class Driver:
     def _rows_to_erase(self, writes: Sequence[Write]) -> _Erased | None:
         """The rows that these writes erase. They are looked up first, while they still exist."""
         if not any(
-            isinstance(write, PutForget | DropBody | DropCutOff | Truncate)
+            isinstance(write, PutForget | DropBody | DropCutOff | Truncate | VoidDelta)
             or (isinstance(write, PutDelta) and write.is_repair)
             for write in writes
         ):
@@ -409,7 +410,7 @@ class Driver:
         org_of = self.peer.core.trust.org_of
         for write in writes:
             match write:
-                case PutDelta(is_repair=True):
+                case PutDelta(is_repair=True) | VoidDelta():
                     rows += filter(None, [self.store.row_of(write.delta.id)])
                 case PutForget():
                     held = self.store.delta(write.forget.target)

@@ -22,7 +22,7 @@ from hive.protocol.ingress.outcomes import Output, StoreWrites
 from hive.protocol.ingress.verdicts import Arrival, Judgement, Verdict, View, Voided
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Check, Token
-from hive.protocol.ports import Forget, PutDelta, PutForget, PutRun, Write
+from hive.protocol.ports import Forget, PutCutOff, PutDelta, PutForget, PutRun, Write
 from hive.protocol.refusals import Refusal
 from hive.protocol.state.access_policy import AccessPolicy
 from hive.protocol.state.revivals import note_revival
@@ -168,17 +168,26 @@ class Committer:
         was_void = (
             not judgement.is_own and store.holds(run) and store.state(run.ids[0]) is State.VOID
         )
+        # With the same receipt, it was only waiting for the proof that it is within a policy cut.
+        held = store.delta(run.ids[0]) if was_void else None
+        is_revived = held is not None and held.receipt != run.opening.receipt
         store.admit(run, state)
         if run.count > 1:
             return [PutRun(run)]
         delta, leaf = run.opening, judgement.leaf
         writes: list[Write] = [PutDelta(delta, state)]
-        if state is State.LIVE and was_void:
+        if state is State.LIVE and is_revived:
             writes += note_revival(delta, judgement.now)
         if state is State.LIVE and leaf is not None:
             region = judgement.writer.region if judgement.writer else ""
             writes += forgets_in(delta, leaf, region, judgement.admitted_at_ms, self.view.access)
         return writes
+
+    def hold(self, judgement: Judgement) -> Write:
+        """The write that keeps the body of a delta which is void because of a policy cut."""
+        assert self.view.cuts is not None
+        self.view.cuts.note_held(judgement.header.namespace)
+        return PutCutOff(judgement.run.opening, judgement.now.wall_us // MILLISECOND_US)
 
     def replace(self, judgement: Judgement, run: Run, verdict: Verdict) -> list[Write]:
         """The writes that repair a damaged entry. Its log stays as it is."""

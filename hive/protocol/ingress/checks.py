@@ -13,7 +13,8 @@ numbers. `begin` runs steps 0–9, the driver verifies signatures, and `conclude
 
 Time-dependent steps judge a peer's delta by its admission receipt and use the local clock only for
 local writes, so all honest peers reach the same verdict (P9). Step 5 requires the signed regions to
-match the namespace's policy (P7). Steps 7 and 12 judge a delta by the epochs in its header.
+match the namespace's policy (P7). Steps 7 and 12 judge a delta by the epochs in its header,
+and step 12 also by later policies unless it is within their cuts (`hive.policy.cuts`).
 
 The verdict is `Passed`, `Refusal` (not stored or forwarded), `Waiting` (something is missing),
 `Voided` (valid but against policy or epoch; only the header is kept), `Forked` or `BodyBrought`.
@@ -27,7 +28,7 @@ from typing import Final
 
 from hive.errors import MalformedFrame
 from hive.memory.authority import is_for_departed
-from hive.memory.delta import ACTION_OF, DELTA_BYTES_MAX, Kind, commitment_of
+from hive.memory.delta import ACTION_OF, DELTA_BYTES_MAX, Header, Kind, commitment_of
 from hive.memory.log import Continuation, Head, State, continuation
 from hive.memory.namespaces import is_namespace
 from hive.memory.reads import is_signed_by_its_node
@@ -57,6 +58,7 @@ from hive.protocol.refusals import Refusal
 from hive.trust.verdicts import Sealed
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, SECOND_US, Now, is_too_far_ahead
 from hive.wire.ids import RecordId
+from hive.wire.version import NEW_FORMATS
 
 # ── 0 · live session, budget, frame cap ────────────────────────────────────────────────────
 
@@ -214,11 +216,17 @@ def is_new(judgement: Judgement, view: View) -> Verdict | None:
         return refusal or BodyBrought()
     if delta.body == held.body and view.store.is_unapplied_forget(held):
         return BodyBrought()
-    if state is State.VOID and delta.receipt != held.receipt:
+    if state is State.VOID and (delta.receipt != held.receipt or _may_be_held(delta.header, view)):
         return None
     if reaches_further(delta, held, view.trust):
         return None
     return Refusal(refusals.DUPLICATE)
+
+
+def _may_be_held(header: Header, view: View) -> bool:
+    """Whether a void delta may be waiting for a policy cut, so that it must be checked again."""
+    policies = view.access.policies
+    return policies.protocol >= NEW_FORMATS and bool(policies.of(header.namespace))
 
 
 def _is_held(run: Run, head: Head, view: View) -> bool:
@@ -364,6 +372,17 @@ def epochs_are_in_force(judgement: Judgement, view: View) -> Verdict | None:
     ):
         return None
     return judgement.of_one(Voided(refusals.WRONG_EPOCH))
+
+
+def log_is_current_for_forget(judgement: Judgement, view: View) -> Verdict | None:
+    """A peer's forget waits while this node may lack a policy that would hold it."""
+    access, header = view.access, judgement.header
+    if header.kind != Kind.FORGET or access.policies.protocol < NEW_FORMATS or judgement.is_own:
+        return None
+    is_current = access.gate.has_lease(header.namespace, judgement.now)
+    if is_current or judgement.void or view.is_import(judgement.arrival.sender):
+        return None
+    return Waiting(refusals.POLICY_UNKNOWN, until_us=judgement.now.wall_us + SECOND_US)
 
 
 # ── 8 · freshness, revocations, seals, forks ───────────────────────────────────────────────
@@ -518,6 +537,22 @@ def policy_allows(judgement: Judgement, view: View) -> Verdict | None:
     return None
 
 
+def is_within_cut(judgement: Judgement, view: View) -> Verdict | None:
+    """A delta that a later policy would refuse must be known to be older than that policy."""
+    leaf, writer, cuts = judgement.leaf, judgement.writer, view.cuts
+    if view.access.policies.protocol < NEW_FORMATS or judgement.is_own or judgement.void:
+        return None
+    if cuts is None or leaf is None or writer is None:
+        return None
+    run, name, at_ms = judgement.run, judgement.header.namespace, judgement.admitted_at_ms
+    for kind in dict.fromkeys(run.kinds):
+        cut = cuts.required_cut(judgement.header, kind, leaf, writer.region, at_ms)
+        last = run.last_sequence, run.ids[-1]
+        if cut and cuts.coverage(cut, name, run.chain, last).length < run.last_sequence:
+            return judgement.of_one(Voided(refusals.BEYOND_POLICY_CUT))
+    return None
+
+
 def durability_is_met(judgement: Judgement, view: View) -> Verdict | None:
     """Refuses a write whose policy requires a durability class that this node lacks."""
     if judgement.is_own and judgement.header.lease:
@@ -565,6 +600,7 @@ STEPS: Final[tuple[Step, ...]] = (
     Step(6, "future", is_not_from_the_future),
     Step(6, "own clock", own_clock_is_sane),
     Step(7, "epochs and lease", epochs_are_in_force),
+    Step(7, "current log for a forget", log_is_current_for_forget),
     Step(8, "freshness", is_fresh),
     Step(8, "revocations and seals", is_not_revoked),
     Step(8, "quarantine", is_not_quarantined),
@@ -576,6 +612,7 @@ STEPS: Final[tuple[Step, ...]] = (
     Step(11, "log being cut", log_is_open),
     Step(11, "log", continues_log),
     Step(12, "law", policy_allows),
+    Step(12, "policy cut", is_within_cut),
     Step(13, "quota", is_within_quota),
     Step(13, "durability", durability_is_met),
     Step(13, "7 and 8 again", policy_still_holds),

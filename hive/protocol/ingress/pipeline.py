@@ -238,6 +238,8 @@ class IngressPipeline:
                 run = _kept(judgement.run, verdict)
                 state = State.LIVE if isinstance(verdict, Passed) else State.VOID
                 writes += self._committer.admit(judgement, state, run)
+                if isinstance(verdict, Voided) and verdict.reason is refusals.BEYOND_POLICY_CUT:
+                    writes.append(self._committer.hold(judgement))
                 admitted.setdefault(judgement.arrival.sender, []).append(run)
             if not isinstance(verdict, Passed):
                 outputs += self._on_verdict(judgement, verdict)

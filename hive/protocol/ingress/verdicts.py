@@ -23,6 +23,7 @@ from hive.protocol.machine import Check
 from hive.protocol.ports import DurabilityPort, EpochPort
 from hive.protocol.refusals import Reason, Refusal
 from hive.protocol.state.access_policy import AccessPolicy
+from hive.protocol.state.cut_check import CutCheck
 from hive.protocol.state.freshness import Freshness
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
@@ -187,6 +188,8 @@ class View:
     sessions: Callable[[PeerId], bool]
     writer_record: Callable[[], RecordId]
     may_write_stale: Callable[[str, Now], bool] = lambda namespace, now: False
+    cuts: CutCheck | None = None
+    is_import: Callable[[PeerId | None], bool] = lambda sender: False
     proven: BoundedMap[Check, None] = field(init=False)
     refused_leaves: BoundedMap[tuple[PeerId, RecordId], None] = field(init=False)
 

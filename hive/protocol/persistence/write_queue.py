@@ -35,7 +35,9 @@ from hive.protocol.ports import (
     PutRecord,
     PutRun,
     Truncate,
+    VoidDelta,
     Write,
+    binding_forgets,
 )
 from hive.protocol.reconciliation.digests import leaf_of
 from hive.protocol.refusals import Refusal
@@ -131,6 +133,8 @@ class WriteQueue(Component):
                     if target is not None:
                         header = target.header
                         leaves[header.namespace, leaf_of(header.hlc)] = header.stamp
+                case VoidDelta():
+                    changes[write.delta.header.namespace, None] = None
                 case PutFork():
                     name = parse_fork_untrusted(write.proof).first.header.namespace
                     forked[write.chain] = name
@@ -281,10 +285,23 @@ class WriteQueue(Component):
                         quotas.release(bare, -size, is_cut=False)
                         if (held := reader.delta(write.delta)) is not None:
                             quotas.move(held)
+                case VoidDelta():
+                    self._refund_void(write)
                 case Truncate():
                     self._refund_cut(write, token)
                 case _:
                     pass
+
+    def _refund_void(self, void: VoidDelta) -> None:
+        """Refunds the body, and accounts for the deltas that move to new rows."""
+        reader, quotas, id = self.core.reader, self.core.quotas, void.delta.id
+        if (held := reader.delta(id)) is not None:
+            quotas.release(held.delta, len(held.delta.body), is_cut=False)
+            quotas.move(held)
+        for target in filter(None, map(reader.delta, void.targets)):
+            forgets = [each.forgetting for each in binding_forgets(reader, target.delta)]
+            if target.state is State.FORGOTTEN and forgets == [id]:
+                quotas.move(target)
 
     def _refund_cut(self, cut: Truncate, token: Token) -> None:
         """Refunds the stored part of a cut. If other writes are in flight, requests a recount."""

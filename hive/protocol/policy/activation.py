@@ -61,7 +61,7 @@ class Activation:
         at_ms = now.wall_us // MILLISECOND_US
         return Validation(self._core.trust, self._log.members.revocations, now, at_ms, False)
 
-    def may_confirm(self, action: Action, now: Now) -> bool:
+    def may_confirm(self, action: Action | None, now: Now) -> bool:
         """Whether no write of an older epoch is in flight, and the roster has all known nodes."""
         is_drained = all(
             self._core.access.gate.is_current(each.header) for each in self._in_flight()

@@ -38,8 +38,13 @@ class PolicyApplication(Application):
     kinds = (a.PROPOSE, a.VOTE, a.DISCOUNT, a.RELEASE, *_TRANSITIONS)
 
     def __init__(
-        self, approvals: Approvals, activation: Activation, changed: Callable[[], None]
+        self,
+        approvals: Approvals,
+        activation: Activation,
+        changed: Callable[[], None],
+        activating: Callable[[int, Applied], None] | None = None,
     ) -> None:
+        self._activating = activating
         self._approvals, self._activation, self._changed = approvals, activation, changed
 
     def validate(self, command: Command, check: Validation) -> str:
@@ -181,7 +186,10 @@ class PolicyApplication(Application):
                 case a.CONFIRM:
                     state.confirm(self._subject(command, at.at_ms), command.node)
                 case kind:
-                    state.move(self._subject(command, at.at_ms), _TRANSITIONS[kind][1], at.at_ms)
+                    action = self._subject(command, at.at_ms)
+                    if kind == a.ACTIVATE and self._activating:
+                        self._activating(action.epoch, at)
+                    state.move(action, _TRANSITIONS[kind][1], at.at_ms)
         except LocalError as error:
             return _refusal(error)
         return ""

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Final
 
-from hive.policy.actions import COMPLETE, DISCOUNT, RELEASE
+from hive.policy.actions import COMPLETE, CONFIRM, DISCOUNT, RELEASE
 from hive.policy.approvals import Approvals
 from hive.protocol.component import Component
 from hive.protocol.consensus.application import Outcome
@@ -16,6 +16,7 @@ from hive.protocol.durability.collecting import ReceiptCollector
 from hive.protocol.durability.lag import LagMonitor
 from hive.protocol.policy.activation import Activation
 from hive.protocol.policy.application import PolicyApplication
+from hive.protocol.policy.cut_commands import CutCommands
 from hive.protocol.policy.handover import Handover, peer_of
 from hive.protocol.policy.held_writes import HeldWrites
 from hive.protocol.policy.leases import Leases
@@ -43,6 +44,7 @@ class PolicyService(Component):
         dispatcher: Dispatcher,
         receipts: ReceiptCollector,
         lag: LagMonitor,
+        make_cuts: Callable[[Approvals], CutCommands] | None = None,
     ) -> None:
         core = dispatcher.core
         super().__init__(core)
@@ -55,7 +57,11 @@ class PolicyService(Component):
         self.held_writes = HeldWrites(
             core, self.approvals, dispatcher.write_queue, dispatcher.authoring, receipts, lag
         )
-        log.register(PolicyApplication(self.approvals, self.activation, self._wake))
+        self.cuts = cuts = make_cuts(self.approvals) if make_cuts else None
+        activating = cuts.activating if cuts else None
+        log.register(PolicyApplication(self.approvals, self.activation, self._wake, activating))
+        if cuts:
+            log.register(cuts)
         self._due_us = self._review_at_us = 0
         self._revision = core.policies.revision
         self._proposing: dict[tuple[str, bytes], None] = {}
@@ -91,6 +97,7 @@ class PolicyService(Component):
         effects += self._continue_audit()
         for command in self._due_commands(now):
             self._propose(command, now)
+        effects += self.cuts.take_effects() if self.cuts else ()
         fetched = [peer for _, peer, _ in self.held_writes.fetching.values()]
         dispatcher.replication.pins.keep(self, (*self._links, *fetched))
         is_changing = self.activation.waiting_since_us or self.handover.transfers or self._audit
@@ -129,6 +136,13 @@ class PolicyService(Component):
 
     def _due_commands(self, now: Now) -> list[tuple[str, bytes]]:
         due = self.activation.due_commands(now)
+        if self.cuts and (cuts := self.cuts.open_cuts()):
+            # A policy with a cut is confirmed by a report of heads instead.
+            reported = [
+                each.id for each in self.approvals.in_state("prepared") if each.epoch in cuts
+            ]
+            due = [(kind, id) for kind, id in due if kind != CONFIRM or id not in reported]
+            due += self.cuts.due_commands(now, may_confirm=self.activation.may_confirm(None, now))
         due += [(COMPLETE, id) for id in self.held_writes.completed()]
         for action in self.approvals.in_state("pending") if self._log.is_leader else ():
             if action.is_open(now.wall_us // MILLISECOND_US):

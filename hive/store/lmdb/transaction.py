@@ -32,6 +32,7 @@ from hive.protocol.ports import (
     PutRecord,
     PutRun,
     Truncate,
+    VoidDelta,
     Write,
     is_mended,
 )
@@ -147,6 +148,8 @@ class WriteTransaction:
                 self._put_cut_off(write)
             case DropCutOff():
                 self._cut_off.drop(write.delta)
+            case VoidDelta():
+                self._void(write)
             case Truncate():
                 self._truncate(write)
             case PutRecord():
@@ -358,13 +361,35 @@ class WriteTransaction:
         self._erase(number_key(self._counters.row))
         return self._counters.row
 
-    def _is_bound(self, delta: Delta) -> bool:
+    def _is_bound(self, delta: Delta | _Entry) -> bool:
         if not self._is_named(delta.id):
             return False
         kept = under(self._txn, self._tables.forgets, delta.id)
         return any(
             unpack_forget(key, value).binds(delta.header, self._org_of) for key, value in kept
         )
+
+    def _void(self, write: VoidDelta) -> None:
+        row = self._get(write.delta.id, self._tables.ids)
+        found = None if row is None else self._read(row)
+        if row is None or found is None or found.entry[0] == State.VOID:
+            return
+        self._move(row, found, State.VOID)
+        for target in write.targets:
+            self._delete(target + write.delta.id, self._tables.forgets)
+            row = self._get(target, self._tables.ids)
+            is_forgotten = row is not None and self._state_of(row) is State.FORGOTTEN
+            if row and is_forgotten and (found := self._read(row)) and not self._is_bound(found):
+                self._move(row, found, State.LIVE)
+
+    def _move(self, row: bytes, found: _Entry, state: State) -> None:
+        """Gives an entry a new row and state, and no body."""
+        self._delete(row, self._tables.log)
+        if found.entry[0] == State.LIVE:
+            self._erase(row)
+        number, _ = self._chain(found.header.chain) or (0, None)
+        entry = bytes((state,)) + found.entry[STATE_BYTES:]
+        self._give_row(found.id, found.header, entry, b"", number)
 
     # the rest
 

@@ -13,17 +13,20 @@ from typing import Any
 import msgpack
 from ingress_gate import ADMITTED_MS, SENDER, START_MS, Gate, Pen, with_step, without
 
-from hive.memory.delta import Delta, Header, Proof, Undecoded
+from hive.memory.bodies import ForgetBody
+from hive.memory.delta import Delta, Header, Kind, Proof, Undecoded
 from hive.memory.fork import fork_proof
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.run import Alone, UndecodedRun
 from hive.memory.withdrawal import SignedWithdrawal, Withdrawal, Withdrawn
 from hive.policy import document
+from hive.policy.cuts import Cut
 from hive.policy.table import Version
 from hive.protocol.ingress.verdicts import Judgement, Step, View
 from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.limits.rate_limits import BudgetConfig, Home
 from hive.protocol.ports import Truncate
+from hive.protocol.state.cut_check import Coverage, CutCheck
 from hive.protocol.state.log_cuts import CUT_BATCH_COUNT
 from hive.trust.capability import FOREVER_MS, RECALL, REMEMBER, Capability
 from hive.trust.chain import STEPS as TRUST_STEPS
@@ -36,6 +39,7 @@ from hive.trust.state import TrustState
 from hive.trust.verdicts import Reason
 from hive.wire.codec import encode
 from hive.wire.ids import DeltaId, FederationId, Inception, PeerId, digest
+from hive.wire.version import NEW_FORMATS
 from simulations.world.federation import FOUNDED_MS
 from tests.protocol.ingress.ingress_scripts import Script, run_of
 from tests.protocol.peer.peer_federation import EU, key
@@ -429,6 +433,24 @@ def a_delta_that_a_cedar_rule_forbids(gate: Gate) -> bool:
 def a_peers_delta_that_nobody_approved(gate: Gate) -> bool:
     govern(gate, _NEEDS_APPROVAL)
     return succeeds(gate, gate.pen().write(**_GOVERNED))
+
+
+@case("beyond_policy_cut", "policy cut")
+def a_delta_dated_before_the_policy_that_wants_it_approved(gate: Gate) -> bool:
+    govern(gate, _NEEDS_APPROVAL)
+    view, policies = gate.view, gate.view.access.policies
+    policies.protocol = NEW_FORMATS
+    policies.cuts.put(Cut((2,), closed_index=1))
+    view.cuts = CutCheck(policies, lambda *_: Coverage(0, False))
+    return succeeds(gate, gate.pen().write())
+
+
+@case("policy_unknown", "current log for a forget")
+def a_peers_forget_while_this_node_may_lack_a_policy(gate: Gate) -> bool:
+    govern(gate)
+    gate.view.access.policies.protocol = NEW_FORMATS
+    body = ForgetBody(bytes(32), (bytes(32),), "")
+    return succeeds(gate, gate.pen().write(body=body, kind=Kind.FORGET, **_GOVERNED))
 
 
 @case("approval_required", "law")

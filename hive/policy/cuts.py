@@ -1,0 +1,82 @@
+"""Policy cuts: which deltas existed before a policy took effect.
+
+A delta names its own epoch and time, so a modified node could date it before a policy that would
+refuse it. The governance log therefore records, for each policy that restricts writes, the log
+heads that existed before its activation: the Merkle roots in the nodes' confirmations, and the last
+anchors of the nodes that did not confirm. A head is hash-linked to all earlier deltas of its log,
+so it proves their age, whoever reported it.
+
+A delta of an earlier epoch that such a policy would refuse is valid only within that policy's cut.
+Policies that were active before the federation was upgraded share one cut, made after the upgrade.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from typing import Annotated
+
+from hive.trust.head_tree import HeadRoot
+from hive.wire.codec import Array, Integer, Octets
+from hive.wire.ids import DIGEST_BYTES, Inception
+from hive.wire.schema import Many, Part, part
+
+_Number = Annotated[int, Integer()]
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class Cut(Part):
+    """The cut of the policy versions with these epochs. It takes roots until it is closed."""
+
+    epochs: Annotated[tuple[int, ...], Array(Integer(), 2**20)]
+    opened_at_ms: _Number = 0
+    closed_index: _Number = 0
+    """The log entry that closed it; 0 while it is open."""
+    roots: Annotated[tuple[HeadRoot, ...], Many(2**20)] = ()
+    reporters: Annotated[
+        tuple[Inception, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), 2**20)
+    ] = ()
+    """The nodes that have reported a root; emptied when it is closed."""
+
+    @property
+    def epoch(self) -> int:
+        """The newest epoch, which identifies the cut."""
+        return self.epochs[-1]
+
+    def with_root(self, node: Inception, root: HeadRoot) -> Cut:
+        """Adds a node's root. Only the first one of each node counts."""
+        if node in self.reporters:
+            return self
+        roots = self.roots if root in self.roots or not root.count else (*self.roots, root)
+        return replace(self, roots=roots, reporters=(*self.reporters, node))
+
+    def closed(self, index: int) -> Cut:
+        """The cut after the entry that closes it."""
+        return replace(self, closed_index=index, reporters=())
+
+
+class Cuts:
+    """The replicated cuts. Only the governance log changes them."""
+
+    def __init__(self) -> None:
+        self.all: dict[int, Cut] = {}
+        self._by_epoch: dict[int, Cut] = {}
+        self.revision = 0
+
+    def of(self, epoch: int) -> Cut | None:
+        """The cut of a policy version."""
+        return self._by_epoch.get(epoch)
+
+    def put(self, cut: Cut) -> None:
+        """Adds or replaces a cut."""
+        self.all[cut.epoch] = cut
+        self._by_epoch |= dict.fromkeys(cut.epochs, cut)
+        self.revision += 1
+
+    def replace(self, cuts: Iterable[Cut]) -> None:
+        """Replaces the whole state."""
+        self.all, self._by_epoch = {}, {}
+        self.revision += 1
+        for cut in cuts:
+            self.put(cut)

@@ -1,0 +1,87 @@
+"""Works out how much of a stored log is within a policy cut.
+
+A reported head counts only once this node holds that very delta. Otherwise a node could report a
+head that does not exist yet, and fill in the positions before it later.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from hive.policy.cuts import Cut
+from hive.protocol.attestation.head_pages import HeadPages
+from hive.protocol.consensus.anchors import blinded
+from hive.protocol.consensus.roots.branches import Branches
+from hive.protocol.consensus.roots.table import Branch
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.state.cut_check import Coverage
+from hive.protocol.state.pending import PendingStore
+from hive.trust.capability import covers_namespace
+from hive.trust.records import SealEntry
+from hive.wire.ids import DeltaId, Digest
+
+CACHED_CUT_COUNT: Final = 16
+
+
+def cut_entry(chain: Digest, sequence: int, id: DeltaId) -> SealEntry:
+    """A head in a confirmation's tree. Pages go to any node, so they show no ids (P7, P15)."""
+    return SealEntry(blinded(chain), sequence, blinded(id))
+
+
+@dataclass(slots=True)
+class _Anchored:
+    """The heads in a cut's branches by blinded chain, and the branches not read yet."""
+
+    unread: list[Branch]
+    heads: dict[bytes, list[SealEntry]] = field(default_factory=dict)
+
+
+class CutProofs:
+    """Looks up heads in a cut's roots and branches. A root is fetched when it is first needed."""
+
+    def __init__(
+        self,
+        store: PendingStore,
+        pages: HeadPages,
+        branches: Branches,
+        branches_of: Callable[[Cut], Sequence[Branch]],
+    ) -> None:
+        self._store, self._pages = store, pages
+        self._branches, self._branches_of = branches, branches_of
+        self._anchored: BoundedMap[tuple[int, int], _Anchored] = BoundedMap(CACHED_CUT_COUNT)
+
+    def coverage(
+        self, cut: Cut, namespace: str, chain: Digest, arriving: tuple[int, DeltaId] | None
+    ) -> Coverage:
+        """What a cut covers of a log. `arriving` is a position that continues the stored log."""
+        length, may_grow = 0, not cut.closed_index
+        for entry in self._reported(cut, namespace, blinded(chain)):
+            if entry is None:
+                may_grow = True
+            elif entry.last_sequence > length:
+                id = self._store.at(chain, entry.last_sequence)
+                if id is None and arriving and arriving[0] == entry.last_sequence:
+                    id = arriving[1]
+                may_grow |= id is None
+                length = entry.last_sequence if id and blinded(id) == entry.head else length
+        return Coverage(length, may_grow)
+
+    def _reported(self, cut: Cut, namespace: str, chain: bytes) -> Iterator[SealEntry | None]:
+        """Each head of the log in the cut, and None for each page or branch that is missing."""
+        for root in cut.roots:
+            self._pages.want(root)
+            yield self._pages.heads(root).lookup(chain)
+        key = cut.epoch, cut.closed_index
+        if (anchored := self._anchored.get(key)) is None:
+            self._anchored.put(key, anchored := _Anchored(list(self._branches_of(cut))))
+        for branch in [x for x in anchored.unread if covers_namespace(x.scope, namespace)]:
+            if (anchors := self._branches.anchors(branch)) is None:
+                yield None
+                continue
+            anchored.unread.remove(branch)
+            for each in anchors:
+                entry = SealEntry(each.log.chain, each.head.sequence, each.head.commitment)
+                anchored.heads.setdefault(entry.chain, []).append(entry)
+        yield from anchored.heads.get(chain, ())

@@ -1,0 +1,263 @@
+"""Makes the stored deltas agree with the policy cuts, whatever the order of arrival (P9).
+
+A *held* delta is void in its log, and its body is kept with the cut-off deltas. Ingress holds what
+it cannot yet prove to be within a cut. Two reviews do the rest, a page per tick:
+
+- When a cut closes, the node holds the deltas beyond it that it had accepted or written while it
+  was out of touch. Holding a forget revives its targets, whose bodies are then fetched from peers.
+- When a proof becomes complete, the held deltas that it covers go through ingress again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from hive.errors import MalformedFrame
+from hive.memory.bodies import ForgetBody
+from hive.memory.delta import Delta, Kind
+from hive.memory.log import Head, State
+from hive.memory.receipt import parse_receipt_untrusted
+from hive.policy.cuts import Cut
+from hive.protocol.attestation.head_pages import HeadPages
+from hive.protocol.component import ANY_VERSION, Component
+from hive.protocol.core import Effects
+from hive.protocol.dispatch import Dispatcher
+from hive.protocol.ingress.verdicts import Arrival
+from hive.protocol.machine import Token
+from hive.protocol.persistence.cut_off import must_leave
+from hive.protocol.ports import PutCutOff, PutMeta, VoidDelta, Write, all_cut_offs
+from hive.protocol.refusals import Refusal
+from hive.protocol.state.cut_check import Coverage, CutCheck
+from hive.protocol.state.namespace_scan import namespaces_under
+from hive.trust.head_tree import HeadRoot
+from hive.wire.clock import MILLISECOND_US, SECOND_US, Hlc, MonotonicUs, Now
+from hive.wire.ids import DeltaId, Digest, RecordId
+
+PAGE_COUNT: Final = 256
+LISTED_COUNT_MAX: Final = 4_096
+STEP_US: Final = SECOND_US // 50
+PAUSE_US: Final = SECOND_US // 4
+"""The shortest time between two reviews."""
+IDLE_US: Final = 5 * SECOND_US
+"""The time between reviews while a proof is incomplete and nothing happens."""
+PROOF_WAIT_US: Final = 10 * SECOND_US
+"""How long accepted deltas stay visible while a proof for them may still arrive."""
+
+
+class CutReview(Component):
+    """Runs both reviews. It is idle without cuts."""
+
+    version = ANY_VERSION
+
+    def __init__(self, dispatcher: Dispatcher, check: CutCheck, pages: HeadPages) -> None:
+        super().__init__(dispatcher.core)
+        self._dispatcher, self._check, self._pages = dispatcher, check, pages
+        pages.subscribe(self._pages_arrived)
+        self.held: tuple[DeltaId, ...] = ()
+        """Some of this organisation's deltas that the last review found beyond a closed cut."""
+        self._review: Iterator[Effects] | None = None
+        self._seen: tuple[int, ...] = ()
+        self._is_due = False
+        self._step_at_us = self._idle_until_us = 0
+        self._began_us: dict[int, int] = {}
+        """When the review of each closed cut began."""
+        self._writing: dict[Token, None] = {}
+        self._has_failed = False
+
+    @property
+    def _inputs(self) -> tuple[int, ...]:
+        return self.core.policies.cuts.revision, self._check.held_count
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        if not self.core.policies.cuts.all:
+            return None
+        if self._review or self._is_due or self._seen != self._inputs:
+            return MonotonicUs(self._step_at_us)
+        return MonotonicUs(self._idle_until_us) if self._check.unsettled else None
+
+    def _pages_arrived(self, root: HeadRoot, now: Now) -> Effects:
+        """Starts another review, because a proof may have become complete."""
+        self._is_due |= bool(self._check.unsettled)
+        return []
+
+    def changed(self, namespace: str, stamp: Hlc | None, now: Now) -> Effects:
+        self._is_due |= namespace in self._check.unsettled
+        return []
+
+    def ticked(self, now: Now) -> Effects:
+        if (deadline := self.deadline) is None or now.monotonic_us < deadline:
+            return []
+        self._step_at_us = now.monotonic_us + STEP_US
+        if self._writing or self.core.policies.is_syncing():
+            self._is_due = True
+            return []
+        if self._review is None:
+            self._seen, self._is_due, self._has_failed = self._inputs, False, False
+            self._review = self._run()
+        if (effects := next(self._review, None)) is None:
+            self._review, self._step_at_us = None, now.monotonic_us + PAUSE_US
+            self._idle_until_us = now.monotonic_us + IDLE_US
+        return effects or []
+
+    def stored(self, token: Token, now: Now) -> Effects:
+        if token in self._writing:
+            del self._writing[token]
+            self.core.pending.clear_caches()
+        return []
+
+    def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
+        if token in self._writing:
+            del self._writing[token]
+            self._is_due = self._has_failed = True
+        return []
+
+    @property
+    def _now(self) -> Now:
+        assert self.core.now is not None
+        return self.core.now
+
+    def _run(self) -> Iterator[Effects]:
+        unsettled: dict[str, None] = {}
+        for cut in list(self.core.policies.cuts.all.values()):
+            for root in cut.roots:  # after a restart, this loads the stored pages to serve them
+                self._pages.heads(root)
+            if cut.closed_index and not self.is_reviewed(cut):
+                yield from self._hold_beyond(cut, unsettled)
+        yield from self._release_covered(unsettled)
+        self._check.unsettled = unsettled | (
+            self._check.unsettled if self._seen != self._inputs else {}
+        )
+
+    def is_reviewed(self, cut: Cut) -> bool:
+        """Whether this node has held all that it had stored beyond a closed cut."""
+        return self.core.reader.meta(_reviewed(cut).name) == _reviewed(cut).value
+
+    def is_settled(self, namespace: str) -> bool:
+        """Whether no review can still hold or release a stored delta of a namespace."""
+        policies = self.core.policies
+        if not policies.cuts.all:
+            return namespace not in self._check.unsettled
+        cuts = filter(None, (policies.cuts.of(v.epoch) for v in policies.of(namespace).versions))
+        is_reviewed = all(self.is_reviewed(cut) for cut in cuts if cut.closed_index)
+        return is_reviewed and bool(self._seen) and namespace not in self._check.unsettled
+
+    def required_cut(self, delta: Delta) -> Cut | None:
+        """The cut that a stored delta must be within."""
+        header, trust = delta.header, self.core.trust
+        if not self._check.later_cuts(header):
+            return None
+        receipt = parse_receipt_untrusted(delta.receipt).receipt
+        ids = RecordId(header.leaf), RecordId(receipt.node_record)
+        agent, writer = (trust.chain_of(id) if trust.load(id, 0) else None for id in ids)
+        if agent is None or writer is None:
+            return None
+        at_ms = receipt.admitted_at_ms
+        return self._check.required_cut(header, header.kind, agent, writer.region, at_ms)
+
+    # Holding.
+
+    def _hold_beyond(self, cut: Cut, unsettled: dict[str, None]) -> Iterator[Effects]:
+        core, is_complete = self.core, True
+        versions = (each for each in core.policies.versions if each.epoch in cut.epochs)
+        prefixes = sorted({each.policy.namespace for each in versions})
+        self._began_us.setdefault(cut.epoch, self._now.monotonic_us)
+        count = 0
+        for name in namespaces_under(core.reader, prefixes):
+            # A node that must hand a namespace over needs the bodies, and the receiver checks them.
+            for head in () if must_leave(core, name) else core.reader.heads(name):
+                for writes in self._scan(cut, head):
+                    if writes is None:
+                        is_complete, unsettled[name] = False, None
+                    else:
+                        yield self._store(writes)
+                if (count := count + 1) % PAGE_COUNT == 0:
+                    yield []
+        if is_complete and not self._has_failed:
+            del self._began_us[cut.epoch]
+            yield self._store([_reviewed(cut)])
+
+    def _scan(self, cut: Cut, head: Head) -> Iterator[list[Write] | None]:
+        """The writes for each page beyond the cut, or None to look at it again later."""
+        core, chain = self.core, head.chain
+        pending = core.pending.pending_deltas(chain)
+        if any(self._check.later_cuts(each.header) for each in pending):
+            yield None
+            return
+        first, is_waiting = self._covered(cut, head)
+        while page := core.reader.chain_slice(chain, first + 1, PAGE_COUNT):
+            first = page[-1].delta.header.sequence
+            live = (each for each in page if each.state is not State.VOID)
+            beyond = [each for each in live if self.required_cut(each.delta) == cut]
+            if beyond and is_waiting:
+                yield None
+                return
+            if beyond:
+                self._check.note_held(head.namespace)
+            at_ms = self._now.wall_us // MILLISECOND_US
+            yield [write for each in beyond for write in _holding(each.delta, at_ms)]
+
+    def _covered(self, cut: Cut, head: Head) -> tuple[int, bool]:
+        """The covered length of a log, and whether to wait for a proof of more."""
+        length, may_grow = self._check.coverage(cut, head.namespace, head.chain, None)
+        waited_us = self._now.monotonic_us - self._began_us[cut.epoch]
+        return length, may_grow and waited_us < PROOF_WAIT_US
+
+    def _store(self, writes: list[Write]) -> Effects:
+        if not writes:
+            return []
+        token = self.core.tokens.fresh()
+        self._writing[token] = None
+        return [self._dispatcher.write_queue.store(token, tuple(writes))]
+
+    # Releasing.
+
+    def _release_covered(self, unsettled: dict[str, None]) -> Iterator[Effects]:
+        core, arrivals, held = self.core, list[Arrival](), list[DeltaId]()
+        known: dict[tuple[int, Digest], Coverage] = {}
+        for count, kept in enumerate(all_cut_offs(core.reader), 1):
+            delta, header = kept.delta, kept.delta.header
+            if cut := self.holding_cut(delta):
+                if (key := (cut.epoch, header.chain)) not in known:
+                    known[key] = self._check.coverage(cut, header.namespace, header.chain, None)
+                length, may_grow = known[key]
+                is_own = core.trust.org_of(RecordId(header.leaf)) == core.own.org
+                if header.sequence <= length:
+                    arrivals.append(Arrival(delta.to_bytes(), core.own.peer, is_charged=True))
+                elif is_own and cut.closed_index and delta.body and len(held) < LISTED_COUNT_MAX:
+                    held.append(delta.id)
+                if header.sequence <= length or may_grow:
+                    unsettled[header.namespace] = None
+            if count % PAGE_COUNT == 0:
+                yield self._dispatcher.submit(arrivals, self._now)
+                arrivals, known = [], {}
+        self.held = tuple(held)
+        if arrivals:
+            yield self._dispatcher.submit(arrivals, self._now)
+
+    def holding_cut(self, kept: Delta) -> Cut | None:
+        """The cut because of which a kept delta is void in its log."""
+        header = kept.header
+        is_stale = self.core.policies.of(header.namespace).is_stale(
+            max(header.epochs, default=0), header.hlc >> 16
+        )
+        is_void = not is_stale and self.core.pending.state(kept.id) is State.VOID
+        return self.required_cut(kept) if is_void else None
+
+
+def _reviewed(cut: Cut) -> PutMeta:
+    return PutMeta(f"policy-cut-reviewed/{cut.epoch}", cut.closed_index.to_bytes(8))
+
+
+def _holding(delta: Delta, at_ms: int) -> list[Write]:
+    return [VoidDelta(delta, _targets(delta)), PutCutOff(delta, at_ms)]
+
+
+def _targets(delta: Delta) -> tuple[DeltaId, ...]:
+    if delta.header.kind != Kind.FORGET or not delta.body:
+        return ()
+    try:
+        return tuple(map(DeltaId, ForgetBody.from_body_untrusted(delta.body).targets))
+    except MalformedFrame:  # it erased nothing
+        return ()

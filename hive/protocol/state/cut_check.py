@@ -1,0 +1,72 @@
+"""Decides which policy cut, if any, a delta must be within. See `hive.policy.cuts`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from hive.memory.delta import Header
+from hive.policy.cuts import Cut
+from hive.policy.decisions import ALLOW, decide
+from hive.policy.model import ACTION_NAMES
+from hive.policy.table import PolicyTable
+from hive.protocol.state.access import write_request
+from hive.trust.chain import Chain
+from hive.wire.ids import DeltaId, Digest
+from hive.wire.version import NEW_FORMATS
+
+
+class Coverage(NamedTuple):
+    """How much of a log is proved to be within a cut, and whether that may still grow."""
+
+    length: int
+    may_grow: bool
+
+
+@dataclass
+class CutCheck:
+    """What ingress and `CutReview` share. `coverage` is `CutProofs.coverage`."""
+
+    policies: PolicyTable
+    coverage: Callable[[Cut, str, Digest, tuple[int, DeltaId] | None], Coverage]
+    unsettled: dict[str, None] = field(default_factory=dict)
+    """The namespaces with held deltas that may yet prove to be within their cut."""
+    held_count: int = 0
+    """How many deltas ingress has held since the start."""
+
+    def later_cuts(self, header: Header) -> list[Cut]:
+        """The cuts of the policies that came after a delta's epochs."""
+        return [cut for _, cut in self._later(header)]
+
+    def _later(self, header: Header) -> list[tuple[int, Cut]]:
+        policies, found = self.policies, list[tuple[int, Cut]]()
+        if policies.protocol < NEW_FORMATS or header.kind not in ACTION_NAMES:
+            return found
+        for version in reversed(policies.of(header.namespace).versions):
+            if version.epoch <= max(header.epochs, default=0):
+                break
+            is_prepared = version.write_rules is not None and not version.activated_at_ms
+            if cut := policies.cuts.of(version.epoch) or (is_prepared and Cut((version.epoch,))):
+                found.append((version.epoch, cut))
+        return found
+
+    def required_cut(
+        self, header: Header, kind: int, agent: Chain, region: str, at_ms: int
+    ) -> Cut | None:
+        """The earliest cut of a later policy that denies this write or wants it approved."""
+        if not (later := dict(self._later(header))):
+            return None
+        request = write_request(agent, kind, header.namespace, region, at_ms)
+        refusing = [
+            later[each.epoch]
+            for each in self.policies.of(header.namespace).versions
+            if each.epoch in later and each.write_rules is not None
+            if decide(each.write_rules, request).effect != ALLOW
+        ]
+        return min(refusing, key=lambda cut: (not cut.closed_index, cut.closed_index), default=None)
+
+    def note_held(self, namespace: str) -> None:
+        """Makes the next review look at a newly held delta."""
+        self.unsettled[namespace] = None
+        self.held_count += 1
