@@ -56,8 +56,6 @@ class Contact:
     counter: int = 0
     window: ReplayWindow = field(default_factory=lambda: ReplayWindow(0))
     heard_us: int = 0
-    unanswered_count: int = 0
-    """Datagrams sent to it since the last one from it."""
     reached_us: int = 0
     path: tuple[Address, bytes] | None = None
     challenge_at_us: int = 0
@@ -65,6 +63,8 @@ class Contact:
     reset_at_us: int = 0
     reset_wait_us: int = 0
     held: tuple[tuple[int, bytes], ...] = ()
+    unanswered_count: int = 0
+    """Datagrams sent to it since the last one from it."""
 
 
 class ContactTable:

@@ -71,8 +71,8 @@ class Conversation:
     fetch: Fetch | None = None
     is_walk_paid: bool = False
     was_fetched: bool = False
-    was_answered: bool = False
     pages_given: int = 0
+    was_answered: bool = False
 
 
 class ConversationTable:
