@@ -200,8 +200,11 @@ def test_a_request_in_commons_reveals_nothing_to_an_organisation_without_the_dat
             await eventually_returns(
                 bell, lambda x: x["state"] == "active", "policy_action", id=action["id"]
             )
-            id = (await bell.call("remember", text=NAME, namespace="bell/crm"))["id"]
-            await until(lambda: acme.holds(id), "acme has its copy")
+            gate = bell.node.access.gate
+            await until(lambda: gate.has_lease("bell/crm", clocks.read()), "bell may write")
+            items = [{"text": NAME}, {"text": f"{NAME}, again"}]
+            id, other = (await bell.call("remember_many", items=items, namespace="bell/crm"))["ids"]
+            await until(lambda: acme.holds(other), "acme has its copies")
 
             (sent,) = (await acme.call("subject_erase", term=NAME))["requests"]
             await until(lambda: corp.node.store.heads("commons/subject-requests"), "corp has it")
@@ -212,7 +215,7 @@ def test_a_request_in_commons_reveals_nothing_to_an_organisation_without_the_dat
                 assert secret not in record + json.dumps(message).encode()
             assert not (await corp.call("subject_requests"))["requests"]
 
-            reply = Reply(bytes.fromhex(sent["id"]), False, 1).to_body()
+            reply = Reply(bytes.fromhex(sent["id"]), False, 2).to_body()
             forged = await corp.call(
                 "remember",
                 text="declined on behalf of bell",
@@ -223,8 +226,15 @@ def test_a_request_in_commons_reveals_nothing_to_an_organisation_without_the_dat
             await until(lambda: acme.holds(forged["id"]), "acme has corp's reply")
             await requests_become(acme, {("acme", "bell"): "open"})
             await requests_become(bell, {("acme", "bell"): "open"})
-            await bell.call("subject_erase", request=sent["id"])
-            await requests_become(acme, {("acme", "bell"): "erased"})
+            for exclude, state in (([other], "accepted"), ([], "erased")):
+                await eventually_returns(
+                    bell,
+                    lambda x: not x["problems"],
+                    "subject_erase",
+                    request=sent["id"],
+                    exclude=exclude,
+                )
+                await requests_become(acme, {("acme", "bell"): state})
 
     run(main)
 
