@@ -19,7 +19,7 @@ from hive.protocol.read_log import GATHER_US, RecordReads
 from hive.store.errors import full
 from hive.wire.version import RECOVERY
 from tests.policy.policy_world import Governed
-from tests.policy.test_policy_enforcement import revoke
+from tests.policy.test_policy_enforcement import FROZEN, revoke
 from tests.privacy.privacy_world import Private, grant
 from tests.reach.test_reach_protocol import Reaching, outcomes
 
@@ -99,12 +99,14 @@ def test_records_stay_in_the_policys_regions():
 
 def test_a_node_that_is_cut_off_records_without_a_lease_and_across_a_policy_change(world):
     world.isolate(world.us)
-    world.enact("acme/x", 'description = "no longer audited"')
+    world.enact("acme/x", FROZEN)
     world.run(STALE_AFTER_MS / 1_000 + 1)
     assert world.write(world.us, "acme/x").refusal
     assert record(world, world.us) == ReadsRecorded()
     world.heal()
     world.until(lambda: entries(world.eu) == [READ])
+    world.run(10)
+    assert [x.state for node in (world.eu, world.us) for x in records(node)] == [State.LIVE] * 2
 
 
 def test_records_survive_a_snapshot_revert_and_the_revocation_of_their_node(world):
