@@ -73,3 +73,14 @@ def test_held_writes_and_forgets_are_listed_and_submitted_for_approval(org, monk
         eventually(lambda: texts() == {"a heron"})
         assert hive.call("show", id=otter["id"])["state"] == "forgotten"
         assert not {"writes_held", "inconsistent"} & set(findings())
+
+
+def test_a_forget_by_id_erases_a_held_memory(org, monkeypatch):
+    org.ask("upgrade", "--yes")
+    with connect(org.home) as hive:
+        heron = hive.remember("a heron", namespace="acme/x")
+        monkeypatch.setattr(CutProofs, "coverage", lambda *arguments: Coverage(0, False))
+        hive.call("policy_propose", source=GUARDED.replace('"forget", ', ""), approve=True)
+        eventually(lambda: hive.call("cut_off_list")["entries"])
+        hive.call("forget", ids=[heron["id"]])
+        assert not hive.call("cut_off_list")["entries"]

@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 
-from hive import StateError, connect
+from hive import HiveError, StateError, connect
 from simulations.benchmarks.fixtures.homes import found_homes
 from tests.cli.shell import done
 from tests.compatibility.release import CURRENT, PROTOCOL_6, RELEASES, Federation, eventually, since
@@ -159,10 +159,17 @@ def test_a_released_node_carries_keys_and_expires_memories_once_upgraded(
         done("governance sign upgrade.charter --dir bell-founder -o signed.charter --yes")
     signed = (nodes.folder / "signed.charter").read_text()
     with connect(nodes.home("acme"), opens_store=False) as acme:
-        eventually(lambda: "spare" in str(acme.call("upgrade_status", wait_s=2)))
-        with pytest.raises(StateError, match="bell/spare did not answer"):
-            acme.call("upgrade", charter=signed, wait_s=5)
-        assert acme.call("upgrade", charter=signed, without=["bell/spare"], wait_s=5)["upgraded"]
+
+        def refusal(**options):
+            try:
+                acme.call("upgrade", charter=signed, wait_s=2, **options)
+            except HiveError as error:
+                return str(error)
+            return ""
+
+        eventually(lambda: refusal().endswith("nodes: bell/spare did not answer"))
+        assert not acme.call("upgrade_status", wait_s=1)["upgraded"]
+        eventually(lambda: not refusal(without=["bell/spare"]))
     with connect(nodes.home("bell"), opens_store=False) as bell:
         eventually(lambda: bell.call("upgrade_status", wait_s=1)["upgraded"])
 

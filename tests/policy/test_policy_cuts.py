@@ -200,3 +200,15 @@ def test_policies_from_before_the_upgrade_get_a_cut_that_keeps_their_history():
     assert holds(late, [kept.id, forgetting.id])
     assert state(late, gone.id) is State.FORGOTTEN
     assert len(contents(late)) == 4
+
+
+def test_a_long_history_that_the_new_policy_refuses_survives_a_handover_and_a_join(world):
+    world.enact("acme/x")
+    batches = [[f"otter {batch} {each}" for each in range(60)] for batch in range(5)]
+    ids = [id for texts in batches for id in world.write(world.us, "acme/x", *texts).ids]
+    world.enact("acme/x", f'regions = ["eu-*"]\n{GUARDED}')
+    world.until(lambda: not world.us.store.has(ids[0]))
+    late = world.start("acme-late", "eu-west")
+    world.until(lambda: holds(late, ids) and holds(world.eu, ids))
+    assert not late.store.cut_offs(1)
+    world.until(lambda: late.peer.cut_review.is_settled("acme/x"))

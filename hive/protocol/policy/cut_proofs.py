@@ -39,7 +39,7 @@ class _Anchored:
 
 
 class CutProofs:
-    """Looks up heads in a cut's roots and branches. A root is fetched when it is first needed."""
+    """Looks up heads in a cut's roots and branches. `CutReview` fetches missing pages."""
 
     def __init__(
         self,
@@ -71,7 +71,6 @@ class CutProofs:
     def _reported(self, cut: Cut, namespace: str, chain: bytes) -> Iterator[SealEntry | None]:
         """Each head of the log in the cut, and None for each page or branch that is missing."""
         for root in cut.roots:
-            self._pages.want(root)
             yield self._pages.heads(root).lookup(chain)
         key = cut.epoch, cut.closed_index
         if (anchored := self._anchored.get(key)) is None:

@@ -63,7 +63,7 @@ class CutReview(Component):
         self._began_us: dict[int, int] = {}
         """When the review of each closed cut began."""
         self._writing: dict[Token, None] = {}
-        self._has_failed = False
+        self._has_failed = self._has_run = False
 
     @property
     def _inputs(self) -> tuple[int, ...]:
@@ -126,6 +126,7 @@ class CutReview(Component):
             if cut.closed_index and not self.is_reviewed(cut):
                 yield from self._hold_beyond(cut, unsettled)
         yield from self._release_covered(unsettled)
+        self._has_run = True
         self._check.unsettled = unsettled | (
             self._check.unsettled if self._seen != self._inputs else {}
         )
@@ -141,7 +142,7 @@ class CutReview(Component):
             return namespace not in self._check.unsettled
         cuts = filter(None, (policies.cuts.of(v.epoch) for v in policies.of(namespace).versions))
         is_reviewed = all(self.is_reviewed(cut) for cut in cuts if cut.closed_index)
-        return is_reviewed and bool(self._seen) and namespace not in self._check.unsettled
+        return is_reviewed and self._has_run and namespace not in self._check.unsettled
 
     def required_cut(self, delta: Delta) -> Cut | None:
         """The cut that a stored delta must be within."""
@@ -191,6 +192,7 @@ class CutReview(Component):
             live = (each for each in page if each.state is not State.VOID)
             beyond = [each for each in live if self.required_cut(each.delta) == cut]
             if beyond and is_waiting:
+                self._fetch(cut)
                 yield None
                 return
             if beyond:
@@ -204,6 +206,11 @@ class CutReview(Component):
         waited_us = self._now.monotonic_us - self._began_us[cut.epoch]
         return length, may_grow and waited_us < PROOF_WAIT_US
 
+    def _fetch(self, cut: Cut) -> None:
+        """A node that confirmed needs only its own root, so others are fetched on demand."""
+        for root in cut.roots:
+            self._pages.want(root)
+
     def _store(self, writes: list[Write]) -> Effects:
         if not writes:
             return []
@@ -215,6 +222,7 @@ class CutReview(Component):
 
     def _release_covered(self, unsettled: dict[str, None]) -> Iterator[Effects]:
         core, arrivals, held = self.core, list[Arrival](), list[DeltaId]()
+        unproved: dict[int, Cut] = {}
         known: dict[tuple[int, Digest], Coverage] = {}
         for count, kept in enumerate(all_cut_offs(core.reader), 1):
             delta, header = kept.delta, kept.delta.header
@@ -227,12 +235,16 @@ class CutReview(Component):
                     arrivals.append(Arrival(delta.to_bytes(), core.own.peer, is_charged=True))
                 elif is_own and cut.closed_index and delta.body and len(held) < LISTED_COUNT_MAX:
                     held.append(delta.id)
+                if header.sequence > length and may_grow:
+                    unproved[cut.epoch] = cut
                 if header.sequence <= length or may_grow:
                     unsettled[header.namespace] = None
             if count % PAGE_COUNT == 0:
                 yield self._dispatcher.submit(arrivals, self._now)
                 arrivals, known = [], {}
         self.held = tuple(held)
+        for cut in unproved.values():
+            self._fetch(cut)
         if arrivals:
             yield self._dispatcher.submit(arrivals, self._now)
 
