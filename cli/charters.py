@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from functools import reduce
 from pathlib import Path
 from typing import Any
@@ -12,6 +12,7 @@ import click
 
 from hive.errors import MalformedFrame, NotPermitted, StateError
 from hive.federation.governance_files import LOG_TITLE, CharterFile, read_lines, verify_log
+from hive.protocol.consensus.certificates import ChainVerifier
 from hive.protocol.consensus.charter import UPGRADE_ACTION, VOTERS, check_voters
 from hive.protocol.consensus.quorum import quorum_size
 from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX
@@ -132,35 +133,57 @@ def _report(session: Session, file: CharterFile, position: dict[str, Any]) -> No
     session.emit(position, f"{what} at entry {position['index']}, with a quorum of {quorum}.")
 
 
-def _exported_lines(session: Session) -> Iterator[bytes]:
+def _export(session: Session, first: int, last: int) -> tuple[list[bytes], int]:
+    """The lines of a log or segment, and the number of its entries."""
     with session.client() as client:
-        page = client.call("governance_export")
-        yield from (LOG_TITLE, page["header"].encode())
-        done, count = 0, page["count"]
-        while lines := page["lines"][: count - done]:
-            yield from (line.encode() for line in lines)
-            done += len(lines)
-            page = client.call("governance_export", after=done)
+        # A node of an earlier release knows neither argument.
+        bounds = {"first": first, "last": last} if (first, last) != (1, 0) else {}
+        page = client.call("governance_export", **bounds)
+        lines = [LOG_TITLE, *page["header"].encode().splitlines()]
+        done, last = first - 1, page["count"]
+        while entries := page["lines"][: last - done]:
+            lines += (line.encode() for line in entries)
+            done += len(entries)
+            page = client.call("governance_export", after=done, **bounds)
+    return lines, done - first + 1
 
 
-def export_log(session: Session, output: Path) -> None:
-    """Writes this node's whole log."""
-    lines = list(_exported_lines(session))
-    write_made(session, output, b"\n".join([*lines, b""]), {"entries": len(lines) - 2})
+def export_log(session: Session, output: Path, first: int = 1, last: int = 0) -> None:
+    """Writes this node's whole log, or a segment of it."""
+    lines, count = _export(session, first, last)
+    write_made(session, output, b"\n".join([*lines, b""]), {"entries": count})
 
 
-def verify_export(session: Session, path: Path | None, federation: Path | None) -> None:
-    """Verifies an exported log, or this node's."""
+def _verify_file(path: Path) -> ChainVerifier:
+    with path.open("rb") as file:
+        return verify_log(read_lines(file), present_ms())
+
+
+def verify_export(
+    session: Session, path: Path | None, federation: Path | None, after: Path | None = None
+) -> None:
+    """Verifies an exported log or segment, or what this node holds."""
     trusted = read_founded(federation).state.federation if federation else None
     if path is None:
-        verifier = verify_log(list(_exported_lines(session)), present_ms())
+        status = session.call("governance_status")
+        first = 1 if status.get("archive", True) else status["first"]
+        verifier = verify_log(_export(session, first, 0)[0], present_ms())
     else:
-        with path.open("rb") as file:
-            verifier = verify_log(read_lines(file), present_ms())
+        verifier = _verify_file(path)
+    if after is not None:
+        earlier = _verify_file(after)
+        if (earlier.index + 1, earlier.head) != (verifier.first, verifier.previous):
+            raise StateError(
+                f"entry {verifier.first} does not continue {after}, which ends at {earlier.index}",
+                hint="give adjacent segments; if they are adjacent, do not trust this log",
+            )
     found = verifier.trust.federation
     if trusted not in (None, found):
         raise StateError("the log belongs to another federation", hint="do not trust this log")
-    report = {"verified": True, "entries": verifier.index, "head": verifier.head.hex()}
+    count = verifier.index - verifier.first + 1
+    report = {"verified": True, "entries": count, "head": verifier.head.hex()}
+    if verifier.first > 1:
+        report |= {"first": verifier.first, "previous": verifier.previous.hex()}
     report["federation"] = found.hex()
     session.emit(report, outline(report))
     if path is not None and trusted is None:

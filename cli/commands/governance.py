@@ -174,6 +174,7 @@ def status(session: Session) -> None:
         "lying voters tolerated": found["faults"],
         "this node": found["role"],
         "last entry": f"{found['index']} ({found['head'][:12]}), generation {found['generation']}",
+        "history": "kept" if found.get("archive", True) else f"from entry {found['first']}",
         "nodes": found["nodes"],
         "final up to": moment(found["frontier_ms"]),
     }
@@ -203,15 +204,26 @@ def _voters(found: Mapping[str, Any]) -> str:
 )
 @click.option("--before", type=click.IntRange(1, 2**62), help="List entries below this index.")
 @click.option("-o", "--output", type=NEW_FILE, help="Export the whole log for `verify` instead.")
-def log(session: Session, count: int, before: int | None, output: Path | None) -> None:
-    """List the newest entries, or export all of them with their certificates."""
+@click.option("--first", type=click.IntRange(1, 2**62), help="Export a segment from this entry.")
+@click.option("--last", type=click.IntRange(1, 2**62), help="Export a segment up to this entry.")
+def log(
+    session: Session,
+    count: int,
+    before: int | None,
+    output: Path | None,
+    first: int | None = None,
+    last: int | None = None,
+) -> None:
+    """List the newest entries, or export the log or a segment with its certificates."""
     if output is not None:
         from ..charters import export_log
 
         warn_ignored("with --output, which exports every entry", "--count", "--before")
-        export_log(session, output)
+        export_log(session, output, first or 1, last or 0)
         return
+    warn_ignored("without --output", "--first", "--last")
     page = session.call("governance_log", count=count, before=before or 0)
+    session.warn(page)
     rows = [
         (each["index"], moment(each["at_ms"]), each["signatures"], _content(each))
         for each in page["entries"]
@@ -227,7 +239,10 @@ def _content(entry: Mapping[str, Any]) -> str:
 @command("verify", example="hive governance verify governance.log --federation federation.root")
 @click.argument("file", type=OLD_FILE, required=False)
 @click.option("--federation", type=OLD_FILE, help="The federation file that you trust.")
-def verify(session: Session, file: Path | None, federation: Path | None) -> None:
+@click.option("--after", type=OLD_FILE, help="The preceding segment, which this one must continue.")
+def verify(
+    session: Session, file: Path | None, federation: Path | None, after: Path | None = None
+) -> None:
     """Check the hash chain and every certificate, from the root keys on.
 
     With FILE this needs no node. Without it, this node's own log is checked. The exit code is 1 if
@@ -237,7 +252,7 @@ def verify(session: Session, file: Path | None, federation: Path | None) -> None
 
     if file is not None:
         warn_ignored("when a FILE is verified", "--home", "--passphrase-fd")
-    verify_export(session, file, federation)
+    verify_export(session, file, federation, after)
 
 
 for _each in (enable, status, probe, log, verify, voters, transfer, reset, sign, apply):

@@ -188,7 +188,7 @@ def _enrol(
     is_up: bool,
 ) -> tuple[Made, Passphrase | None, dict[str, str]] | None:
     """Creates the home. Returns it with its passphrase and more to report; None if pending."""
-    from hive.federation.invites import ORG, OrgInvite, read_token
+    from hive.federation.invites import ORG, OrgInvite, checkpoint_of, read_token
     from hive.node import placement
     from hive.node.home import first_settings
 
@@ -205,7 +205,9 @@ def _enrol(
         region = node.region or next(iter(offer.regions), "local")
         place = NodePlace(region, node.zone or placement.ZONE, node.cell or placement.CELL)
         passphrase = ask_passphrase()
-        attempt = OrgJoin(session.home, offer, settings, place, passphrase, node.custody)
+        attempt = OrgJoin(
+            session.home, offer, settings, place, passphrase, node.custody, checkpoint_of(text)
+        )
         if (answer := _await_approval(session, offer, attempt, no_wait=node.no_wait)) is None:
             return None
         more = {"state": answer.state, "fingerprint": attempt.fingerprint}

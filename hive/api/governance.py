@@ -23,6 +23,9 @@ ANSWER_TIMEOUT_S: Final = 30
 """The log times out by itself. This covers an answer that a failing disk holds back."""
 KEY_WAIT_S: Final = 10
 POLL_S: Final = 0.01
+ARCHIVE_HINT: Final = (
+    "use a voter or an archive, or set `governance_archive = true` here and restart the node"
+)
 
 
 async def decide(node: Node, command: Command) -> int:
@@ -105,6 +108,11 @@ class PastView:
         self._past = self._look()
         self.hidden = self._past.hidden
         """Deltas that the query must treat as not yet written."""
+        if self._past.needs_archive:
+            call.warnings.append(
+                "a final answer for that time needs an archive, because this node lacks that "
+                f"part of the governance log: {ARCHIVE_HINT}"
+            )
 
     @property
     def final(self) -> bool:

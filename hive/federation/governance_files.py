@@ -23,7 +23,7 @@ from hive.trust.records import SEAL_BYTES_MAX, RootRecord
 from hive.trust.state import TrustState
 from hive.wire.codec import Array, Octets
 from hive.wire.ids import RecordId
-from hive.wire.schema import Record, record
+from hive.wire.schema import Record, label_of_untrusted, record
 
 CHARTER_TITLE: Final = "HIVE GOVERNANCE CHARTER"
 LOG_TITLE: Final = b"hive governance log 1"
@@ -92,6 +92,17 @@ class LogHeader(Record):
     count: Number
 
 
+@record("governance-segment-header", 1, bytes_max=SEAL_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class SegmentHeader(Record):
+    """Replaces `LogHeader` in a segment. The earlier voter changes precede the entries."""
+
+    roots: _Roots
+    first: Number
+    last: Number
+    milestone_count: Number
+
+
 def encode_line(value: Record) -> str:
     """One line of an exported log."""
     return base64.b64encode(value.to_body()).decode("ascii")
@@ -102,8 +113,15 @@ def read_lines(file: BinaryIO) -> Iterator[bytes]:
     return iter(lambda: file.readline(LINE_BYTES_MAX), b"")
 
 
+def _read_header(untrusted: bytes) -> SegmentHeader:
+    if label_of_untrusted(untrusted) == SegmentHeader.LABEL:
+        return SegmentHeader.from_body_untrusted(untrusted)
+    header = LogHeader.from_body_untrusted(untrusted)
+    return SegmentHeader(header.roots, 1, header.count, 0)
+
+
 def verify_log(untrusted_lines: Iterable[bytes], now_ms: int) -> ChainVerifier:
-    """Verifies an exported log against its own roots; the caller compares the federation.
+    """Verifies an exported log or segment against its roots; the caller compares the federation.
 
     Raises `MalformedFrame` or `ProtocolViolation`, naming the line.
     """
@@ -112,15 +130,21 @@ def verify_log(untrusted_lines: Iterable[bytes], now_ms: int) -> ChainVerifier:
         raise MalformedFrame("this is not an exported governance log", hint=_EXPORT_HINT)
     number, line = next(lines, (2, b""))
     try:
-        header = LogHeader.from_body_untrusted(base64.b64decode(line, validate=True))
+        header = _read_header(base64.b64decode(line, validate=True))
         verifier = ChainVerifier(read_envelopes(header.roots, now_ms).state)
-        for number, line in lines:  # noqa: B007 (the errors below name it)
-            verifier.add(Certified.from_body_untrusted(base64.b64decode(line, validate=True)))
+        for position, (number, line) in enumerate(lines):  # noqa: B007 (the errors name it)
+            certified = Certified.from_body_untrusted(base64.b64decode(line, validate=True))
+            if position < header.milestone_count:
+                verifier.add_voters(certified)
+                continue
+            if position == header.milestone_count and header.first > 1:
+                verifier.start_at(certified.entry)
+            verifier.add(certified)
     except (binascii.Error, MalformedFrame) as error:
         raise MalformedFrame(f"line {number} is damaged: {error}", hint=_EXPORT_HINT) from None
     except ProtocolViolation as error:
         raise ProtocolViolation(f"line {number}: {error}", hint="do not trust this log") from None
-    if not verifier.index or verifier.index != header.count:
-        found = f"{verifier.index} of {header.count} entries"
+    if not verifier.index or (verifier.first, verifier.index) != (header.first, header.last):
+        found = f"{verifier.index - verifier.first + 1} of {header.last - header.first + 1} entries"
         raise MalformedFrame(f"the file is incomplete: it has {found}", hint=_EXPORT_HINT)
     return verifier

@@ -12,6 +12,7 @@ from typing import Annotated, Final
 
 from hive.errors import MalformedFrame
 from hive.federation.cards import Card
+from hive.trust.armour import unarmour
 from hive.trust.capability import (
     CAPABILITY_COUNT_MAX,
     NAME_BYTES_MAX,
@@ -19,7 +20,14 @@ from hive.trust.capability import (
     REGION_COUNT_MAX,
 )
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
-from hive.trust.invite import ADDRESS_COUNT_MAX, ANSWER_BYTES_MAX, SECRET_BYTES, invite_id
+from hive.trust.invite import (
+    ADDRESS_COUNT_MAX,
+    ANSWER_BYTES_MAX,
+    INVITE,
+    SECRET_BYTES,
+    invite_id,
+    split_checkpoint,
+)
 from hive.trust.keys import SIGNATURE_BYTES
 from hive.trust.records import RECORD_BYTES_MAX
 from hive.wire.codec import Array, Integer, Octets, Text
@@ -43,6 +51,17 @@ def write_token(kind: str, body: bytes) -> str:
 
 def read_token(untrusted: str) -> tuple[str, bytes]:
     """The kind and body; both are empty for any other text. Line wrapping is tolerated."""
+    kind, body = _read_line(untrusted)
+    return kind, split_checkpoint(body)[0]
+
+
+def checkpoint_of(untrusted: str) -> bytes:
+    """The governance checkpoint in an invite of any form; empty if it has none."""
+    kind, body = _read_line(untrusted)
+    return split_checkpoint(body if kind else unarmour(INVITE, untrusted.encode()))[1]
+
+
+def _read_line(untrusted: str) -> tuple[str, bytes]:
     found = _TOKEN.match(untrusted.removeprefix("\ufeff"))
     if found is None:
         return "", b""

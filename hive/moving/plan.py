@@ -21,7 +21,7 @@ from hive.trust.capability import (
     RECALL,
     covers_namespace,
 )
-from hive.trust.invite import INVITE, Invite
+from hive.trust.invite import INVITE, Invite, split_checkpoint
 from hive.trust.issuing import names_of
 
 _AGENT_ACTIONS: Final = ALL_ACTIONS & ~ISSUE_AGENT
@@ -50,7 +50,7 @@ class Offer:
             rights = tuple((name, ALL_ACTIONS) for name in org.namespaces)
             shared = (COMMONS, *org.shared)
             return cls(org.federation.hex(), org.name, "", org.addresses, rights, shared, True)
-        body = body if kind == WRITER else unarmour(INVITE, untrusted.encode())
+        body = body if kind == WRITER else split_checkpoint(unarmour(INVITE, untrusted.encode()))[0]
         node = Invite.from_body_untrusted(body)
         rights = tuple((x.prefix, x.actions) for x in node.capabilities if x.actions & ISSUE_AGENT)
         if node.kind != "node" or not rights:

@@ -131,6 +131,9 @@ class NodeConfig:
     search_memory_mib_max: int = 4_096
     """The estimated memory in MiB at which the embedded search index stops growing. Searches then
     fail with an error, while writes go on."""
+    governance_archive: bool = False
+    """Keep the whole governance log, and fetch what is missing. Voters and nodes with a
+    `postgres_url` always do; the others prune it after `hive upgrade`."""
     postgres_url: str = dataclasses.field(default="", repr=False)
     """`postgresql://USER@HOST/DATABASE` of this node's second durable copy and search index; empty
     for none. Needs the `[postgres]` extra and a server in the node's region."""

@@ -5,6 +5,7 @@ The node gets only the issuer key. Root and organisation keys stay in the founde
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -32,6 +33,7 @@ from hive.node.home import (
     settle,
 )
 from hive.node.placement import CELL, ZONE, require_place, require_region
+from hive.protocol.ports import PutMeta
 from hive.trust.capability import without_assertions
 from hive.trust.envelope import Signed
 from hive.trust.issuing import NodePlace, issue_agent, issue_node
@@ -96,6 +98,7 @@ def settle_first_node(
     issuer: Signed[IssuerRecord],
     settings: NodeConfig,
     place: NodePlace,
+    meta: Sequence[PutMeta] = (),
 ) -> Made:
     """Completes a home whose keyring holds the issuer key. It can be repeated after a crash."""
     org = next(org for org in newest(founded.orgs) if org.record.inception == issuer.record.org)
@@ -104,7 +107,7 @@ def settle_first_node(
     federation = founded.state.federation.hex()
     settings = replace(settings, federation=federation, namespace=org.record.namespaces[0])
     records = dict.fromkeys((*founded.envelopes, issuer.to_bytes()))
-    settle(Home(path), settings, (*records, node.to_bytes(), agent.to_bytes()))
+    settle(Home(path), settings, (*records, node.to_bytes(), agent.to_bytes()), meta)
     return Made(
         path=path,
         federation=settings.federation,

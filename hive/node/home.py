@@ -361,9 +361,11 @@ def software_key(held: StoredKey) -> Ed25519Key:
     return held.key
 
 
-def settle(home: Home, settings: NodeConfig, records: tuple[bytes, ...]) -> None:
-    """Completes a home: stores its first records, then writes the settings file."""
+def settle(
+    home: Home, settings: NodeConfig, records: tuple[bytes, ...], meta: Sequence[PutMeta] = ()
+) -> None:
+    """Completes a home: stores its first records and `meta`, then writes the settings file."""
     with home.open_store(settings) as store:
         store.apply([PutRecord(parse_untrusted(each).id, each) for each in records])
-        store.apply([PutMeta(PLACE_META, home.place())])
+        store.apply([PutMeta(PLACE_META, home.place()), *meta])
     config.write(home.config_file, settings)

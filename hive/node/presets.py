@@ -5,6 +5,7 @@ from __future__ import annotations
 from hive.node.config import MIB, NodeConfig
 from hive.node.network.links import LinkConfig
 from hive.protocol.config import PeerConfig
+from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.dissemination.config import DisseminationConfig
 from hive.protocol.limits.quota import QuotaConfig
@@ -20,8 +21,13 @@ from hive.transport.stream_config import StreamConfig
 def peer_config(settings: NodeConfig) -> PeerConfig:
     interest = settings.interest or ("",)
     expiry = ExpiryConfig(cut_off_keep_ms=settings.cut_off_keep_s * 1_000)
+    # A restore from Postgres verifies the log from its first entry.
+    governance = GovernanceConfig(
+        is_archive=settings.governance_archive or bool(settings.postgres_url)
+    )
     if settings.network == "lan":
         return PeerConfig(
+            governance=governance,
             budget=BudgetConfig.for_lan(),
             quota=quota_config(settings),
             interest=interest,
@@ -29,6 +35,7 @@ def peer_config(settings: NodeConfig) -> PeerConfig:
             expiry=expiry,
         )
     return PeerConfig(
+        governance=governance,
         interest=interest,
         strict_interest=settings.strict_interest,
         expiry=expiry,

@@ -25,7 +25,7 @@ from hive.trust.records import HOUR_MS, RECORD_BYTES_MAX
 from hive.trust.secrets_at_rest import NONCE_BYTES, open_secret, seal_secret
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES, Digest, digest
-from hive.wire.schema import Many, Record, record
+from hive.wire.schema import Many, Record, label_of_untrusted, record
 
 INVITE: Final = "HIVE INVITE"
 SECRET_BYTES: Final = 32
@@ -68,6 +68,28 @@ class Invite(Record):
     def id(self) -> Digest:
         """What messages and ledgers name the invite by; tells nothing about its secret."""
         return invite_id(self.secret)
+
+
+@record("checkpoint-invite", 1, bytes_max=2 * RECORD_BYTES_MAX + 512)
+@dataclass(frozen=True, slots=True)
+class CheckpointInvite(Record):
+    """A node's or organisation's invite, with the governance checkpoint to start from."""
+
+    invite: Annotated[bytes, Octets(1, 2 * RECORD_BYTES_MAX)]
+    checkpoint: Annotated[bytes, Octets(1, 256)]
+
+
+def with_checkpoint(body: bytes, checkpoint: bytes) -> bytes:
+    """An invite's body with a checkpoint; unchanged if there is none."""
+    return CheckpointInvite(body, checkpoint).to_body() if checkpoint else body
+
+
+def split_checkpoint(untrusted: bytes) -> tuple[bytes, bytes]:
+    """Reverses `with_checkpoint`. Raises `MalformedFrame`."""
+    if label_of_untrusted(untrusted) != CheckpointInvite.LABEL:
+        return untrusted, b""
+    both = CheckpointInvite.from_body_untrusted(untrusted)
+    return both.invite, both.checkpoint
 
 
 @record("enrolment", 1, bytes_max=RECORD_BYTES_MAX)
@@ -116,7 +138,7 @@ def write_invite(invite: Invite) -> bytes:
 
 def read_invite(untrusted: bytes, now_ms: int) -> Invite:
     """The invite again; `MalformedFrame` where it is damaged, `StateError` where it is over."""
-    invite = Invite.from_body_untrusted(unarmour(INVITE, untrusted))
+    invite = Invite.from_body_untrusted(split_checkpoint(unarmour(INVITE, untrusted))[0])
     if not 0 < invite.not_after_ms - invite.not_before_ms <= INVITE_LIFE_MS_MAX:
         raise MalformedFrame("the invite's lifetime exceeds 24 hours", hint="ask for a new one")
     require_unexpired(invite.not_after_ms, now_ms)

@@ -11,7 +11,9 @@ from hive.memory.authoring import Pen
 from hive.memory.reads import Read
 from hive.protocol import events as ev
 from hive.protocol.aggregates.messages import Charge
+from hive.protocol.consensus.anchors import Anchor
 from hive.protocol.consensus.application import Done, Outcome
+from hive.protocol.consensus.roots.table import Branch
 from hive.protocol.consensus.voter import VoterRole
 from hive.protocol.core import Effects
 from hive.protocol.peer import Peer
@@ -128,3 +130,14 @@ class ClockStopsInSuspend(Wrapped):
         gap_us, self._seen_us = now.monotonic_us - self._seen_us, now.monotonic_us
         self._lost_us += gap_us if gap_us > 5 * SECOND_US else 0
         return super().handle(event, Now(MonotonicUs(self._seen_us - self._lost_us), now.wall_us))
+
+
+def omits_heads(peer: Peer, node: Node, world: World) -> Machine:
+    """Leaves other writers' heads out of each branch, as a peer could if roots were not checked."""
+    put = peer.governance.anchoring.branches.put
+
+    def put_fewer(branch: Branch, anchors: tuple[Anchor, ...]) -> None:
+        put(branch, tuple(x for x in anchors if x.head.writer_record == peer.core.own.record))
+
+    _override(peer, "governance.anchoring.branches.put", put_fewer)
+    return peer

@@ -361,6 +361,12 @@ _GOVERNANCE: Final = (
         pruned_percent=100,
         operations=0,
     ),
+    _governed(
+        "omits heads from a branch",
+        "P10",
+        defects.omits_heads,
+        pruned_percent=100,
+    ),
     _spending("answers before the charge commits", defects.answers_before_charging),
     _spending("accepts a voucher twice", returning(False, "aggregates.budgets.is_used")),
     _reading("answers before the read is recorded", defects.answers_before_recording),

@@ -121,3 +121,25 @@ def test_the_anchors_of_idle_agents_still_count_after_a_restart(laptop, monkeypa
         with connect(laptop.home) as hive:
             eventually(lambda: hive.call("list", as_of=as_of)["final"])
             assert hive.call("status")["replication"][0]["at_risk"] == 1
+
+
+def test_a_segment_verifies_offline_only_with_the_voters_that_lead_to_it(laptop, tmp_path):
+    laptop.ask("governance", "enable")
+    for _ in range(4):
+        laptop.ask("governance", "probe")
+    file, auditor = tmp_path / "segment", Laptop(tmp_path / "no home")
+    export = "governance", "log", "-o", str(file)
+    assert "no segment" in laptop.type(*export, "--first", "4", "--last", "3").stderr
+    assert laptop.ask(*export, "--first", "3", "--last", "5")["entries"] == 3
+    report = auditor.ask("governance", "verify", str(file))
+    assert (report["first"], report["entries"]) == (3, 3)
+    title, header, charter, *entries = file.read_bytes().splitlines()
+    unsigned = replace(Certified.from_body_untrusted(base64.b64decode(charter)), certificate=())
+    for content, reason in (
+        ([base64.b64encode(unsigned.to_body()), *entries], "root signatures"),
+        (entries, "not the next voter change"),
+        ([charter, *entries[1:]], "incomplete"),
+        ([charter, entries[0], entries[2]], "does not follow"),
+    ):
+        file.write_bytes(b"\n".join([title, header, *content]))
+        assert reason in auditor.type("governance", "verify", str(file)).stderr

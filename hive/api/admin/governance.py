@@ -4,17 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import Annotated, Final, Literal, TypedDict
+from typing import Annotated, Final, Literal, NotRequired, TypedDict
 
 import trio
 
 from hive.api.call import Call
 from hive.api.charters import draft_charter, find_voter, org_names
-from hive.api.governance import POLL_S, decide, propose, read_index
+from hive.api.governance import ARCHIVE_HINT, POLL_S, decide, propose, read_index
 from hive.api.operation import operation
 from hive.api.schema import Range
 from hive.errors import ConfigError, QuorumNotMet, StateError
-from hive.federation.governance_files import CharterFile, LogHeader, encode_line, roots_of
+from hive.federation.governance_files import (
+    CharterFile,
+    LogHeader,
+    SegmentHeader,
+    encode_line,
+    roots_of,
+)
 from hive.node import signing
 from hive.node.labels import NodeLabels
 from hive.protocol.consensus.application import Probe
@@ -57,6 +63,8 @@ class GovernanceStatus(TypedDict):
     nodes: int
     frontier_ms: int
     protocol: int
+    first: Annotated[int, "The oldest entry from which this node holds all later ones."]
+    archive: Annotated[bool, "Whether this node keeps the whole log."]
     warnings: list[str]
 
 
@@ -85,10 +93,11 @@ class LogPage(TypedDict):
     """Entries, newest first."""
 
     entries: list[EntryView]
+    warnings: NotRequired[list[str]]
 
 
 class ExportPage(TypedDict):
-    """Lines of an exported log that has `count` entries."""
+    """Lines of an exported log that ends at entry `count`."""
 
     header: str
     count: int
@@ -139,6 +148,8 @@ async def governance_status(call: Call) -> GovernanceStatus:
         "nodes": len(governance.members()),
         "frontier_ms": log.frontier_ms,
         "protocol": log.protocol,
+        "first": log.first,
+        "archive": log.keeps_history,
         "warnings": governance.warnings(),
     }
 
@@ -174,7 +185,13 @@ async def governance_log(
         if certified := governance.entry(index):
             entries.append(_entry_view(certified, names, orgs))
         await trio.lowlevel.checkpoint()
+    if len(entries) < min(count, last) and not log.keeps_history:
+        call.warnings.append(f"{_pruned(log.first)}: {ARCHIVE_HINT}")
     return {"entries": entries}
+
+
+def _pruned(first: int) -> str:
+    return f"the entries before {first} need an archive, because this node prunes the log"
 
 
 def _entry_view(
@@ -203,17 +220,36 @@ def _entry_view(
 
 
 @operation(read_only=True)
-async def governance_export(call: Call, after: Annotated[int, Range(0, 2**62)] = 0) -> ExportPage:
+async def governance_export(
+    call: Call,
+    after: Annotated[int, Range(0, 2**62)] = 0,
+    first: Annotated[int, Range(1, 2**62), "The first entry of a segment."] = 1,
+    last: Annotated[int, Range(0, 2**62), "The last entry of a segment; 0 for the newest."] = 0,
+) -> ExportPage:
     """Export one page of the governance log with its certificates."""
     governance, log = call.node.governance, call.node.governance.status()
     if not governance.is_enabled:
         raise StateError("governance is not enabled", hint="run `hive governance enable`")
-    if not log.index or not log.has_first_entry:
+    if first < log.first and not log.keeps_history:
+        raise StateError(
+            _pruned(log.first), hint=f"export with `--first {log.first}`, or {ARCHIVE_HINT}"
+        )
+    if not log.index or first < log.first:
         raise StateError("this node is still fetching the log", hint="try again later")
+    last = last or log.index
+    if not first <= last <= log.index:
+        raise ConfigError(
+            f"the log has no segment from entry {first} to entry {last}",
+            hint=f"choose entries from {log.first} to {log.index}, the lower one first",
+        )
+    roots, milestones = roots_of(call.node.trust), governance.milestones(first)
+    segment = SegmentHeader(roots, first, last, len(milestones))
+    header = (LogHeader(roots, last),) if first == 1 else (segment, *milestones)
+    page = governance.page(range(max(after + 1, first), last + 1))
     return {
-        "header": encode_line(LogHeader(roots_of(call.node.trust), log.index)),
-        "count": log.index,
-        "lines": [encode_line(each) for each in governance.page(range(after + 1, log.index + 1))],
+        "header": "\n".join(map(encode_line, header)),
+        "count": last,
+        "lines": [encode_line(each) for each in page],
     }
 
 

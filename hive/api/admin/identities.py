@@ -31,10 +31,10 @@ from hive.node.node import Node
 from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.node.views import View
 from hive.protocol.recovery.head_collection import CollectedHeads
-from hive.trust.armour import unarmour
+from hive.trust.armour import armour, unarmour
 from hive.trust.capability import CAPABILITY_COUNT_MAX, ISSUE_AGENT, without_assertions
 from hive.trust.envelope import Signed, parse_untrusted
-from hive.trust.invite import INVITE
+from hive.trust.invite import INVITE, with_checkpoint
 from hive.trust.issuing import NodePlace
 from hive.trust.keys import PublicKey
 from hive.trust.links import commitment_of
@@ -88,8 +88,9 @@ async def invite(
         hours=hours,
     )
     node.store.apply([ledger])
-    if writer:
-        text = write_token(WRITER, unarmour(INVITE, text.encode()))
+    if kind == "node":
+        body = with_checkpoint(unarmour(INVITE, text.encode()), node.governance.checkpoint())
+        text = write_token(WRITER, body) if writer else armour(INVITE, body).decode("ascii")
     addresses = list(node.addresses.invite_addresses)
     return {
         "invite": text,

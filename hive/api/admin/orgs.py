@@ -52,7 +52,7 @@ from hive.node.placement import CELL, ZONE, require_place
 from hive.node.views import View
 from hive.trust.capability import REGION_COUNT_MAX
 from hive.trust.departures import departures
-from hive.trust.invite import SECRET_BYTES
+from hive.trust.invite import SECRET_BYTES, with_checkpoint
 from hive.trust.issuing import NODE_QUOTA, NodePlace
 
 GOSSIP_WAIT_S: Final = 10
@@ -105,7 +105,7 @@ async def org_invite(
     )
     await ledger.invite(invite)
     return {
-        "invite": write_token(ORG, invite.to_body()),
+        "invite": write_token(ORG, with_checkpoint(invite.to_body(), node.governance.checkpoint())),
         "name": name,
         "kind": ORG,
         "hours": hours,

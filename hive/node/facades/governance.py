@@ -12,6 +12,7 @@ from hive.node import clocks
 from hive.node.runtime.driver import Driver
 from hive.protocol.consensus.entries import Certified, Voter
 from hive.protocol.consensus.finality import Past
+from hive.protocol.consensus.history.checkpoint import TrustedCheckpoint
 from hive.protocol.consensus.members import Member
 from hive.protocol.consensus.quorum import Configuration
 from hive.protocol.consensus.reconfiguration import Target
@@ -45,6 +46,9 @@ class LogStatus:
     is_changing: bool
     is_catching_up: bool
     has_first_entry: bool
+    first: int = 1
+    """The oldest entry from which this node holds all later ones."""
+    keeps_history: bool = True
 
 
 class Governance:
@@ -79,6 +83,8 @@ class Governance:
             is_changing=log.reconfiguration.next_step(ledger.voters) is not None,
             is_catching_up=log.is_catching_up,
             has_first_entry=ledger.position.first <= 1,
+            first=ledger.position.first,
+            keeps_history=log.pruner.keeps_history,
         )
 
     def warnings(self) -> list[str]:
@@ -137,6 +143,16 @@ class Governance:
 
     def entry(self, index: int) -> Certified | None:
         return self._log.entry(index)
+
+    def checkpoint(self) -> bytes:
+        """The checkpoint for an invite; empty until the log is upgraded and has one."""
+        trusted = TrustedCheckpoint.of(self._log.ledger)
+        return trusted.to_body() if trusted else b""
+
+    def milestones(self, before: int) -> list[Certified]:
+        """The entries below an index that change the voters."""
+        ledger = self._log.ledger
+        return [ledger.load(each) for each in ledger.position.milestones if each < before]
 
     def page(self, indexes: Iterable[int]) -> tuple[Certified, ...]:
         """The first of these entries, as many as fit into one frame."""

@@ -22,7 +22,7 @@ from hive.custody.keyfile import read_private, write_private
 from hive.custody.passphrase import Passphrase
 from hive.errors import ConfigError, MalformedFrame, NotPermitted, StateError, TransportError
 from hive.federation.file import remedy_of
-from hive.federation.invites import ORG, WRITER, read_token
+from hive.federation.invites import ORG, WRITER, checkpoint_of, read_token
 from hive.node import clocks
 from hive.node.config import proxy_before_home
 from hive.node.home import (
@@ -41,6 +41,7 @@ from hive.node.home import (
 from hive.node.issuer.client import exchange, proxy_hint
 from hive.node.issuer.messages import EnrolmentLetter, EnrolmentReply
 from hive.node.placement import CELL, ZONE, require_place
+from hive.protocol.consensus.history.checkpoint import start_from
 from hive.protocol.policy.vouching import ENFORCES_POLICIES, READS_NEW_FORMATS
 from hive.transport.proxy import Proxy
 from hive.trust.armour import armour
@@ -92,7 +93,7 @@ def join(
     issues its first agent. `proxy` is used for the request and saved as the node's setting.
     """
     invite = read_node_invite(invite_text)
-    name = invite.name or name
+    name, meta = invite.name or name, start_from(checkpoint_of(invite_text))
     if read_token(invite_text)[0] == WRITER:
         agent_name = agent_name or re.sub("[./]", "-", name[:51]) + "-agent"
     _require_fitting(invite, name, NodePlace(region, zone, cell), agent_name)
@@ -116,7 +117,7 @@ def join(
         prefixes = tuple(dict.fromkeys(each.prefix for each in agent.record.capabilities))
     settings = replace(settings, federation=federation.hex(), namespace=next(iter(prefixes), ""))
     write_private(home.leaf, leaf)
-    settle(home, settings, records)
+    settle(home, settings, records, meta)
     (path / LETTER_FILE).unlink()
     return Made(
         path=path,

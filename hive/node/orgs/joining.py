@@ -29,6 +29,7 @@ from hive.node.issuer.enrolment import ask_inviter, joining_keyring
 from hive.node.orgs.ledger import now_ms
 from hive.node.orgs.messages import TO_INVITER, TO_JOINER, JoinMessage
 from hive.node.placement import require_place, require_region
+from hive.protocol.consensus.history.checkpoint import start_from
 from hive.trust.invite import open_message, require_unexpired, seal_message
 from hive.trust.issuing import NodePlace
 from hive.trust.sealing import NONCE_BYTES
@@ -50,7 +51,9 @@ class OrgJoin:
         place: NodePlace,
         passphrase: Passphrase | None = None,
         custody: str = "",
+        checkpoint: bytes = b"",
     ) -> None:
+        self._meta = start_from(checkpoint)
         require_org(invite.name, invite.namespaces, invite.assertions)
         require_place(place)
         require_region(place.region, invite.regions)
@@ -122,5 +125,5 @@ class OrgJoin:
         self._keyring.ensure(AGENT_PREFIX + self._settings.agent, custody)
         issuer = issuer_for(founded, self._keyring, now_ms())
         return settle_first_node(
-            self._path, self._keyring, founded, issuer, self._settings, self._place
+            self._path, self._keyring, founded, issuer, self._settings, self._place, self._meta
         )

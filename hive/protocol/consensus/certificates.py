@@ -52,13 +52,30 @@ def _verify_first(certified: Certified, governing: Entry | None, trust: TrustSta
 
 
 class ChainVerifier:
-    """Verifies a log entry by entry from its start."""
+    """Verifies a log entry by entry, from its start or from the start of a segment."""
 
     def __init__(self, trust: TrustState) -> None:
         self.trust = trust
         self._governing: Entry | None = None
         self.index = 0
         self.head: bytes = trust.federation
+        self.first, self.previous = 1, self.head
+        """The first entry that was added, and the hash of the entry before it."""
+
+    def add_voters(self, certified: Certified) -> None:
+        """Verifies a voter change from before a segment. Raises `ProtocolViolation`."""
+        entry = certified.entry
+        if not entry.voters or (self._governing and entry.index <= self._governing.index):
+            raise ProtocolViolation(f"entry {entry.index} is not the next voter change")
+        verify_certificate(certified, self._governing, self.trust)
+        self._governing = entry
+
+    def start_at(self, entry: Entry) -> None:
+        """Expects the first entry of a segment next. Raises `ProtocolViolation`."""
+        if self._governing is None or self._governing.index >= entry.index:
+            raise ProtocolViolation(f"the voter changes do not lead to entry {entry.index}")
+        self.first, self.index = entry.index, entry.index - 1
+        self.head = self.previous = entry.previous
 
     def add(self, certified: Certified) -> None:
         """Raises `ProtocolViolation` unless this is the certified next entry."""

@@ -54,3 +54,8 @@ class TrustedCheckpoint(Record):
         is_continued = checkpoint.index > self.index or checkpoint.hash == self.hash
         if not is_continued or not earlier or earlier[-1].hash != self.voters_hash:
             raise ProtocolViolation("the snapshot does not continue the invite's checkpoint")
+
+
+def start_from(untrusted: bytes) -> list[PutMeta]:
+    """The write for an invite's checkpoint, if it has one. Raises `MalformedFrame`."""
+    return [TrustedCheckpoint.from_body_untrusted(untrusted).to_write()] if untrusted else []
