@@ -133,11 +133,12 @@ class ClockStopsInSuspend(Wrapped):
 
 
 def omits_heads(peer: Peer, node: Node, world: World) -> Machine:
-    """Leaves other writers' heads out of each branch, as a peer could if roots were not checked."""
-    put = peer.governance.anchoring.branches.put
+    """Leaves other writers' heads out when it reads a branch."""
+    correct = peer.governance.anchoring.branches.anchors
 
-    def put_fewer(branch: Branch, anchors: tuple[Anchor, ...]) -> None:
-        put(branch, tuple(x for x in anchors if x.head.writer_record == peer.core.own.record))
+    def anchors(branch: Branch) -> tuple[Anchor, ...] | None:
+        found = correct(branch)
+        return found and tuple(x for x in found if x.head.writer_record == peer.core.own.record)
 
-    _override(peer, "governance.anchoring.branches.put", put_fewer)
+    _override(peer, "governance.anchoring.branches.anchors", anchors)
     return peer

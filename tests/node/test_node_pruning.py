@@ -21,8 +21,8 @@ def test_a_newcomer_starts_from_a_checkpoint_and_says_when_it_needs_an_archive(
             return client.call(operation, **arguments)
 
     def texts(home, at_ms):
-        found = call(home, "search", prefix="commons", as_of=at_ms)
-        return found["final"] and [each["text"] for each in found["memories"]]
+        found = call(home, "search", text="otter", prefix="commons", as_of=at_ms)
+        return found["final"] and [each["text"] for each in found["hits"]]
 
     monkeypatch.chdir(tmp_path)
     done(f"init --home voter --listen {free_addresses(1)[0]}")
@@ -31,10 +31,10 @@ def test_a_newcomer_starts_from_a_checkpoint_and_says_when_it_needs_an_archive(
         done("governance enable --home voter")
         assert not checkpoint_of(call("voter", "invite", kind="node", name="early")["invite"])
         done("upgrade --yes --home voter")
-        done("remember 'an otter' --namespace commons --home voter")
+        done("remember otter --namespace commons --home voter")
         old_ms = clocks.read().wall_us // 1_000
         with connect(tmp_path / "voter", opens_store=False) as client:
-            eventually(lambda: texts("voter", old_ms) == ["an otter"])
+            eventually(lambda: texts("voter", old_ms) == ["otter"])
             while client.call("governance_probe")["index"] < 260:
                 pass
         invite = call("voter", "invite", kind="node", name="newcomer")["invite"]
@@ -47,10 +47,10 @@ def test_a_newcomer_starts_from_a_checkpoint_and_says_when_it_needs_an_archive(
         status = call("newcomer", "governance_status")
         assert (status["first"], status["archive"]) == (checkpoint.index, False)
         new_ms = clocks.read().wall_us // 1_000
-        old = call("newcomer", "search", prefix="commons", as_of=old_ms)
+        old = call("newcomer", "search", text="otter", prefix="commons", as_of=old_ms)
         assert not old["final"]
         assert any("needs an archive" in each for each in old["warnings"])
-        eventually(lambda: texts("newcomer", new_ms) == ["an otter"])
+        eventually(lambda: texts("newcomer", new_ms) == ["otter"])
 
         with pytest.raises(StateError, match="need an archive"):
             call("newcomer", "governance_export")
@@ -64,7 +64,7 @@ def test_a_newcomer_starts_from_a_checkpoint_and_says_when_it_needs_an_archive(
         with (tmp_path / "newcomer" / "config.toml").open("a") as settings:
             settings.write("governance_archive = true\n")
         done("up --detach --home newcomer")
-        eventually(lambda: texts("newcomer", old_ms) == ["an otter"])
+        eventually(lambda: texts("newcomer", old_ms) == ["otter"])
         assert call("newcomer", "governance_status")["first"] == 1
     finally:
         typed("down --home newcomer")

@@ -59,8 +59,9 @@ class ChainVerifier:
         self._governing: Entry | None = None
         self.index = 0
         self.head: bytes = trust.federation
-        self.first, self.previous = 1, self.head
-        """The first entry that was added, and the hash of the entry before it."""
+        self.previous: bytes = trust.federation
+        """The hash of the entry before `first`."""
+        self.first = 1
 
     def add_voters(self, certified: Certified) -> None:
         """Verifies a voter change from before a segment. Raises `ProtocolViolation`."""
