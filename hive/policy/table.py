@@ -150,6 +150,7 @@ class PolicyTable:
         "_by_namespace",
         "_by_prefix",
         "approved",
+        "are_cuts_applied",
         "audited",
         "cuts",
         "has_log",
@@ -168,6 +169,7 @@ class PolicyTable:
         has_log: Callable[[], bool] = bool,
         is_syncing: Callable[[], bool] = bool,
         is_incomplete: Callable[[], bool] = bool,
+        are_cuts_applied: Callable[[str], bool] = lambda namespace: True,
     ) -> None:
         self.revision = 0
         self.protocol = EXTENSIONS
@@ -175,6 +177,8 @@ class PolicyTable:
         self.approved: dict[bytes, None] = {}
         """The `WriteRef.approval_key` of every approved write."""
         self.cuts = Cuts()
+        self.are_cuts_applied = are_cuts_applied
+        """Whether the cuts can no longer hold or release a stored delta of a namespace."""
         self.has_log = has_log
         """Whether this node knows that the governance log is enabled."""
         self.is_syncing = is_syncing

@@ -95,7 +95,7 @@ class Assembly:
             known,
             wants_stream=lambda contact: self.replication.wants_stream(contact),
         )
-        self.cut_check = CutCheck(self.core.policies, lambda *log: self.cut_proofs.coverage(*log))
+        self.cut_check = CutCheck(self.core.access, lambda *log: self.cut_proofs.coverage(*log))
         self.view = _make_view(self.core, config, ports, self.cut_check)
         self.ingress = IngressPipeline(
             Ingress(self.view, steps), config.waiting, self.core.tokens.fresh
@@ -166,6 +166,7 @@ class Assembly:
             has_log=lambda: self.governance.log.is_enabled,
             is_syncing=lambda: self.governance.log.is_catching_up,
             is_incomplete=lambda: self.policy.is_incomplete(),
+            are_cuts_applied=lambda namespace: self.cut_review.is_settled(namespace),
         )
         return Core(
             federation=federation,
@@ -300,8 +301,7 @@ class Assembly:
         self.cut_proofs: CutProofs = CutProofs(
             self.core.pending, pages, anchoring.branches, self.policy.cuts.branches_of
         )
-        self.cut_review = CutReview(self.dispatcher, self.cut_check, pages)
-        anchoring.finality.is_settled = self.cut_review.is_settled
+        self.cut_review: CutReview = CutReview(self.dispatcher, self.cut_check, pages)
 
 
 def _make_view(core: Core, config: PeerConfig, ports: PeerPorts, cuts: CutCheck) -> View:

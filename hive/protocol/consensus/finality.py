@@ -66,8 +66,6 @@ class Finality:
         self._names: dict[tuple[bytes, ...], str] = {}
         self._named: dict[str, None] = {}
         self._named_row = -1
-        self.is_settled: Callable[[str], bool] = lambda namespace: True
-        """Whether the policy cuts can no longer change what a namespace contains here."""
         self.wanted: dict[RecordId, None] = {}
         """Trust records whose absence kept an answer from being final."""
 
@@ -84,7 +82,7 @@ class Finality:
         names = {n: None for n in held.values() if covers_namespace(prefix, n) and may_read(n)}
         is_final = self._holds_revocations() and self._holds_bodies(names, at_ms)
         is_final &= all(map(index.covers, (*names, *core.access.holders.prefixes(core.own.org))))
-        is_final &= all(map(self.is_settled, names))
+        is_final &= all(map(core.policies.are_cuts_applied, names))
         names = dict.fromkeys(filter(index.covers, names))
         hidden: list[DeltaId] = []
         heads = {blinded(head.chain): head for name in names for head in core.reader.heads(name)}

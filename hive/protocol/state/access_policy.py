@@ -11,7 +11,7 @@ from collections.abc import Callable
 from hive.memory.authority import is_for_departed
 from hive.memory.delta import Delta, Header
 from hive.memory.namespaces import COMMONS
-from hive.policy.decisions import ALLOW, DENY, Decision
+from hive.policy.decisions import ALLOW, DENY, Decision, decide
 from hive.policy.regions import admits
 from hive.policy.table import PolicyTable
 from hive.protocol import refusals
@@ -185,6 +185,18 @@ class AccessPolicy:
             if self.policies.is_approved(header.chain, header.kind, header.commitment, org):
                 return org
         return None
+
+    def versions_refusing(
+        self, agent: Chain, kind: int, namespace: str, region: str, at_ms: int, after_epoch: int
+    ) -> list[int]:
+        """The epochs of the later policy versions that deny a write or want it approved."""
+        request = access.write_request(agent, kind, namespace, region, at_ms)
+        return [
+            each.epoch
+            for each in self.policies.of(namespace).versions
+            if each.epoch > after_epoch and each.write_rules is not None
+            if decide(each.write_rules, request).effect != ALLOW
+        ]
 
     def regions_to_sign(self, namespace: str) -> tuple[str, ...]:
         """The regions that a new header of a namespace names."""

@@ -8,10 +8,8 @@ from typing import NamedTuple
 
 from hive.memory.delta import Header
 from hive.policy.cuts import Cut
-from hive.policy.decisions import ALLOW, decide
 from hive.policy.model import ACTION_NAMES
-from hive.policy.table import PolicyTable
-from hive.protocol.state.access import write_request
+from hive.protocol.state.access_policy import AccessPolicy
 from hive.trust.chain import Chain
 from hive.wire.ids import DeltaId, Digest
 from hive.wire.version import NEW_FORMATS
@@ -28,7 +26,7 @@ class Coverage(NamedTuple):
 class CutCheck:
     """What ingress and `CutReview` share. `coverage` is `CutProofs.coverage`."""
 
-    policies: PolicyTable
+    access: AccessPolicy
     coverage: Callable[[Cut, str, Digest, tuple[int, DeltaId] | None], Coverage]
     unsettled: dict[str, None] = field(default_factory=dict)
     """The namespaces with held deltas that may yet prove to be within their cut."""
@@ -40,7 +38,7 @@ class CutCheck:
         return [cut for _, cut in self._later(header)]
 
     def _later(self, header: Header) -> list[tuple[int, Cut]]:
-        policies, found = self.policies, list[tuple[int, Cut]]()
+        policies, found = self.access.policies, list[tuple[int, Cut]]()
         if policies.protocol < NEW_FORMATS or header.kind not in ACTION_NAMES:
             return found
         for version in reversed(policies.of(header.namespace).versions):
@@ -57,13 +55,9 @@ class CutCheck:
         """The earliest cut of a later policy that denies this write or wants it approved."""
         if not (later := dict(self._later(header))):
             return None
-        request = write_request(agent, kind, header.namespace, region, at_ms)
-        refusing = [
-            later[each.epoch]
-            for each in self.policies.of(header.namespace).versions
-            if each.epoch in later and each.write_rules is not None
-            if decide(each.write_rules, request).effect != ALLOW
-        ]
+        write = agent, kind, header.namespace, region, at_ms
+        epochs = self.access.versions_refusing(*write, max(header.epochs, default=0))
+        refusing = [later[epoch] for epoch in epochs if epoch in later]
         return min(refusing, key=lambda cut: (not cut.closed_index, cut.closed_index), default=None)
 
     def note_held(self, namespace: str) -> None:

@@ -441,7 +441,7 @@ def a_delta_dated_before_the_policy_that_wants_it_approved(gate: Gate) -> bool:
     view, policies = gate.view, gate.view.access.policies
     policies.protocol = NEW_FORMATS
     policies.cuts.put(Cut((2,), closed_index=1))
-    view.cuts = CutCheck(policies, lambda *_: Coverage(0, False))
+    view.cuts = CutCheck(view.access, lambda *_: Coverage(0, False))
     return succeeds(gate, gate.pen().write())
 
 
