@@ -1,11 +1,14 @@
 """A real node joins an upgraded log from its invite's checkpoint, and later becomes an archive."""
 
+import json
+
 import pytest
 
 from hive.client.client import connect
 from hive.errors import StateError
 from hive.federation.invites import checkpoint_of
 from hive.node import clocks
+from hive.node.issuer.enrolment import read_node_invite
 from hive.protocol.consensus.history.checkpoint import TrustedCheckpoint
 from hive.testbed.loopback import free_addresses
 from tests.cli.shell import done, typed
@@ -37,7 +40,12 @@ def test_a_newcomer_starts_from_a_checkpoint_and_says_when_it_needs_an_archive(
             eventually(lambda: texts("voter", old_ms) == ["otter"])
             while client.call("governance_probe")["index"] < 260:
                 pass
-        invite = call("voter", "invite", kind="node", name="newcomer")["invite"]
+        invite = json.loads(done("invite newcomer --writer --json --home voter").stdout)["invite"]
+        plain = call("voter", "invite", kind="node", name="plain")["invite"]
+        assert (checkpoint_of(plain), read_node_invite(plain).name) == (
+            checkpoint_of(invite),
+            "plain",
+        )
         checkpoint = TrustedCheckpoint.from_body_untrusted(checkpoint_of(invite))
         (entry,) = call("voter", "governance_log", count=1, before=checkpoint.index + 1)["entries"]
         assert entry["hash"] == checkpoint.hash.hex()

@@ -89,8 +89,7 @@ class Anchoring(Application):
         """The latest closed time."""
         return max(self._closed_ms, self.roots.table.frontier_ms)
 
-    @property
-    def is_indexing(self) -> bool:
+    def reads_history(self) -> bool:
         """Whether the index of per-log anchors still needs entries that this node holds."""
         cursor, table = self.index.cursor, self.roots.table
         is_done = table.is_started and cursor.frontier_ms >= table.start_ms
@@ -179,7 +178,7 @@ class Anchoring(Application):
             held = self._core.access.holders.prefixes(self._core.own.org)
             self.index.cover((*held, *owned_prefixes(self._core.trust, self._core.own.record)))
         is_stale = self.index.cursor.rollbacks != self._log.ledger.position.rollbacks
-        has_more = (is_stale or self.is_indexing) and self.index.advance()
+        has_more = (is_stale or self.reads_history()) and self.index.advance()
         self.deadline = now.monotonic_us + MILLISECOND_US if has_more else self._due_us
         if not is_due or self._is_proposing or self._log.is_catching_up:
             return

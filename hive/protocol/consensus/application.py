@@ -124,6 +124,10 @@ class Application(ABC):
     def snapshot_installed(self) -> None:  # noqa: B027 (optional hook)
         """Called after `restore` if the snapshot came from a peer, and so entries were skipped."""
 
+    def reads_history(self) -> bool:
+        """True while this application needs old entries, which delays pruning."""
+        return False
+
     def poll(self, now: Now) -> None:  # noqa: B027 (optional hook)
         """Runs after the state changed and when `deadline` is due. It may propose and read."""
 

@@ -87,7 +87,13 @@ class _UpgradedPosition(Record):
 class Ledger:
     """Verifies, stores and applies certified entries."""
 
-    def __init__(self, storage: Storage, trust: TrustState, formats: Formats | None = None) -> None:
+    def __init__(
+        self,
+        storage: Storage,
+        trust: TrustState,
+        formats: Formats | None = None,
+        on_abandon: Callable[[int, int], None] = lambda first, last: None,
+    ) -> None:
         self._storage, self._trust, self._formats = storage, trust, formats or Formats()
         self.applications: list[Application] = []
         self.by_kind: dict[str, Application] = {}
@@ -102,7 +108,7 @@ class Ledger:
         """Increases with every change."""
         self.is_recovering = False
         """True while `recover` applies entries that were already applied before the restart."""
-        self.on_abandon: Callable[[int, int], None] = lambda first, last: None
+        self._on_abandon = on_abandon
         """Called with a range of stored entries that a snapshot or a rollback leaves behind."""
 
     @property
@@ -227,7 +233,7 @@ class Ledger:
 
     def roll_back(self) -> None:
         """Discards this node's log, which a reset abandoned, so that the right one is fetched."""
-        self.on_abandon(self.position.first, self.index)
+        self._on_abandon(self.position.first, self.index)
         self._restore(Snapshot())
         self.last = self.governing = None
         self._move(Position(charter=self.position.charter, rollbacks=self.position.rollbacks + 1))
@@ -334,7 +340,7 @@ class Ledger:
             raise ProtocolViolation("the snapshot does not match its checkpoint")
         snapshot = Snapshot.from_body_untrusted(state)
         self._restore(snapshot)
-        self.on_abandon(self.position.first, self.index)
+        self._on_abandon(self.position.first, self.index)
         for application in self.applications:
             application.snapshot_installed()
         self._storage.put("snapshot", snapshot)

@@ -49,9 +49,8 @@ class GovernanceLog:
     ) -> None:
         self.core, self.config, self.admit_records = core, config, admit_records
         self.storage = Storage(core.reader)
-        self.ledger = Ledger(self.storage, core.trust, core.formats)
+        self.ledger = Ledger(self.storage, core.trust, core.formats, self._abandoned)
         self.pruner = Pruner(core, config, self.storage, self.ledger)
-        self.ledger.on_abandon = self.pruner.abandoned
         self.sync = Sync(core, config, self.storage, self.ledger, self.pruner)
         self.requests = Requests(core, config, self.storage, self.ledger)
         self.propose, self.read = self.requests.propose, self.requests.read
@@ -65,6 +64,9 @@ class GovernanceLog:
         self.is_copy = is_copy
         """Whether the node's store was restored or copied."""
         self._version = 0
+
+    def _abandoned(self, first: int, last: int) -> None:
+        self.pruner.abandoned(first, last)
 
     def register(self, application: Application) -> None:
         """Adds an application. Call it before the peer recovers."""

@@ -108,7 +108,6 @@ class Governance(Component):
         self.anchoring = Anchoring(self.log)
         self.log.register(self.anchoring.roots)  # first, so that its index is current for proposals
         self.log.register(self.anchoring)
-        self.log.pruner.may_prune = lambda: not self.anchoring.is_indexing
         self.listeners: list[Callable[[Now], Effects]] = []
         """Called after entries were applied or a request finished."""
         self._effects: Effects = []

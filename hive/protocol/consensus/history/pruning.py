@@ -6,7 +6,6 @@ A former voter keeps the history until a current voter shows that it has fetched
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass, replace
 from itertools import count
 from typing import Annotated, Final
@@ -54,8 +53,6 @@ class Pruner:
         self._loaded: _State | None = None
         self._probe_at_us = 0
         self.deadline: int | None = None
-        self.may_prune: Callable[[], bool] = lambda: True
-        """False while something still reads the old entries."""
 
     @property
     def _state(self) -> _State:
@@ -99,7 +96,11 @@ class Pruner:
             self._probe(now)
             self.deadline = self._probe_at_us
         is_due = position.first < previous < position.checkpoint
-        if is_due and not self.keeps_history and self.may_prune():
+        if (
+            is_due
+            and not self.keeps_history
+            and not any(x.reads_history() for x in ledger.applications)
+        ):
             self.abandoned(position.first, previous - 1)
             ledger.prune(previous)
         if self._state.stale:
