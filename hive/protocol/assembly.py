@@ -39,6 +39,7 @@ from hive.protocol.limits.quota import StorageQuotas
 from hive.protocol.limits.rate_limits import Budgets
 from hive.protocol.membership_service import MembershipService
 from hive.protocol.neighbours import Neighbours
+from hive.protocol.persistence.collection import Collector
 from hive.protocol.persistence.departure import DepartureErasure
 from hive.protocol.persistence.erasure import ErasureReceipts
 from hive.protocol.persistence.legacy_forgets import LegacyForgets
@@ -123,6 +124,7 @@ class Assembly:
             self.replication.strict_peers,
             self.erasure,
             DepartureErasure(self.core, self.write_queue),
+            self.collector,
             self.repairs,
             self.governance,
             UpgradeGossip(self.governance),
@@ -190,10 +192,11 @@ class Assembly:
 
     def _build_storage_and_trust(self, config: PeerConfig, ports: PeerPorts) -> None:
         core = self.core
-        retention = RecordRetention(core)
+        retention = RecordRetention(core, config.collection.keep_ms)
         if ports.trust is None:
             core.trust.use_store(RecordArchive(core.reader), core.custody.holds, retention.dropped)
         self.write_queue = WriteQueue(core, config.expiry, retention)
+        self.collector = Collector(core, config.collection, self.write_queue)
         self.head_pages = HeadPages(core, self.write_queue)
         self.fork_proofs = ForkProofs(core, self.write_queue)
         self.freshness_gossip = FreshnessGossip(

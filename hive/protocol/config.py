@@ -21,6 +21,7 @@ from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.rings import HierarchyConfig
 from hive.protocol.membership.view import View
+from hive.protocol.persistence.collection import CollectionConfig
 from hive.protocol.persistence.erasure import Progress
 from hive.protocol.persistence.expiry import ExpiryConfig
 from hive.protocol.ports import DurabilityPort, EpochPort, LawPort, StoreReader
@@ -38,6 +39,7 @@ class PeerConfig:
     budget: BudgetConfig = field(default_factory=BudgetConfig)
     quota: QuotaConfig = field(default_factory=QuotaConfig)
     expiry: ExpiryConfig = field(default_factory=ExpiryConfig)
+    collection: CollectionConfig = field(default_factory=CollectionConfig)
     waiting: DeferredConfig = field(default_factory=DeferredConfig)
     freshness: FreshnessConfig = field(default_factory=FreshnessConfig)
     authorship: AuthoringConfig = field(default_factory=AuthoringConfig)

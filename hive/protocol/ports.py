@@ -220,6 +220,20 @@ class PutRecord:
 
 
 @dataclass(frozen=True, slots=True)
+class DropRecords:
+    """Deletes trust records in this order, which must list each before those it depends on."""
+
+    ids: tuple[RecordId, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class DropNamespaces:
+    """Deletes what outlives the logs at and below a prefix: forgets and the namespaces' names."""
+
+    prefix: str
+
+
+@dataclass(frozen=True, slots=True)
 class PutFork:
     """Keeps a verified fork proof."""
 
@@ -256,6 +270,8 @@ Write = (
     | PutCutOff
     | DropCutOff
     | PutRecord
+    | DropRecords
+    | DropNamespaces
     | PutFork
     | PutMeta
     | DropMeta
@@ -391,6 +407,9 @@ class StoreReader(IndexedRecords, Protocol):
 
     def meta(self, name: str) -> bytes | None:
         """A small named value."""
+
+    def meta_after(self, name: str) -> tuple[str, bytes] | None:
+        """The next name in order, with its value."""
 
     def usage(self) -> Usage:
         """How full the store is."""

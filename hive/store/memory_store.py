@@ -17,6 +17,8 @@ from hive.protocol.ports import (
     DropBody,
     DropCutOff,
     DropMeta,
+    DropNamespaces,
+    DropRecords,
     Forget,
     KeptFork,
     Position,
@@ -38,7 +40,7 @@ from hive.protocol.ports import (
 )
 from hive.store.cut_off import CutOffWriter
 from hive.store.errors import full
-from hive.trust.archive import index_entries
+from hive.trust.archive import index_entries, removed_entries
 from hive.trust.capability import covers_namespace
 from hive.wire.clock import Hlc
 from hive.wire.ids import DeltaId, Digest, Inception, RecordId
@@ -158,9 +160,13 @@ class MemoryStore:
         self._forgets: dict[DeltaId, dict[DeltaId, Forget]] = {}
         self._forks: dict[Digest, KeptFork] = {}
         self._records: dict[bytes, bytes] = {}
+        self._record_orders: dict[bytes, int] = {}
+        self._last_record = 0
         self._record_index: dict[bytes, bytes] = {}
         self._index_keys: list[bytes] = []
         self._meta: dict[str, bytes] = {}
+        self._meta_names: list[str] = []
+        """The sorted keys of `_meta`, built on demand."""
         self._cut_off_entries = _SortedMap()
 
     @property
@@ -218,15 +224,23 @@ class MemoryStore:
                 self._truncate(write)
             case PutRecord():
                 self._put_record(write)
+            case DropRecords():
+                for id in write.ids:
+                    self._drop_record(id)
+            case DropNamespaces():
+                self._drop_namespaces(write.prefix)
             case PutFork():
                 kept = KeptFork(
                     write.id, write.chain, write.sequence, write.generation, write.proof
                 )
                 self._forks.setdefault(write.id, kept)
             case PutMeta():
+                if write.name not in self._meta:
+                    self._meta_names = []
                 self._meta[write.name] = write.value
             case DropMeta():
                 self._meta.pop(write.name, None)
+                self._meta_names = []
             case _:
                 assert_never(write)
 
@@ -271,8 +285,30 @@ class MemoryStore:
                 self._records[write.id] = write.envelope
             return
         self._records[write.id], index = write.envelope, self._record_index
-        entries = index_entries(len(self._records), write.envelope, index.get, self._org_of)
-        index.update(entries)
+        self._record_orders[write.id] = self._last_record = self._last_record + 1
+        index.update(index_entries(self._last_record, write.envelope, index.get, self._org_of))
+
+    def _drop_record(self, id: RecordId) -> None:
+        if (envelope := self._records.get(id)) is None:
+            return
+        order, keys = self._record_orders.pop(id), self._sorted_index_keys()
+        for key, value in removed_entries(order, envelope, self.record_index, self._org_of).items():
+            if value is not None:
+                self._record_index[key] = value
+            elif self._record_index.pop(key, None) is not None:
+                del keys[bisect_left(keys, key)]
+        del self._records[id]
+
+    def _drop_namespaces(self, prefix: str) -> None:
+        for target, forgets in list(self._forgets.items()):
+            kept = {id: x for id, x in forgets.items() if not covers_namespace(prefix, x.namespace)}
+            self._forgets[target] = kept
+            if not kept:
+                del self._forgets[target]
+        for name, times in list(self._times.items()):
+            if not times and covers_namespace(prefix, name):
+                del self._times[name]
+        self._heads_by = {owner: heads for owner, heads in self._heads_by.items() if heads}
 
     def _put_body(self, write: PutBody) -> None:
         row = self._row_of.get(write.delta)
@@ -497,13 +533,16 @@ class MemoryStore:
     def record(self, id: RecordId) -> bytes | None:
         return self._records.get(id)
 
-    def record_index(
-        self, prefix: bytes, *, descending: bool = False
-    ) -> Iterator[tuple[bytes, bytes]]:
+    def _sorted_index_keys(self) -> list[bytes]:
         if len(self._index_keys) < len(self._record_index):
             self._index_keys += islice(self._record_index, len(self._index_keys), None)
             self._index_keys.sort()
-        keys = self._index_keys
+        return self._index_keys
+
+    def record_index(
+        self, prefix: bytes, *, descending: bool = False
+    ) -> Iterator[tuple[bytes, bytes]]:
+        keys = self._sorted_index_keys()
         keys = keys[bisect_left(keys, prefix) : bisect_left(keys, prefix + b"\xff" * 128)]
         for key in reversed(keys) if descending else keys:
             yield key[len(prefix) :], self._record_index[key]
@@ -528,6 +567,11 @@ class MemoryStore:
 
     def meta(self, name: str) -> bytes | None:
         return self._meta.get(name)
+
+    def meta_after(self, name: str) -> tuple[str, bytes] | None:
+        names = self._meta_names = self._meta_names or sorted(self._meta)
+        at = bisect_right(names, name)
+        return (names[at], self._meta[names[at]]) if at < len(names) else None
 
     def usage(self) -> Usage:
         return Usage(self._bytes_used + sum(self.cut_off_bytes().values()), self._config.bytes_max)

@@ -76,9 +76,7 @@ def index_entries(
         return {b"A" + order.to_bytes(8) + signed.id: b""}
     member = None if isinstance(record, SessionRecord) else record
     key, org = record.key.digest, links.org_of(signed) or org_of(signed.id) or b""
-    # Any organisation can attest any key, so a key alone must not name a series.
-    who = member.inception + f"{member.generation} {member.name}".encode() if member else b""
-    series = _tag(key + who)
+    series = series_of_record(record)
     entries = {b"R" + series + record.not_before_ms.to_bytes(8) + signed.id: b""}
     if is_new := get(b"K" + key + series) is None:
         entries[b"K" + key + series] = b""
@@ -93,6 +91,55 @@ def index_entries(
     count, size, members = _usage(get(b"O" + org))
     members += is_new and member is not None
     entries[b"O" + org] = _USAGE.pack(count + 1, size + len(envelope), members)
+    return entries
+
+
+def series_of_record(record: NodeRecord | AgentRecord | SessionRecord) -> bytes:
+    """The name of a record's series. Any organisation can attest any key, so it has more."""
+    member = None if isinstance(record, SessionRecord) else record
+    who = member.inception + f"{member.generation} {member.name}".encode() if member else b""
+    return _tag(record.key.digest + who)
+
+
+def removed_entries(
+    order: int,
+    envelope: bytes,
+    under: Callable[[bytes], Iterator[tuple[bytes, bytes]]],
+    org_of: Callable[[RecordId], bytes | None],
+) -> dict[bytes, bytes | None]:
+    """The entries that deleting a record replaces, or deletes (None). `under` reads the index."""
+    signed = parse_stored(envelope)
+    if signed is None:
+        return {}
+    record = signed.record
+    if not isinstance(record, NodeRecord | AgentRecord | SessionRecord):
+        return {b"A" + order.to_bytes(8) + signed.id: None}
+
+    def get(key: bytes) -> bytes:
+        return dict(under(key)).get(b"", b"")
+
+    def others(series: bytes) -> Iterator[bytes]:
+        return (key for key, _ in under(b"R" + series) if not key.endswith(signed.id))
+
+    member = None if isinstance(record, SessionRecord) else record
+    series, org = series_of_record(record), links.org_of(signed) or org_of(signed.id) or b""
+    gone = [b"R" + series + record.not_before_ms.to_bytes(8) + signed.id]
+    if is_last := next(others(series), None) is None:
+        names = (member.name, member.inception.hex()) if member else ()
+        gone += [b"K" + record.key.digest + series, b"N" + series]
+        gone += [b"M" + _tag(name.encode()) + series for name in names]
+    entries: dict[bytes, bytes | None] = dict.fromkeys(gone)
+    if isinstance(record, NodeRecord) and get(b"E" + record.inception) == signed.id:
+        own = [each for each, _ in under(b"M" + _tag(record.inception.hex().encode()))]
+        first = min((key for each in own if (key := next(others(each), None))), default=None)
+        entries[b"E" + record.inception] = first and first[-DIGEST_BYTES:]
+    if member:
+        hour = b"H" + org + (record.not_before_ms // HOUR_MS).to_bytes(8)
+        left = int.from_bytes(get(hour)) - 1
+        entries[hour] = left.to_bytes(8) if left > 0 else None
+    count, size, members = _usage(get(b"O" + org))
+    usage = count - 1, size - len(envelope), members - (is_last and member is not None)
+    entries[b"O" + org] = _USAGE.pack(*(max(0, each) for each in usage))
     return entries
 
 
@@ -140,6 +187,17 @@ class RecordArchive:
     def oldest(self, series: bytes) -> Signed[Record] | None:
         return next(self._records(b"R" + series), None)
 
+    def newest(
+        self, series: bytes, counts: Callable[[RecordId], object] = lambda id: True
+    ) -> list[Signed[Record]]:
+        """The record that starts last, followed by the last one that `counts` if that differs."""
+        found: list[Signed[Record]] = []
+        for signed in self._records(b"R" + series, descending=True):
+            found[1:] = [signed]
+            if counts(signed.id):
+                break
+        return found
+
     def current(
         self, series: bytes, now_ms: int, counts: Callable[[RecordId], object] = lambda id: True
     ) -> list[Signed[Record]]:
@@ -162,6 +220,10 @@ class RecordArchive:
 
     def usage(self, org: bytes) -> OrgUsage:
         return _usage(dict(self._store.record_index(b"O" + org)).get(b""))
+
+    def member_record_count(self) -> int:
+        """How many node, agent and session records are stored."""
+        return sum(_usage(value).record_count for _, value in self._store.record_index(b"O"))
 
     def issued_since(self, org: bytes, since_ms: int) -> int:
         """How many node and agent records start after the hour that contains `since_ms`."""

@@ -102,6 +102,16 @@ class Shelf:
                 if self._is_superseded(id, now_ms):
                     self._cached[id] = None
 
+    def remove(self, signed: Signed[Record]) -> None:
+        """Removes a leaf, or stops counting an issuer record."""
+        if signed.id in self._leaves:
+            self._drop(signed.id)
+        elif isinstance(signed.record, IssuerRecord):
+            self._issuer_count -= 1
+
+    def __contains__(self, leaf: RecordId) -> bool:
+        return leaf in self._leaves
+
     def unpin(self, key: PublicKey) -> None:
         """Makes the records of a key evictable."""
         self._cached.update(self._members.get(key, {}))

@@ -1,8 +1,8 @@
 """The trust state: every admitted record, and what follows from them.
 
-Pure, deterministic and bounded. Roots, orgs, issuers and revocations are kept for ever; of nodes,
-agents and sessions at most so many an org that a hostile one crowds out nobody but itself, the
-oldest expired going first (they can be fetched again by their id).
+Pure, deterministic and bounded. Roots and revocations stay for ever, and organisations and issuers
+until they are collected. Nodes, agents and sessions are limited per organisation, so that a hostile
+one crowds out only itself. The oldest expired go first, and can be fetched again by their id.
 
 A peer's state is backed by its store (`use_store`). It then pins only nodes and the agents whose
 keys it holds. Other agents pass through a cache, so their number is not limited by memory.
@@ -382,6 +382,28 @@ class TrustState:
         """Lets the records of a key that this node no longer holds leave memory."""
         for shelf in self._shelves.values():
             shelf.unpin(key)
+
+    def invalidate(self, ids: Iterable[RecordId]) -> None:
+        """Discards cached chains and verdicts, because these records have left the store."""
+        for id in ids:
+            self._chains.pop(id, None)
+        self._version += 1
+
+    def unload(self, is_unused: Callable[[Signed[Record]], bool]) -> None:
+        """Removes the records that pass a test from memory, unless another one depends on them."""
+        needed: dict[RecordId, None] = {}
+        for signed in list(reversed(self._records.values())):  # dependants come first
+            if signed.id in needed or not is_unused(signed):
+                needed |= dict.fromkeys(links.named_by(signed.record))
+                continue
+            org = links.org_of(signed) or next(
+                org for org, shelf in self._shelves.items() if signed.id in shelf
+            )
+            self.on_drop(org, signed)
+            self._shelf(org).remove(signed)
+            self._forget(signed.id, self._shelf(org))
+            self._org_record_count -= isinstance(signed.record, OrgRecord)
+        self._version += 1
 
     def _is_pinned(self, record: Record) -> bool:
         return isinstance(record, NodeRecord) or self._holds(links.keys_of(record)[0].digest)

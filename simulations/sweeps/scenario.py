@@ -25,6 +25,7 @@ from ..world.federation import COMMONS
 from ..world.workload import UserConfig
 from .agents import AGENT_SITUATIONS, AgentSettings
 from .clones import CLONE_SITUATIONS
+from .collection import COLLECTION_SITUATIONS, CollectionSettings
 from .durability import DURABILITY_SITUATIONS, DurabilitySettings
 from .line_numbers import line_of
 from .repairs import REPAIR_SITUATIONS
@@ -49,6 +50,7 @@ OCCURRENCES: Final = (
     *REVOCATION_SITUATIONS,
     *REPAIR_SITUATIONS,
     *CLONE_SITUATIONS,
+    *COLLECTION_SITUATIONS,
 )
 """The names that `occurs` accepts."""
 
@@ -154,6 +156,7 @@ class Scenario:
     governance: GovernanceSettings = field(default_factory=GovernanceSettings)
     durability: DurabilitySettings = field(default_factory=DurabilitySettings)
     agents: AgentSettings = field(default_factory=AgentSettings)
+    collection: CollectionSettings = field(default_factory=CollectionSettings)
     exercises: tuple[str, ...] = ()
     occurs: tuple[str, ...] = ()
     residency: tuple[tuple[str, tuple[str, ...]], ...] = ()
@@ -183,6 +186,7 @@ _SECTIONS: Final[dict[str, type]] = {
     "governance": GovernanceSettings,
     "durability": DurabilitySettings,
     "agents": AgentSettings,
+    "collection": CollectionSettings,
 }
 _OTHERS: Final = ("about", "exercises", "occurs", "faults", "residency")
 _SWITCHES: Final = {"governance": "voters", "durability": "writes", "liars": "count"}
@@ -461,6 +465,8 @@ def to_plain(scenario: Scenario) -> dict[str, Any]:
         del data["durability"]
     if scenario.agents == AgentSettings():
         del data["agents"]
+    if not scenario.collection.keep_s:
+        del data["collection"]
     data["faults"] = dict(scenario.faults)
     data["about"] = scenario.about
     data["exercises"] = list(scenario.exercises)

@@ -97,6 +97,8 @@ COMMENTS: Final[dict[str, str]] = {
     "agents.revoked": "How many of them are revoked after writing.",
     "agents.region_lost_s": "Seconds for which one region is down, at most inject_s.",
     "agents.writes_per_s": "The most writes of these agents that one node admits in a second.",
+    "collection": "The collection of trust records that nothing cites.",
+    "collection.keep_s": "Seconds after its expiry at which such a record goes; 0 means 30 days.",
 }
 """By key, table or `table.key`."""
 

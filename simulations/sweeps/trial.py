@@ -47,6 +47,7 @@ from ..world.simulation import Make, World
 from ..world.workload import Deed, Revoke, draw_deeds
 from .agents import AgentWorkload, region_loss
 from .clones import Clones
+from .collection import CollectionWorkload
 from .durability import DurabilityWorkload
 from .line_numbers import line_of
 from .repairs import Scans
@@ -269,6 +270,9 @@ class Trial:
         self.agents: AgentWorkload | None = None
         if scenario.agents.population:
             self.agents = AgentWorkload(self.world, scenario.agents, self.promises)
+        self.collection: CollectionWorkload | None = None
+        if scenario.collection.keep_s:
+            self.collection = CollectionWorkload(self.world, self.promises)
         self.revocations = PartialViewRevocations(self.world, self.promises, case.faults)
         questions = scenario.users.question_count
         self.reach = ReachWorkload(self.world, questions, self.promises) if questions else None
@@ -316,6 +320,8 @@ class Trial:
         self.clones.conclude()
         if self.agents is not None:
             self.agents.conclude()
+        if self.collection is not None:
+            self.collection.conclude()
         for workload in self._workloads():
             workload.conclude()
         return None if left else world.now_us - healed_us
@@ -359,6 +365,7 @@ class Trial:
             self.revocations,
             self.scans,
             self.clones,
+            self.collection,
         ):
             if workload is None:
                 continue
@@ -455,11 +462,12 @@ def _build(case: Case, make: Make, journal: Journal | None) -> World:
     topology = _topology(scenario, case.seed)
     node = NodeConfig(network=settings.network)
     law = law_of(dict(scenario.residency))
+    config = scenario.collection.applied_to(peer_config(node))
     world = World(
         federation,
         topology,
         _key(case.seed),
-        config=shortened(peer_config(node)) if scenario.governance.voters else peer_config(node),
+        config=shortened(config) if scenario.governance.voters else config,
         datagrams=datagram_config(node),
         law=law,
         make=make,

@@ -162,14 +162,23 @@ class RecordSync(Component):
     def load(self, now: Now) -> None:
         """Loads and verifies the stored authorities, and current records of nodes and local keys.
 
-        Authorities are roots, organisations, issuers and revocations. Other records stay on disk
-        until something cites them.
+        Authorities are roots, organisations, issuers and revocations. Other records, and those of
+        departed nodes, stay on disk until something cites them.
         """
         core, now_ms = self.core, now.wall_us // MILLISECOND_US
         stored = RecordArchive(core.reader)
         for signed in stored.authorities():
             core.trust.readmit(signed.to_bytes(), now_ms)
-        nodes = list(stored.node_series())
+        # A node that was down itself cannot tell who departed meanwhile.
+        own = core.trust.recalled(core.own.record)
+        horizon_ms = min(now_ms, begins_ms(own.record) if own else 0) - self.leaves.keep_ms
+        nodes = [
+            series
+            for series in stored.node_series()
+            for newest in stored.newest(series)
+            if isinstance(newest.record, NodeRecord)
+            if not self.leaves.is_departed(newest.record, horizon_ms)
+        ]
         # The node quota counts each node from its first record on.
         leaves = [signed for signed in map(stored.oldest, nodes) if signed]
         for series in dict.fromkeys((*nodes, *stored.series_held(core.custody.holds))):
@@ -259,7 +268,7 @@ class RecordSync(Component):
                 taken.admitted += [signed.id for signed in fresh[len(taken.admitted) :]]
                 queue.extend(self._adopt())
         for signed in fresh:
-            taken.writes += self.leaves.admitted(signed)
+            taken.writes += self.leaves.admitted(signed, is_from_peer=sender is not None)
             taken.writes += self.truncation.after(signed)
         taken.effects += self._announce(fresh, sender)
         if taken.absent:
@@ -379,6 +388,8 @@ class RecordSync(Component):
         if any(isinstance(signed.record, IssuerRecord) for signed in fresh):
             effects.append(IssuersChanged())
         passed_on = [signed for signed in fresh if isinstance(signed.record, _FORWARDED)]
+        if sender is not None:
+            passed_on = [signed for signed in passed_on if not self.leaves.is_obsolete(signed)]
         told = self.broadcast([signed.to_bytes() for signed in passed_on], sender)
         effects += told
         if any(isinstance(signed.record, RevocationRecord) for signed in fresh):

@@ -410,6 +410,12 @@ class LmdbReader:
             value: bytes | None = txn.get(meta_key(name), db=tables.meta)
             return value
 
+    def meta_after(self, name: str) -> tuple[str, bytes] | None:
+        with View(self._file) as (txn, tables), txn.cursor(db=tables.meta) as cursor:
+            if not cursor.set_range(meta_key(name) + b"\0"):
+                return None
+            return cursor.key().removeprefix(meta_key("")).decode(), cursor.value()
+
     def usage(self) -> Usage:
         with View(self._file) as (txn, tables):
             return Usage(self._bytes_used(txn, tables), self._bytes_max)

@@ -6,11 +6,12 @@ indexed record, so whatever they add is indexed when the store is next opened.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from itertools import islice, takewhile
 from typing import Any, Final
 
-from hive.store.lmdb.schema import Tables, Transaction, number_key, stored_orgs
-from hive.trust.archive import index_entries
+from hive.store.lmdb.schema import Tables, Transaction, number_key, stored_orgs, under
+from hive.trust.archive import index_entries, removed_entries
 
 PREFIX: Final = b"\0records/"
 RECORDS_PER_COMMIT: Final = 50_000
@@ -32,6 +33,26 @@ def index_new_records(txn: Transaction, tables: Tables, count_max: int | None = 
                 txn.put(PREFIX + key, value, db=meta)
     txn.put(_WATERMARK, number_key(last), db=meta)
     return True
+
+
+def drop_record(txn: Transaction, tables: Tables, id: bytes) -> None:
+    """Deletes a record and its index entries."""
+    if (order := txn.get(id, db=tables.record_ids)) is None:
+        return
+
+    def index(prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
+        entries = under(txn, tables.meta, PREFIX + prefix)
+        return ((key[len(PREFIX + prefix) :], value) for key, value in entries)
+
+    envelope = txn.get(order, b"", db=tables.records)
+    changes = removed_entries(int.from_bytes(order), envelope, index, stored_orgs(txn, tables))
+    for key, value in changes.items():
+        if value is None:
+            txn.delete(PREFIX + key, db=tables.meta)
+        else:
+            txn.put(PREFIX + key, value, db=tables.meta)
+    txn.delete(order, db=tables.records)
+    txn.delete(id, db=tables.record_ids)
 
 
 def is_caught_up(txn: Transaction, tables: Tables) -> bool:

@@ -21,6 +21,8 @@ from hive.protocol.ports import (
     DropBody,
     DropCutOff,
     DropMeta,
+    DropNamespaces,
+    DropRecords,
     Forget,
     KeptFork,
     PutBody,
@@ -41,7 +43,7 @@ from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.blocks import is_block, pack_block, pack_position, place_of, row_at
 from hive.store.lmdb.entries import STATE_BYTES, EntryReader, EntryWriter, identity_in, pack_alone
 from hive.store.lmdb.mending import require_true_head, take_out
-from hive.store.lmdb.record_index import index_new_records
+from hive.store.lmdb.record_index import drop_record, index_new_records
 from hive.store.lmdb.schema import (
     CutOffEntries,
     Tables,
@@ -63,6 +65,7 @@ from hive.store.lmdb.schema import (
     unpack_forget,
     unpack_head,
 )
+from hive.trust.capability import covers_namespace
 from hive.trust.records import chain_digest
 from hive.wire.clock import Hlc
 from hive.wire.ids import DeltaId, Digest, Inception
@@ -154,6 +157,11 @@ class WriteTransaction:
                 self._truncate(write)
             case PutRecord():
                 self._put_record(write)
+            case DropRecords():
+                for id in write.ids:
+                    drop_record(self._txn, self._tables, id)
+            case DropNamespaces():
+                self._drop_namespaces(write.prefix)
             case PutFork():
                 fork = KeptFork(
                     write.id, write.chain, write.sequence, write.generation, write.proof
@@ -462,6 +470,18 @@ class WriteTransaction:
         self._delete(head.chain, self._tables.chains)
         self._delete(self._space(head.namespace) + head.chain, self._tables.by_space)
         self._delete(head.author + head.chain, self._tables.by_author)
+
+    def _drop_namespaces(self, prefix: str) -> None:
+        """Reads every forget, because they are not indexed by namespace."""
+        txn, tables = self._txn, self._tables
+        forgets = ((key, unpack_forget(key, kept)) for key, kept in under(txn, tables.forgets, b""))
+        for key in [key for key, each in forgets if covers_namespace(prefix, each.namespace)]:
+            self._delete(key, tables.forgets)
+        for key, space in list(under(txn, tables.spaces, space_name(prefix))):
+            name = key.removeprefix(space_name("")).decode()
+            if covers_namespace(prefix, name) and not any(under(txn, tables.by_space, space)):
+                self._delete(key, tables.spaces)
+                self._spaces.pop(name, None)
 
     def _put_record(self, write: PutRecord) -> None:
         order = self._get(write.id, self._tables.record_ids)
