@@ -170,8 +170,9 @@ class RecordSync(Component):
         for signed in stored.authorities():
             core.trust.readmit(signed.to_bytes(), now_ms)
         # A node that was down itself cannot tell who departed meanwhile.
-        own = core.trust.recalled(core.own.record)
-        horizon_ms = min(now_ms, begins_ms(own.record) if own else 0) - self.leaves.keep_ms
+        own = (s for each in stored.series_of(core.own.key.digest) for s in stored.newest(each))
+        renewed_ms = max((begins_ms(each.record) for each in own), default=0)
+        horizon_ms = min(now_ms, renewed_ms) - self.leaves.keep_ms
         nodes = [
             series
             for series in stored.node_series()

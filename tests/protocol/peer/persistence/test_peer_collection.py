@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from hive.memory.bundle import cited_records, make_bundle, needed_records, verify_bundle
+from hive.memory.bundle import cited_records, needed_records, verify_bundle, write_bundle
 from hive.memory.fork import fork_proof
 from hive.memory.log import State
 from hive.protocol import events as ev
@@ -96,12 +96,12 @@ class Old(World):
     def has(self, *records):
         return [self.store.record(each.id) is not None for each in records]
 
-    def verdicts(self):
+    def exported(self):
         """Exports everything with a trust state that has only the store, and verifies it."""
         self.start(self.store, is_recovered=True, boot=2)
         deltas = [held.delta for held in self.store.rows_after(Row(0), 100)]
         records = needed_records(self.trust, cited_records(deltas), self.store.record)
-        report = verify_bundle(make_bundle(records, deltas), FEDERATION.id, ms(TODAY))
+        report = verify_bundle(write_bundle(records, deltas), FEDERATION.id, ms(TODAY))
         assert not report.refused_records
         return report.totals
 
@@ -111,9 +111,9 @@ def test_only_uncited_records_that_expired_30_days_ago_go_and_exports_still_veri
         world = Old(store)
         world.receive(written(5))
         world.receive(written(35, org="bell"), *records_of(35, "bell"))
-        before = world.verdicts()
+        before = world.exported()
         world.run(35)
-        assert world.collect() == RecordsCollected(16)
+        assert world.collect() == RecordsCollected(17)
         kept = [day for day in range(0, TODAY + 1, 5) if all(world.has(*records_of(day)))]
         assert kept == [0, 5, *range(50, TODAY + 1, 5)]
         assert world.has(org_on(15).issuer, org_on(45).issuer) == [False, True]
@@ -121,7 +121,7 @@ def test_only_uncited_records_that_expired_30_days_ago_go_and_exports_still_veri
         rewrite(store)
         assert not check(store)
         assert store.reindex(is_dry_run=True) == 0
-        assert world.verdicts() == before
+        assert world.exported() == before
         assert list(before.values()) == [2]
 
 
