@@ -12,7 +12,8 @@ def compact(session: Session) -> None:
     """Rewrite the store to remove forgotten memories from disk.
 
     Nodes do this by themselves within `erase_within_s`; this command does it now. A running node
-    keeps serving. For a stopped node it also verifies the store and has the indexes rebuilt. The
+    keeps serving, and first deletes the trust records that nothing needs.
+    For a stopped node it also verifies the store and has the indexes rebuilt. The
     disk needs room for a copy of the store. Blocks of the deleted file may remain on the device;
     use disk encryption to protect them.
     """

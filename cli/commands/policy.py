@@ -146,6 +146,31 @@ def _propose_settings(session: Session, options: dict[str, Any]) -> None:
     session.emit({"actions": made, "not_proposed": left}, text)
 
 
+@command("retire", example="hive policy retire acme/chat/2027-q1 --dry-run")
+@click.argument("namespace")
+@click.option("--dry-run", is_flag=True, help="Show what would be deleted, and propose nothing.")
+@click.option("-y", "--yes", is_flag=True, help="Propose it without asking.")
+@_wait
+def retire(session: Session, namespace: str, dry_run: bool, yes: bool, wait_s: int) -> None:
+    """Delete a namespace and all below it on every node, for ever.
+
+    This proposes a policy with `retired = true` and signs your organisation's approval. Once the
+    other owners and approvers agree, every node purges the namespace, including its headers and
+    its read log, and refuses writes there. It needs `hive upgrade`.
+    """
+    namespace = namespace.removesuffix("/*")
+    found = session.call("policy_retire", namespace=namespace)
+    held = [f"{name}: {count} deltas" for name, count in found["deltas"].items()]
+    text = "\n".join([*(held or [f"This node holds nothing of {namespace}."]), *_warnings(found)])
+    if dry_run:
+        session.emit(found, f"{text}\nNothing was changed.")
+        return
+    if not yes:
+        session.confirm(f"{text}\nRetire {namespace}? This cannot be undone.")
+    found = session.call("policy_retire", namespace=namespace, dry_run=False, wait_s=wait_s)
+    session.emit(found, describe_action(found["action"]))
+
+
 @command("pending", example="hive policy pending")
 @click.argument("id", required=False)
 @click.option("--agent", help="Show only what this agent may see.  [default: everything]")
@@ -298,6 +323,7 @@ for _each in (
     test,
     diff,
     propose,
+    retire,
     pending,
     approve,
     reject,

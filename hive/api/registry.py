@@ -39,6 +39,7 @@ TOPICS: Final = (
     "admin.upgrade",
     "policy.actions",
     "policy.policies",
+    "policy.retirement",
     "aggregates.operations",
     "audit.operations",
     "audit.access",

@@ -85,6 +85,8 @@ class Approvals:
                     f"a policy for {other.proposal.namespace} is still being activated",
                     hint="`hive policy pending` lists the nodes that it waits for",
                 )
+        if self.table.of(proposal.namespace).is_retired:
+            raise StateError(f"{proposal.namespace} is retired", hint="use another namespace")
         action = Action(proposal.id, proposal, self.quorums(proposal), at_ms)
         self._require_room(action, at_ms)
         return action

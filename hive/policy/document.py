@@ -235,6 +235,7 @@ SETTINGS: Final[dict[str, Reader]] = {
     "approval": _approval,
     "custody": _custody,
     "audit_reads": Value.flag,
+    "retired": Value.flag,
     "rules": Value.text,
     "aggregates": _aggregates,
     "tests": lambda v: v.tables(TEST_COUNT_MAX),
@@ -302,6 +303,9 @@ def parse(source: str) -> Policy:
     _require_plain(source)
     found = Value(_toml(source), "policy", 1, source).table(SETTINGS, "namespace")
     tests = tuple(_expectation(each, found["namespace"]) for each in found.pop("tests", ()))
+    if found.get("retired") and "/" not in found["namespace"]:
+        problem = f"{found['namespace']} is a top-level namespace, which cannot be retired"
+        raise PolicyError(problem, line_of(source, "retired"), hint="retire those below it")
     protocols = [NEWER_SETTINGS.get(key, EXTENSIONS) for key in found]
     is_tested = any(each.request.action == AGGREGATE or each.request.custody for each in tests)
     if is_tested or re.search(rf'Action\s*::\s*"{AGGREGATE}"', found.get("rules", "")):

@@ -47,7 +47,12 @@ CUSTODY_CLASSES: Final = (
     "file-sealed",
     "file-unlock",
 )
-NEWER_SETTINGS: Final = {"aggregates": AGGREGATES, "custody": AGGREGATES, "audit_reads": RECOVERY}
+NEWER_SETTINGS: Final = {
+    "aggregates": AGGREGATES,
+    "custody": AGGREGATES,
+    "audit_reads": RECOVERY,
+    "retired": RECOVERY,
+}
 """The wire protocol that introduced each setting, if policies are older."""
 
 
@@ -121,6 +126,7 @@ class Policy:
     aggregates: tuple[Grant, ...] = ()
     custody: tuple[str, ...] = ()
     audit_reads: bool = False
+    retired: bool = False
 
     tests: tuple[Expectation, ...] = ()
     source: str = ""

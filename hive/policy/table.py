@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Final
 
+from hive.memory.namespaces import prefixes_of
 from hive.policy.actions import WriteRef
 from hive.policy.cuts import Cuts
 from hive.policy.decisions import ALLOWED, EFFECTS, Decision, decide
@@ -98,9 +99,14 @@ class NamespacePolicy:
         return any(each.activated_at_ms and each.policy.regions for each in self.versions)
 
     @cached_property
+    def is_retired(self) -> bool:
+        """Whether an active policy has retired it. Enforce `PolicyTable.is_retired` instead."""
+        return any(each.activated_at_ms and each.policy.retired for each in self.versions)
+
+    @cached_property
     def audits_reads(self) -> bool:
         """Whether the active or the prepared policy requires a read log."""
-        return any(each.values("audit_reads") for each in self.in_force)
+        return not self.is_retired and any(each.values("audit_reads") for each in self.in_force)
 
     def was_audited(self, epochs: tuple[int, ...]) -> bool:
         """Whether these epochs were in force, and a policy had required a read log by then."""
@@ -158,6 +164,7 @@ class PolicyTable:
         "is_syncing",
         "prefixes",
         "protocol",
+        "retired",
         "revision",
         "versions",
     )
@@ -179,6 +186,8 @@ class PolicyTable:
         self.cuts = Cuts()
         self.are_cuts_applied = are_cuts_applied
         """Whether the cuts can no longer hold or release a stored delta of a namespace."""
+        self.retired: dict[str, None] = {}
+        """The retired prefixes. It only grows: a reset of the log does not undo a purge."""
         self.has_log = has_log
         """Whether this node knows that the governance log is enabled."""
         self.is_syncing = is_syncing
@@ -199,7 +208,18 @@ class PolicyTable:
             if self.of(name).audits_reads
         )
         """Prefixes that together cover every namespace whose reads are recorded."""
+        active = (each.policy for each in self.versions if each.activated_at_ms)
+        self.retired = self.retired | {each.namespace: None for each in active if each.retired}
         self.revision += 1
+
+    def retire(self, prefixes: Iterable[str]) -> None:
+        """Adds the prefixes for which this node has a tombstone."""
+        self.retired = self.retired | dict.fromkeys(prefixes)
+
+    def is_retired(self, namespace: str) -> bool:
+        """Whether a namespace is at or below a retired prefix."""
+        retired = self.retired
+        return bool(retired) and any(each in retired for each in prefixes_of(namespace))
 
     @property
     def newest_epoch(self) -> int:

@@ -48,6 +48,7 @@ from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.policy.cut_commands import CutCommands
 from hive.protocol.policy.cut_proofs import CutProofs
 from hive.protocol.policy.cut_review import CutReview
+from hive.protocol.policy.retirement import Retirement
 from hive.protocol.policy.service import PolicyService
 from hive.protocol.reach.access import ReadAccess
 from hive.protocol.reach.asker import Asker
@@ -125,6 +126,7 @@ class Assembly:
             self.erasure,
             DepartureErasure(self.core, self.write_queue),
             self.collector,
+            self.retirement,
             self.repairs,
             self.governance,
             UpgradeGossip(self.governance),
@@ -197,6 +199,7 @@ class Assembly:
             core.trust.use_store(RecordArchive(core.reader), core.custody.holds, retention.dropped)
         self.write_queue = WriteQueue(core, config.expiry, retention)
         self.collector = Collector(core, config.collection, self.write_queue)
+        self.retirement = Retirement(core, self.write_queue, self.collector)
         self.head_pages = HeadPages(core, self.write_queue)
         self.fork_proofs = ForkProofs(core, self.write_queue)
         self.freshness_gossip = FreshnessGossip(

@@ -173,6 +173,13 @@ NOT_A_HOLDER = _reason(
     "This node's organisation may not hold the namespace, so nothing of the delta is stored.",
     "Use a namespace that both organisations own. A node that sends such deltas needs an upgrade.",
 )
+NAMESPACE_RETIRED = _reason(
+    "namespace_retired",
+    5,
+    Fault.NOBODY,
+    "The namespace's owners have retired it, so nothing is stored there any more.",
+    "Use another namespace. `hive policy show NAMESPACE` shows which prefix is retired.",
+)
 RECEIPT_MISSING = _reason(
     "receipt_missing",
     6,

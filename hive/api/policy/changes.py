@@ -58,13 +58,20 @@ def changes(call: Call, proposal: Proposal) -> Changes:
         "diff": "\n".join(unified_diff(*lines, "active", "proposed", lineterm="")),
         "warnings": [
             *(f"{each}; {each.hint}" for each in dead_rules.mistakes(new)),
-            *_warnings(call, new),
+            *(_retirement if new.retired else _warnings)(call, new),
             *_unobtainable(call, new, proposal),
             *_asserted(call, new),
             *_grants(call, new),
             *_unknown_approvers(call, new),
         ],
     }
+
+
+def _retirement(call: Call, new: Policy) -> Iterator[str]:
+    name, policies = new.namespace, call.node.access.policies
+    yield f"every node will delete {name} and all below it, and refuse writes there, for ever"
+    if any(v.policy.audit_reads and overlaps(v.policy.namespace, name) for v in policies.versions):
+        yield f"its read log is deleted too: to keep it, run `hive audit log {name} -o FILE` first"
 
 
 def _warnings(call: Call, new: Policy) -> Iterator[str]:

@@ -11,7 +11,7 @@ from hive.api.operation import operation
 from hive.api.policy import actions
 from hive.api.policy.actions import WAIT_S, ActionView, Wait, concerns, refresh
 from hive.api.policy.changes import Changes, changes
-from hive.errors import ConfigError, NotPermitted
+from hive.errors import ConfigError, NotPermitted, StateError
 from hive.memory.delta import ACTION_OF
 from hive.policy import dead_rules, document
 from hive.policy.actions import PROPOSE, Action, approver_of
@@ -90,6 +90,7 @@ async def policy_show(
         "readers": sorted({name for names in active.values("readers") for name in names}),
         "retention_days": active.retention_ms // DAY_MS or None,
         "durability": list(active.durability or ("local",)),
+        "retired": table.is_retired(namespace),
         "audit_reads": table.of(namespace).audits_reads,
     }
     return {"policies": shown, "effective": effective}
@@ -109,7 +110,9 @@ async def policy_explain(
     node, agent, at_ms = call.node, call.chain, call.now_ms
     policy, region = node.access.policies.of(namespace), region or node.own.region
     kind = next((kind for kind, name in ACTION_NAMES.items() if name == action), None)
-    if action == AGGREGATE:
+    if node.access.policies.is_retired(namespace) and concerns(call, namespace):
+        decision = Decision(DENY, f"{namespace} is retired")
+    elif action == AGGREGATE:
         is_remote = region != node.own.region
         decision = node.access.decide_aggregate(
             agent, namespace, at_ms, region, cross_region=is_remote
@@ -155,6 +158,8 @@ async def policy_propose(
     ):
         hint = "ask the node's operator to propose it"
         raise NotPermitted("this agent is not an approver of the namespace", hint=hint)
+    if document.parse(action.proposal.source).retired and not call.node.governance.is_upgraded:
+        raise StateError("earlier releases cannot retire a namespace", hint="run `hive upgrade`")
     changed = changes(call, action.proposal)
     await enable_solo(call.node)
     await require_protocol(call.node, document.parse(action.proposal.source).protocol)

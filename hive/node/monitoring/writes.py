@@ -41,6 +41,7 @@ COPIED_STORE: Final = Reason(
 INTENDED: Final = (
     refusals.NOT_COVERED,
     refusals.NOT_A_HOLDER,
+    refusals.NAMESPACE_RETIRED,
     refusals.LAW_DENIED,
     refusals.APPROVAL_REQUIRED,
     refusals.OUTSIDE_RESIDENCY,

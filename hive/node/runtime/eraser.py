@@ -22,7 +22,9 @@ from hive.node.home import PLACE_META, Home
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.follower import Followers
 from hive.protocol.machine import Ticked
+from hive.protocol.persistence.collection import CollectRecords, RecordsCollected
 from hive.protocol.persistence.erasure import Progress
+from hive.protocol.policy.retirement import PURGED, SCRUBBED, tombstone, tombstones
 from hive.protocol.ports import PutMeta, Write
 from hive.store.errors import fault_of
 from hive.store.lmdb.rewrite import is_scrubbed, rewrite, unscrubbed_count
@@ -40,6 +42,9 @@ SWEEP_S_MAX: Final = 60
 """How long a command waits for a sweep. Without a limit, a steady stream of forgets would keep it
 waiting."""
 FRESHNESS_WAIT_S: Final = 0.5
+COLLECTED_BYTES: Final = 700
+FREED_DIVISOR: Final = 8
+"""A pass also runs once collected trust records, at this size each, were an eighth of the store."""
 SWEPT_META: Final = "retention-swept"
 
 
@@ -61,6 +66,8 @@ class Eraser:
         self._delay_us = within_s * SECOND_US // 2  # the other half is for the pass and retries
         self._due_us = 0  # erasures left by an earlier process may be overdue
         self._lock, self._wake = trio.Lock(), trio.Event()
+        self._collected_count = 0
+        """`Collector.dropped_count` at the last pass."""
         self.failure: HiveError | None = None
         """Why the last automatic pass failed, until a pass succeeds."""
 
@@ -87,13 +94,33 @@ class Eraser:
         """Erases on schedule until cancelled."""
         while True:
             now_us = clocks.read().monotonic_us
-            if not self.pending_count:
+            if not self.pending_count and not self._has_garbage():
                 self._due_us = now_us + self._delay_us
             with trio.move_on_after(self._poll_s):
                 await self._wake.wait()
             self._wake = trio.Event()
             if clocks.read().monotonic_us >= self._due_us:
                 await self._erase_pending()
+
+    def _purged(self) -> list[str]:
+        """The retired prefixes that were purged since the last pass."""
+        return [prefix for prefix, state in tombstones(self._store).items() if state == PURGED]
+
+    def _has_garbage(self) -> bool:
+        """Whether a pass is worthwhile although no body was erased."""
+        count = self._driver.peer.collector.dropped_count - self._collected_count
+        is_much = count * COLLECTED_BYTES * FREED_DIVISOR > self._store.usage().bytes_used
+        return is_much or bool(self._purged())
+
+    async def collect(self) -> RecordsCollected:
+        """Finishes the purge of retired namespaces, and deletes the uncited trust records."""
+        with trio.move_on_after(SWEEP_S_MAX):
+            while self._driver.peer.retirement.is_purging:  # noqa: ASYNC110
+                await trio.sleep(0.005)
+            answer = await self._driver.ask(CollectRecords())
+            assert isinstance(answer, RecordsCollected)
+            return answer
+        return RecordsCollected(0, "it takes longer, and continues in the background")
 
     def erase_soon(self) -> None:
         """Makes the next scheduled pass due at once."""
@@ -129,10 +156,12 @@ class Eraser:
     async def _erase_pending(self, *, sweeps: bool = False) -> None:
         try:
             if sweeps:
+                if self._driver.peer.retirement.is_purging:
+                    await self.collect()
                 await self._sweep_expired()
                 await self._sweep_cut_off_offline()
             async with self._lock:
-                if unscrubbed_count(self._store):
+                if unscrubbed_count(self._store) or self._has_garbage():
                     await self._erase()
                 else:
                     await self._scrub_postgres()
@@ -142,7 +171,13 @@ class Eraser:
 
     async def _erase(self) -> tuple[int, int]:
         began_us = clocks.read().monotonic_us
-        before, after = await trio.to_thread.run_sync(self._rewrite)
+        collected_count, purged = self._driver.peer.collector.dropped_count, self._purged()
+        if purged and self._postgres:
+            await self._postgres.mark_stale()  # deltas without a body are not listed as erased
+        before, after = await trio.to_thread.run_sync(self._rewrite, bool(purged))
+        self._collected_count = collected_count
+        if done := [tombstone(prefix, SCRUBBED) for prefix in purged]:
+            await trio.to_thread.run_sync(self._store.apply, done)
         self._driver.log.write("info", "store_rewritten", bytes_before=before, bytes=after)
         await self._scrub_postgres()
         self._due_us, self.failure = began_us + self._delay_us, None
@@ -154,7 +189,7 @@ class Eraser:
             await self._postgres.scrub()
             self.failure = None
 
-    def _rewrite(self) -> tuple[int, int]:
+    def _rewrite(self, sweeps: bool = False) -> tuple[int, int]:
         abandoned = self._home.store.with_suffix(".compact")  # left by a killed compaction
         try:
             if abandoned.exists():
@@ -166,6 +201,7 @@ class Eraser:
             copied=partial(trio.from_thread.run, self._followers.scrub),
             last_writes=self._place,
             checkpoint=trio.from_thread.check_cancelled,
+            sweeps=sweeps,
         )
 
     def _place(self, data: Path) -> list[Write]:

@@ -178,7 +178,8 @@ class Anchoring(Application):
             held = self._core.access.holders.prefixes(self._core.own.org)
             self.index.cover((*held, *owned_prefixes(self._core.trust, self._core.own.record)))
         is_stale = self.index.cursor.rollbacks != self._log.ledger.position.rollbacks
-        has_more = (is_stale or self.reads_history()) and self.index.advance()
+        has_more = self.index.purge(self._core.federation, self._core.policies.retired)
+        has_more |= (is_stale or self.reads_history()) and self.index.advance()
         self.deadline = now.monotonic_us + MILLISECOND_US if has_more else self._due_us
         if not is_due or self._is_proposing or self._log.is_catching_up:
             return

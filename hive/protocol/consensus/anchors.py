@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from bisect import bisect_left
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, replace
 from typing import Annotated, ClassVar, Final
 
@@ -185,6 +185,9 @@ class LogCatalogue(ABC):
         self.groups: dict[tuple[bytes, ...], dict[AuthorLog, Listing]] = {}
         """The groups, keyed by the blinded path of their namespace."""
         self.prefixes: tuple[str, ...] = ()
+        self.retired: dict[bytes, None] = {}
+        """The tags of the retired prefixes, whose anchors are not indexed."""
+        self._to_purge: list[tuple[bytes, ...]] = []
 
     def recover(self) -> None:
         """Loads the groups."""
@@ -194,7 +197,40 @@ class LogCatalogue(ABC):
         ).prefixes
         for number in range(self.cursor.log_count):
             group = self._load(f"{self.NAME}/group/{number}", Listing)
-            self.groups.setdefault(group.log.path, {})[group.log] = group
+            if group.log.path:
+                self.groups.setdefault(group.log.path, {})[group.log] = group
+
+    def is_retired(self, path: tuple[bytes, ...]) -> bool:
+        """Whether a blinded namespace is at or below a retired prefix."""
+        return bool(self.retired) and any(tag in self.retired for tag in path)
+
+    def purge(self, federation: bytes, retired: Collection[str]) -> bool:
+        """Deletes some of the author logs under retired prefixes. Returns whether more remain."""
+        if len(retired) != len(self.retired):
+            self.retired = {tag_of(federation, each): None for each in retired}
+            self._to_purge = list(filter(self.is_retired, self.groups))
+        count = 0
+        while self._to_purge and count < ANCHORS_PER_STEP:
+            groups = self.groups.get(self._to_purge[-1])
+            if not groups:
+                self.groups.pop(self._to_purge.pop(), None)
+                continue
+            shared, group = groups.popitem()
+            name = f"{self.NAME}/group/{group.number}"
+            last = self._listing(group, group.count - 1)
+            count += self._drop_anchors(last)
+            self._storage.drop(f"{self.NAME}/{last.number}")
+            self._storage.drop(f"{name}/{last.log.chain.hex()}")
+            if group.count > 1:
+                groups[shared] = replace(group, count=group.count - 1)
+            # Groups are numbered without gaps, so an empty one stays, without its path.
+            emptied = Listing(AuthorLog(ZERO_DIGEST, "", (), ()), group.number, 0)
+            self._storage.put(name, groups.get(shared, emptied))
+        return bool(self._to_purge)
+
+    @abstractmethod
+    def _drop_anchors(self, listing: Listing) -> int:
+        """Deletes the anchors of an author log. Returns their number."""
 
     def covers(self, namespace: str) -> bool:
         """Whether the anchors of a namespace are indexed."""
@@ -288,6 +324,11 @@ class AnchorIndex(LogCatalogue):
         """One row of an author log."""
         return self._load(f"{INDEX}/{listing.number}/{number}", Row)
 
+    def _drop_anchors(self, listing: Listing) -> int:
+        for number in range(1, listing.count + 1):
+            self._storage.drop(f"{INDEX}/{listing.number}/{number}")
+        return listing.count
+
     def count_before(self, listing: Listing, at_ms: int) -> int:
         """How many of an author log's rows were added before the frontier reached `at_ms`."""
         if self.row(listing, listing.count).frontier_ms < at_ms:
@@ -321,7 +362,7 @@ class AnchorIndex(LogCatalogue):
             return 0
         anchors = Anchors.from_body_untrusted(command.payload).anchors
         for anchor in anchors:
-            if self.concerns(anchor.log.scope):
+            if self.concerns(anchor.log.scope) and not self.is_retired(anchor.log.path):
                 self._add(anchor, command.record)
         return len(anchors)
 

@@ -150,6 +150,12 @@ def policy_is_known(judgement: Judgement, view: View) -> Verdict | None:
     return None
 
 
+def namespace_is_not_retired(judgement: Judgement, view: View) -> Verdict | None:
+    if view.access.policies.is_retired(judgement.header.namespace):
+        return Refusal(refusals.NAMESPACE_RETIRED, judgement.header.namespace)
+    return None
+
+
 def region_is_admissible(judgement: Judgement, view: View) -> Verdict | None:
     """This node's region may hold the delta. If not, not even its id is kept."""
     return view.access.region_refusal(judgement.header)
@@ -569,6 +575,8 @@ def policy_still_holds(judgement: Judgement, view: View) -> Verdict | None:
     """Repeats steps 7 and 8 for a local write that is about to be acknowledged."""
     if not judgement.is_own:
         return None
+    if retired := namespace_is_not_retired(judgement, view):
+        return retired
     for check in (epochs_are_in_force, is_fresh, is_not_revoked, is_not_quarantined):
         if (verdict := check(judgement, view)) is not None:
             is_lease = isinstance(verdict, Refusal) and verdict.reason is refusals.NO_LEASE
@@ -586,6 +594,7 @@ STEPS: Final[tuple[Step, ...]] = (
     Step(3, "federation", federation_is_ours),
     Step(4, "verified-seen set", is_new),
     Step(5, "namespace grammar", namespace_is_well_formed),
+    Step(5, "not retired", namespace_is_not_retired),
     Step(5, "policy known", policy_is_known),
     Step(5, "own region", region_is_admissible),
     Step(5, "residency by law", residency_matches_policy),

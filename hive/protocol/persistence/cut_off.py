@@ -47,6 +47,8 @@ PAGE_COUNT: Final = 512
 def must_leave(core: Core, namespace: str) -> bool:
     """Whether a policy no longer lets this node hold a namespace."""
     policy, own = core.policies.of(namespace), core.own
+    if core.policies.is_retired(namespace):
+        return True
     if not policy or len(policy.epochs) > 1:
         return False
     if own.org in core.access.holders.of(namespace):

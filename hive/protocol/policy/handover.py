@@ -114,7 +114,7 @@ class Handover(Component):
         return sorted(found, key=lambda each: (each.node < own, each.node))
 
     def _is_excluded(self, namespace: str) -> bool:
-        return must_leave(self.core, namespace)
+        return must_leave(self.core, namespace) and not self.core.policies.is_retired(namespace)
 
     def review(self, now: Now) -> None:
         """Finds the namespaces that this node may no longer hold, and picks their receivers."""
@@ -123,6 +123,7 @@ class Handover(Component):
         doubtful = (
             prefix
             for prefix in core.policies.prefixes
+            if prefix not in core.policies.retired
             if self._is_excluded(prefix) or core.own.org not in core.access.holders.of(prefix)
         )
         for name in filter(self._is_excluded, namespaces_under(core.reader, doubtful)):

@@ -59,7 +59,7 @@ class AccessPolicy:
         hold, and a peer that is not a contact gets only what everybody may hold.
         """
         orgs, policies = self.holders.of(namespace), self.policies
-        if self._own.org not in orgs or policies.is_incomplete():
+        if self._own.org not in orgs or policies.is_incomplete() or policies.is_retired(namespace):
             return False
         if len(orgs) < self._trust.org_count and self._contacts.org_of(peer) not in orgs:
             return False
@@ -143,6 +143,8 @@ class AccessPolicy:
             return decision
         if self.may_hold(self._own.peer, namespace) and self.may_be_in((region,), namespace):
             return decision
+        if self.policies.is_retired(namespace):
+            return Decision(DENY, f"{namespace} is retired")
         return Decision(DENY, f"the agent's node may not hold {namespace}")
 
     def has_recall_right(self, agent: Chain, prefix: str, at_ms: int, region: str) -> bool:

@@ -20,6 +20,7 @@ from hive.memory.delta import Header
 from hive.policy.regions import intersect
 from hive.policy.table import CACHED_COUNT_MAX, PolicyTable
 from hive.protocol.ports import LawPort, PutMeta, StoreReader, noted
+from hive.trust.capability import covers_namespace
 from hive.wire.clock import HLC_MAX, Hlc
 from hive.wire.codec import Array, Fields, Text, decode_untrusted, encode
 from hive.wire.ids import Inception
@@ -125,6 +126,12 @@ class RuleTable:
         self.signed_regions[header.namespace] = after
         self._rules = {}
         return True
+
+    def drop_signed_regions(self, prefix: str) -> tuple[PutMeta, ...]:
+        """Forgets the signed regions of a retired prefix. Returns the write, if there were any."""
+        before = self.signed_regions
+        self.signed_regions = {k: v for k, v in before.items() if not covers_namespace(prefix, k)}
+        return () if self.signed_regions == before else (self.signed_regions_write(),)
 
     def signed_regions_write(self) -> PutMeta:
         """The write that saves `signed_regions`."""

@@ -83,12 +83,14 @@ class _Copy:
         self._txn, self._bytes = None, 0
 
 
-def sweep(txn: Transaction, tables: Tables) -> int:
+def sweep(txn: Transaction, tables: Tables, checkpoint: Callable[[], None] = lambda: None) -> int:
     """Removes the receipts, their ids and the groves that nothing needs; how many receipts."""
     receipts: set[bytes] = set()
     groves: set[bytes] = set()
     with txn.cursor(db=tables.log) as cursor:
-        for _, value in cursor:
+        for number, (_, value) in enumerate(cursor):
+            if not number % ENTRIES_AT_ONCE:
+                checkpoint()
             found = references_in(txn, tables, value)
             receipts.update(found.receipts)
             groves.update(found.groves)

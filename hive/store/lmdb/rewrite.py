@@ -24,7 +24,7 @@ import lmdb
 from hive.errors import StoreError
 from hive.protocol.ports import PutMeta, Write
 from hive.store.errors import DiskFull, fault_of
-from hive.store.lmdb.compaction import copy_entries
+from hive.store.lmdb.compaction import copy_entries, sweep
 from hive.store.lmdb.journal import Commit, Journal
 from hive.store.lmdb.reader import LmdbReader, OpenFile, View
 from hive.store.lmdb.schema import (
@@ -42,6 +42,7 @@ SCRUBBED_META: Final = "scrubbed"
 SPARE_BYTES: Final = 16 << 20
 """Disk space that a rewrite leaves for concurrent writes."""
 CATCH_UP_ROUNDS: Final = 4
+_SWEPT_TABLES: Final = ("receipts", "receipt_ids", "groves")
 _PROGRESS: Final = Struct(">QQ")
 """The number of erased rows and the last row in the snapshot of the last rewrite."""
 
@@ -80,11 +81,13 @@ def rewrite(
     copied: Callable[[], None] = lambda: None,
     last_writes: Callable[[Path], Sequence[Write]] = lambda data: (),
     checkpoint: Callable[[], None] = lambda: None,
+    sweeps: bool = False,
 ) -> tuple[int, int]:
     """Returns the file's size before and after. Raises `StoreError`.
 
     `copied` runs after step 2. `last_writes` is given the new file and returns writes for it alone.
-    `checkpoint` runs often. If any of them raises, the store keeps its old file.
+    `checkpoint` runs often. If any of them raises, the store keeps its old file. `sweeps` also
+    deletes the receipts that only truncated deltas needed, which costs a scan of the copy.
     """
     data = store.directory / DATA_FILE
     try:
@@ -98,13 +101,16 @@ def rewrite(
             copied()
             new = OpenFile(*open_environment(folder, store.config))
             cleanup.callback(lambda: store.tables is new.tables or new.env.close())
+            if sweeps:
+                with new.env.begin(write=True) as txn:
+                    sweep(txn, new.tables, checkpoint)
             for _ in range(CATCH_UP_ROUNDS):
                 checkpoint()
                 _replay(new, journal.take())
             old = store.view()  # keeps the slow release of the old file out of the writer's pause
             with store.commit_lock:
                 _replay(new, journal.take())
-                if _outline(old) != _outline(View(new)):
+                if _outline(old, sweeps) != _outline(View(new), sweeps):
                     raise StoreError("the store's copy is incomplete", hint="run `hive doctor`")
                 _replay(new, [[[progress, *last_writes(folder / DATA_FILE)]]])
                 new.env.sync(True)
@@ -149,7 +155,9 @@ def _replay(file: OpenFile, commits: Sequence[Commit]) -> None:
             transaction.flush()
 
 
-def _outline(view: View) -> object:
+def _outline(view: View, is_swept: bool) -> object:
+    names = [name for name in TABLE_NAMES if not (is_swept and name in _SWEPT_TABLES)]
     with view as (txn, tables):
-        sizes = [txn.stat(getattr(tables, name))["entries"] for name in TABLE_NAMES]
-        return sizes, load_counters(txn, tables)
+        counters = load_counters(txn, tables)
+        counters.receipt *= not is_swept  # a replayed delta stores a swept receipt anew
+        return [txn.stat(getattr(tables, name))["entries"] for name in names], counters

@@ -307,6 +307,12 @@ def a_delta_of_another_organisations_private_namespace(gate: Gate) -> bool:
     return succeeds(gate, gate.pen().write())
 
 
+@case("namespace_retired", "not retired")
+def a_delta_of_a_retired_namespace(gate: Gate) -> bool:
+    gate.view.access.policies.retire(["acme/notes"])
+    return succeeds(gate, gate.pen().write())
+
+
 # Step 6.
 
 

@@ -152,7 +152,8 @@ class AnchorRoots(Application):
         if now_us >= self._review_us:
             self._review_us = now_us + log.config.anchor_us
             self._review(now_us)
-        has_more = self._advance_replay()
+        has_more = self.index.purge(self._core.federation, self._core.policies.retired)
+        has_more |= self._advance_replay()
         has_more |= self.index.advance(log.index)
         self.branches.advance(now_us)
         next_us = now_us + MILLISECOND_US if has_more else self._review_us

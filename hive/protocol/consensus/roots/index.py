@@ -235,6 +235,8 @@ class RootIndex(LogCatalogue):
             self._save()
 
     def _index(self, anchor: Anchor, branch: Branch, until_ms: int) -> None:
+        if self.is_retired(anchor.log.path):
+            return
         listing = self._listing_for(anchor.log)
         stored = self.spans(listing)
         same = next((each for each in stored.spans if each.branch == branch.number), None)
@@ -254,6 +256,13 @@ class RootIndex(LogCatalogue):
         if not listing.count:
             self._storage.put(f"{self.NAME}/{listing.number}", replace(listing, count=1))
         self._storage.put(f"{self.NAME}/{listing.number}/spans", Spans(tuple(spans), horizon_ms))
+
+    def _drop_anchors(self, listing: Listing) -> int:
+        if self._has_own(self.spans(listing).spans):
+            self.own_log_count -= 1
+            self._save()
+        self._storage.drop(f"{self.NAME}/{listing.number}/spans")
+        return 1
 
     def _has_own(self, spans: list[Span] | tuple[Span, ...]) -> bool:
         return any(x.node == self._core.own.inception and x.until_ms == OPEN for x in spans)

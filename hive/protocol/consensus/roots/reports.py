@@ -92,9 +92,11 @@ class Reports:
                 dropped.append(branch.number)
         kept = [each for each in live if each.number not in dropped and each.scope in by_scope]
         head_count = sum(each.root.count for each in live)
-        if kept and head_count > 2 * self._index.own_log_count + NEW_HEAD_COUNT_MAX:
+        is_sparse = head_count > 2 * self._index.own_log_count + NEW_HEAD_COUNT_MAX
+        if kept:
             branch = kept[table.newest(own) % len(kept)]
-            if self._absorb(branch, by_scope[branch.scope], BRANCH_HEAD_COUNT_MAX):
+            is_due = is_sparse or self._has_retired(branch)
+            if is_due and self._absorb(branch, by_scope[branch.scope], BRANCH_HEAD_COUNT_MAX):
                 dropped.append(branch.number)
         trees = {
             scope: BranchHeads(0, root_of(heads.values()), tuple(heads.values()))
@@ -117,8 +119,12 @@ class Reports:
         heads |= {each.log.chain: each for each in carried}
         return True
 
+    def _has_retired(self, branch: Branch) -> bool:
+        anchors = self._branches.anchors(branch) if self._index.retired else None
+        return any(self._index.is_retired(each.log.path) for each in anchors or ())
+
     def _is_current(self, anchor: Anchor, branch: Branch) -> bool:
-        return not any(
+        return not self._index.is_retired(anchor.log.path) and not any(
             span.node == branch.node and span.until_ms == OPEN and span.branch > branch.number
             for _, span in self._index.spans_of(anchor.log.path, anchor.log.chain)
         )
