@@ -331,6 +331,9 @@ class StoreReader(IndexedRecords, Protocol):
     def heads_of(self, author: Inception) -> tuple[Head, ...]:
         """The heads of all logs of one author, by chain digest."""
 
+    def heads_from(self, chain: bytes, count_max: int) -> tuple[Head, ...]:
+        """The heads of all logs, by chain digest, from the first that is not below `chain`."""
+
     def namespaces(
         self, prefix: str = "", after: str = "", count_max: int | None = None
     ) -> tuple[str, ...]:

@@ -463,6 +463,10 @@ class MemoryStore:
     def heads_of(self, author: Inception) -> tuple[Head, ...]:
         return self._sorted_heads(author)
 
+    def heads_from(self, chain: bytes, count_max: int) -> tuple[Head, ...]:
+        chains = sorted(each for each in self._heads if each >= chain)
+        return tuple(self._heads[each] for each in chains[:count_max])
+
     def _sorted_heads(self, owner: str | Inception) -> tuple[Head, ...]:
         heads = self._heads_by.get(owner, {})
         return tuple(heads[chain] for chain in sorted(heads))

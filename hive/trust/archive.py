@@ -4,6 +4,7 @@ A store keeps every record that a delta cites, two per agent and day. A *series*
 renewals under one key. The index is an ordered map that the store derives from its records:
 
     A order id             roots, organisations, issuers and revocations
+    P revocation number id the range of chains that a page of a seal answers for
     R series start id      node, agent and session records
     K key series           the series of a key
     M name series          the series of a node's or agent's name, and of its inception in hex
@@ -24,6 +25,7 @@ from typing import Final, NamedTuple, Protocol
 from hive.errors import MalformedFrame
 from hive.trust import links
 from hive.trust.envelope import Signed, parse_untrusted
+from hive.trust.paged_seals import PageRange, SealPage
 from hive.trust.records import DAY_MS, HOUR_MS, AgentRecord, NodeRecord, SessionRecord
 from hive.wire.ids import DIGEST_BYTES, Digest, Inception, RecordId, digest
 from hive.wire.schema import Record
@@ -72,6 +74,10 @@ def index_entries(
     if signed is None:
         return {}
     record = signed.record
+    if isinstance(record, SealPage):
+        place = b"P" + record.revocation + record.page.number.to_bytes(4) + signed.id
+        low, high = record.page.chain_range()
+        return {place: low.ljust(DIGEST_BYTES, b"\0") + high}
     if not isinstance(record, NodeRecord | AgentRecord | SessionRecord):
         return {b"A" + order.to_bytes(8) + signed.id: b""}
     member = None if isinstance(record, SessionRecord) else record
@@ -168,6 +174,12 @@ class RecordArchive:
     def authorities(self) -> Iterator[Signed[Record]]:
         """Roots, organisations, issuers and revocations, in order of admission."""
         return self._records(b"A")
+
+    def seal_pages(self, revocation: RecordId) -> Iterator[PageRange]:
+        """The stored pages of a paged revocation. Reads no record."""
+        for key, chains in self._store.record_index(b"P" + revocation):
+            low, high = chains[:DIGEST_BYTES], chains[DIGEST_BYTES:]
+            yield PageRange(low, high, int.from_bytes(key[:4]), RecordId(key[4:]))
 
     def node_series(self) -> Iterator[bytes]:
         return self._keys(b"N")

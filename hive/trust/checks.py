@@ -17,6 +17,9 @@ from hive.trust.head_tree import seal_root
 from hive.trust.keys import PublicKey, verify
 from hive.trust.links import DATED, IDENTITIES, Case, Requirement
 from hive.trust.records import (
+    SEAL_KEEPS_COPY,
+    PagedRevocation,
+    kind_of,
     AgentRecord,
     FreshnessRecord,
     IssuerRecord,
@@ -100,7 +103,8 @@ def signer_unknown(case: Case) -> str | None:
 
 def signer_of_wrong_kind(case: Case) -> str | None:
     """Roots sign orgs, orgs issuers, issuers nodes and agents, those their sessions."""
-    if case.signer is None or isinstance(case.signer.record, links.SIGNER_KINDS[type(case.record)]):
+    kinds = links.SIGNER_KINDS[kind_of(case.record)]
+    if case.signer is None or isinstance(case.signer.record, kinds):
         return None
     return f"a {case.signer.record.LABEL} cannot sign a {case.record.LABEL}"
 
@@ -376,11 +380,17 @@ def wrong_seal(case: Case) -> str | None:
         return None
     if any(left.chain >= right.chain for left, right in pairwise(record.seal)):
         return "its entries are not sorted, or a chain appears twice"
+    if isinstance(record, PagedRevocation):
+        return "it lists log heads outside its pages" if _lists_heads(record) else None
     return (
         None
         if seal_root(record.seal) == record.seal_root
         else "its Merkle root does not match its entries"
     )
+
+
+def _lists_heads(record: RevocationRecord) -> bool:
+    return any(entry.head != SEAL_KEEPS_COPY for entry in record.seal)
 
 
 def quota_exceeded(case: Case) -> str | None:

@@ -12,11 +12,13 @@ from typing import Annotated, Final, Generic, TypeVar
 from weakref import WeakValueDictionary
 
 from hive.errors import MalformedFrame
+from hive.trust.head_tree import HeadPage
 from hive.trust.keys import SIGNATURE_BYTES, PublicKey, SigningKey, verify
-from hive.trust.records import KEY_COUNT_MAX, SEAL_BYTES_MAX, TRUST_RECORDS
+from hive.trust.paged_seals import SealPage
+from hive.trust.records import KEY_COUNT_MAX, SEAL_BYTES_MAX, TRUST_RECORDS, PagedRevocation
 from hive.wire.codec import Array, Fields, Octets, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES, Digest, RecordId, digest
-from hive.wire.schema import Part, Record, part
+from hive.wire.schema import Part, Record, part, version_of_untrusted
 
 ENVELOPE_BYTES_MAX: Final = SEAL_BYTES_MAX + 8_192
 
@@ -31,7 +33,7 @@ class Signature(Part):
 
 
 _ENVELOPE: Final = Fields((Octets(1, SEAL_BYTES_MAX), Array(Signature.SHAPE, 2 * KEY_COUNT_MAX)))
-_BY_LABEL: Final = {cls.LABEL: cls for cls in TRUST_RECORDS}
+_BY_LABEL: Final = {cls.LABEL: cls for cls in (*TRUST_RECORDS, SealPage)}
 
 T = TypeVar("T", bound=Record)
 
@@ -78,6 +80,11 @@ def sign_record(record: T, *signers: SigningKey) -> Signed[T]:
     return Signed(record, body, tuple(entries[key] for key in sorted(entries)), RecordId(subject))
 
 
+def page_envelopes(revocation: RecordId, pages: Iterable[HeadPage]) -> list[bytes]:
+    """The records that carry the pages of a paged revocation."""
+    return [sign_record(SealPage(revocation, page)).to_bytes() for page in pages]
+
+
 def countersign(signed: Signed[T], signer: SigningKey) -> Signed[T]:
     """The same record with one signature more."""
     entry = Signature(signer.public.digest, signer.sign(signed.record.LABEL, signed.subject))
@@ -114,6 +121,8 @@ def parse_body_untrusted(untrusted: bytes) -> Record:
     cls = _BY_LABEL.get(_label_of(untrusted))
     if cls is None:
         raise MalformedFrame("the record's label is unknown")
+    if cls.LABEL == PagedRevocation.LABEL and version_of_untrusted(untrusted) > cls.VERSION:
+        cls = PagedRevocation
     return cls.from_body_untrusted(untrusted)
 
 

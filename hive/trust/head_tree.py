@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Annotated, Final
 
-from hive.trust.records import SealEntry
+from hive.trust.records import HEAD_COUNT_MAX, SealEntry
 from hive.wire import merkle
 from hive.wire.codec import Integer, Octets, encode
 from hive.wire.ids import DIGEST_BYTES, ZERO_DIGEST, Digest, digest
@@ -30,10 +30,10 @@ from hive.wire.schema import Many, Part, Record, part, record
 PAGE_ENTRY_COUNT: Final = 512
 """Entries in every page but the last: about 36 kB."""
 DEPTH_MAX: Final = 15
-HEAD_COUNT_MAX: Final = PAGE_ENTRY_COUNT << DEPTH_MAX
 
 _Digest = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
-_ABOVE_ALL: Final = b"\xff" * (DIGEST_BYTES + 1)
+ABOVE_ALL: Final = b"\xff" * (DIGEST_BYTES + 1)
+"""Sorts after every chain digest."""
 
 
 def seal_root(entries: Iterable[SealEntry]) -> Digest:
@@ -79,7 +79,7 @@ class HeadPage(Record):
         steps = list(zip(self.path, self._sides(), strict=False))
         return (
             max((step.split for step, is_right in steps if is_right), default=b""),
-            min((step.split for step, is_right in steps if not is_right), default=_ABOVE_ALL),
+            min((step.split for step, is_right in steps if not is_right), default=ABOVE_ALL),
         )
 
     def is_valid(self) -> bool:

@@ -12,6 +12,7 @@ from hive.trust import records
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, ISSUE_AGENT, Capability
 from hive.trust.envelope import Signed
 from hive.trust.keys import PublicKey
+from hive.trust.paged_seals import SealPage
 from hive.trust.records import (
     AgentRecord,
     FreshnessRecord,
@@ -131,6 +132,8 @@ def signer_id_of(record: Record) -> RecordId | None:
             return RecordId(record.parent_record)
         case RevocationRecord():
             return RecordId(record.signer_record)
+        case SealPage():
+            return RecordId(record.revocation)
     raise TypeError(f"{type(record).__name__} is not a trust record")
 
 

@@ -31,6 +31,9 @@ KEY_COUNT_MAX: Final = 16
 CHAIN_CACHE_COUNT: Final = 4_096
 """Names of author logs kept ready, some 300 B each: every delta asks for its own many times."""
 SEAL_ENTRY_COUNT_MAX: Final = 4_096
+"""Entries inside a revocation record."""
+HEAD_COUNT_MAX: Final = 1 << 24
+"""Entries under one root of `head_tree`."""
 RECORD_BYTES_MAX: Final = 8_192
 SEAL_BYTES_MAX: Final = 512 * 1_024
 
@@ -249,6 +252,30 @@ class RevocationRecord(Record):
     at_ms: _Number
     seal_root: _Id
     seal: Annotated[tuple[SealEntry, ...], Many(SEAL_ENTRY_COUNT_MAX)]
+
+
+@record("revocation", 2, bytes_max=SEAL_BYTES_MAX)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PagedRevocation(RevocationRecord):
+    """A revocation whose log heads are in pages (`paged_seals`), so that any number fits.
+
+    `seal_root` and `seal_count` are the root of that tree. `seal` lists only the copies of the
+    subject that stay valid.
+    """
+
+    seal_count: Annotated[int, Integer(1, HEAD_COUNT_MAX)]
+
+
+def kind_of(record: Record) -> type[Record]:
+    """The record's type in `TRUST_RECORDS`, whatever its version."""
+    return RevocationRecord if type(record) is PagedRevocation else type(record)
+
+
+def sealed_count(revocation: RevocationRecord) -> int:
+    """The number of logs that a revocation's seal lists."""
+    if isinstance(revocation, PagedRevocation):
+        return revocation.seal_count
+    return sum(entry.head != SEAL_KEEPS_COPY for entry in revocation.seal)
 
 
 @record("freshness", 1, bytes_max=RECORD_BYTES_MAX)

@@ -15,7 +15,9 @@ from typing import Final
 
 from hive.trust.envelope import Signed
 from hive.trust.head_tree import seal_root
+from hive.trust.paged_seals import SealPages, root_of
 from hive.trust.records import (
+    PagedRevocation,
     AgentRecord,
     IssuerRecord,
     NodeRecord,
@@ -25,7 +27,7 @@ from hive.trust.records import (
     SealEntry,
     SessionRecord,
 )
-from hive.trust.verdicts import GOOD, Sealed, Standing
+from hive.trust.verdicts import GOOD, Sealed, Standing, Undecided
 from hive.wire.ids import Digest, FederationId, Inception, RecordId
 from hive.wire.schema import Record
 
@@ -89,7 +91,8 @@ class _Entry:
     reason: str
     kinds: tuple[str, ...]
     signer: bytes | None
-    seal: Mapping[bytes, tuple[int, bytes]]
+    seal: Mapping[bytes, tuple[int, bytes]] | None
+    """The last valid position of each listed chain; None if the seal is in pages."""
 
     def reaches(self, org: bytes, subject: Subject, subjects: tuple[Subject, ...]) -> bool:
         """Whether it ends this subject of a chain that has these subjects."""
@@ -100,25 +103,22 @@ class _Entry:
             and (self.signer is None or any(other.inception == self.signer for other in subjects))
         )
 
-    def leaves(self, chain: bytes, sequence: int, delta_id: bytes) -> bool:
-        """Whether the position stays good."""
-        last_sequence, head = self.seal.get(chain, (0, b""))
-        if sequence == last_sequence:
-            return delta_id == head
-        return sequence < last_sequence
-
 
 class RevocationIndex:
     """All admitted revocations by subject; bounded by whoever admits them."""
 
-    def __init__(self) -> None:
+    def __init__(self, pages: SealPages | None = None) -> None:
+        self.pages = pages or SealPages(lambda revocation: (), lambda id: None)
         self._by_subject: dict[bytes, list[_Entry]] = {}
         self._sorted: tuple[RecordId, ...] | None = ()
-        self._ids: list[RecordId] = []
+        self._ids: dict[RecordId, _Entry] = {}
 
     def add(self, signed: Signed[RevocationRecord], signer: Record) -> None:
         """Takes an admitted revocation with the record whose keys signed it."""
         record = signed.record
+        if isinstance(record, PagedRevocation):
+            self.pages.expect(signed.id, root_of(record))
+        seal = {item.chain: (item.last_sequence, item.head) for item in record.seal}
         entry = _Entry(
             signed.id,
             record.org,
@@ -126,10 +126,10 @@ class RevocationIndex:
             record.reason,
             _SUBJECTS[type(signer)],
             signer.inception if isinstance(signer, NodeRecord) else None,
-            {item.chain: (item.last_sequence, item.head) for item in record.seal},
+            None if isinstance(record, PagedRevocation) else seal,
         )
         self._by_subject.setdefault(record.subject, []).append(entry)
-        self._ids.append(signed.id)
+        self._ids[signed.id] = entry
         self._sorted = None
 
     @property
@@ -166,10 +166,24 @@ class RevocationIndex:
         delta_id: bytes,
     ) -> Standing:
         """Whether every revocation that reaches the subjects leaves this position good."""
+        found: Standing = GOOD
         for entry in self._reaching(org, subjects):
-            if not entry.leaves(chain, sequence, delta_id):
+            end = self.seal_entry(entry.id, chain)
+            if end is None:
+                found = Undecided(entry.id)
+            elif sequence >= end.last_sequence and (sequence, delta_id) != (
+                end.last_sequence,
+                end.head,
+            ):
                 return Sealed(entry.reason, entry.id)
-        return GOOD
+        return found
+
+    def seal_entry(self, revocation: RecordId, chain: bytes) -> SealEntry | None:
+        """A chain's entry, with sequence 0 if the seal omits it; None if its page is missing."""
+        seal = self._ids[revocation].seal
+        if seal is None:
+            return self.pages.entry(revocation, chain)
+        return SealEntry(chain, *seal.get(chain, (0, b"")))
 
     def _reaching(self, org: bytes, subjects: tuple[Subject, ...]) -> Iterable[_Entry]:
         if not self._by_subject:

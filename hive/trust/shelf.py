@@ -6,7 +6,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import islice
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 from hive.trust import links
 from hive.trust.checks import begins_ms
@@ -16,6 +16,7 @@ from hive.trust.records import (
     AgentRecord,
     IssuerRecord,
     NodeRecord,
+    PagedRevocation,
     RevocationRecord,
     SessionRecord,
 )
@@ -41,13 +42,23 @@ class _Node:
     kept: dict[RecordId, _Rank]
 
 
+class Allowance(NamedTuple):
+    """How many records and seal entries one organisation may have in all."""
+
+    issuers: int
+    revocations: int
+    seal_entries: int
+    paged_entries: int
+
+
 class Shelf:
     """The issuers, leaves and revocations of one org, counted; leaves make room when expired."""
 
     def __init__(self) -> None:
         self._issuer_count = 0
         self._revocation_count = 0
-        self._seal_entry_count = 0
+        self.seal_entry_count = 0
+        self._paged_entry_count = 0
         self._leaves: OrderedDict[RecordId, Signed[Record]] = OrderedDict()
         self._cached: OrderedDict[RecordId, None] = OrderedDict()
         """The leaves that `evict` may drop, oldest first."""
@@ -56,20 +67,29 @@ class Shelf:
         self._members: dict[PublicKey, dict[RecordId, None]] = {}
 
     def take_bounded(
-        self, record: Record, issuers_max: int, revocations_max: int, seal_entries_max: int
+        self,
+        record: Record,
+        issuers_max: int,
+        revocations_max: int,
+        seal_entries_max: int,
+        paged_entries_max: int = 0,
     ) -> str | None:
-        """Counts an issuer or a revocation; the name of the bound where one is reached."""
+        """Counts an issuer or a revocation. Returns the name of the bound that it would exceed."""
         if isinstance(record, IssuerRecord):
             if self._issuer_count >= issuers_max:
                 return "issuer_count_max"
             self._issuer_count += 1
         if isinstance(record, RevocationRecord):
+            paged_count = record.seal_count if isinstance(record, PagedRevocation) else 0
             if self._revocation_count >= revocations_max:
                 return "revocation_count_max"
-            if self._seal_entry_count + len(record.seal) > seal_entries_max:
+            if record.seal and self.seal_entry_count + len(record.seal) > seal_entries_max:
                 return "seal_entry_count_max"
+            if paged_count and self._paged_entry_count + paged_count > paged_entries_max:
+                return "paged_entry_count_max"
             self._revocation_count += 1
-            self._seal_entry_count += len(record.seal)
+            self.seal_entry_count += len(record.seal)
+            self._paged_entry_count += paged_count
             self._refer(record)
         return None
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import takewhile
 from typing import ClassVar, cast
 
 from hive.errors import ConfigError, MalformedFrame
@@ -22,7 +23,11 @@ from hive.trust.chain import STEPS, Chain, Step, judge, walk
 from hive.trust.checks import Rank, begins_ms, precedence
 from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.keys import PublicKey, is_sound
+from hive.trust.paged_seals import SealPage, SealPages
 from hive.trust.records import (
+    DAY_MS,
+    SealEntry,
+    kind_of,
     TRUST_RECORDS,
     AgentRecord,
     FreshnessRecord,
@@ -35,7 +40,7 @@ from hive.trust.records import (
 )
 from hive.trust.revocation import ROTATED, RevocationIndex
 from hive.trust.roots import RootHistory
-from hive.trust.shelf import Shelf
+from hive.trust.shelf import Allowance, Shelf
 from hive.trust.verdicts import (
     GOOD,
     Admitted,
@@ -51,6 +56,9 @@ from hive.wire.ids import Digest, FederationId, Inception, RecordId
 from hive.wire.schema import Record
 
 _LEAVES = (NodeRecord, AgentRecord, SessionRecord)
+
+PERIOD_MS = 30 * DAY_MS
+"""An organisation's allowance of records that are kept for ever grows once in each period."""
 
 _ONLINE = (IssuerRecord, NodeRecord)
 """Signers whose stolen key may fill half of what their org may revoke, never all of it."""
@@ -68,7 +76,7 @@ class TrustConfig:
     in 13 years. Each bears m signatures of the root. 16 to 10^6."""
 
     issuer_count_max: int = 256
-    """Issuer records of one org; about a hundred last eight years. 16 to 10,000."""
+    """Issuer records of one org at first; a 16th more each period. An issuer uses 2. 16 to 10^4."""
 
     leaf_count_max: int = 20_000
     """Node, agent and session records of one org held at once, about 1 kB each. 100 to 10^6."""
@@ -77,10 +85,14 @@ class TrustConfig:
     """How many of those may be other nodes' agents, or superseded, in a peer. 1,024 to 16,384."""
 
     revocation_count_max: int = 10_000
-    """Revocations of one org, kept for ever, about 1 kB each without seal. 100 to 10^6."""
+    """Revocations of one org per period, about 1 kB each without seal. 100 to 10^6."""
 
     seal_entry_count_max: int = 200_000
-    """Entries of all seals of one org, kept for ever, about 250 B each. 4,096 to 10^7."""
+    """Entries of one org's version 1 seals, about 250 B of memory each. Further seals are paged.
+    4,096 to 10^7."""
+
+    paged_entry_count_max: int = 4_000_000
+    """Entries of one org's paged seals at first, 72 B of disk each; a quarter more each period."""
 
     chain_cache_count: int = 20_000
     """Chains kept ready; a miss costs a walk of some 10 µs. 100 to 10^6."""
@@ -122,7 +134,13 @@ class TrustState:
         self._records: dict[bytes, Signed[Record]] = {}
         self._of_kind: dict[type[Record], dict[bytes, Signed[Record]]] = {}
         self._roots = RootHistory()
-        self._revocations = RevocationIndex()
+        self._unstored_pages: dict[RecordId, Signed[Record]] = {}
+        """Admitted pages of seals that `archive` did not have when it was last asked."""
+        self.seal_pages = SealPages(
+            lambda revocation: self.stored.seal_pages(revocation) if self.stored else (),
+            self._read_page,
+        )
+        self._revocations = RevocationIndex(self.seal_pages)
         self._revocation_root: tuple[int, Digest] = (0, merkle.EMPTY_ROOT)
         self._shelves: dict[bytes, Shelf] = {}
         self._org_of_node: dict[bytes, bytes] = {}
@@ -204,7 +222,7 @@ class TrustState:
 
         An own write whose receipt is still being signed names none: no store is asked for that.
         """
-        kept = self._records.get(record_id)
+        kept = self._records.get(record_id) or self._unstored_pages.get(record_id)
         envelope = self._archive(record_id) if kept is None and record_id else None
         if envelope is None:
             return kept
@@ -271,6 +289,8 @@ class TrustState:
         return self._records.get(record_id)
 
     def _judge(self, signed: Signed[Record], now_ms: int) -> Verdict:
+        if isinstance(signed.record, SealPage):
+            return self._judge_page(signed, signed.record)
         replayed = self._replayed(signed)
         if replayed is not None:
             return replayed
@@ -280,6 +300,33 @@ class TrustState:
             return Unknown(links.missing_of(case))
         refusal = refusal or self._keep(case)
         return refusal or Admitted(signed)
+
+    def _judge_page(self, signed: Signed[Record], record: SealPage) -> Verdict:
+        revocation = RecordId(record.revocation)
+        if revocation not in self._records:
+            return Unknown((revocation,))
+        is_expected = record.page.root == self.seal_pages.roots.get(revocation)
+        if signed.signatures or not is_expected or not record.page.is_valid():
+            return TrustRefusal(Reason.WRONG_SEAL, "the page is not under its revocation's root")
+        if not self.seal_pages.has(record):
+            for id in list(takewhile(self._is_stored, self._unstored_pages)):
+                del self._unstored_pages[id]
+            self._unstored_pages[signed.id] = signed
+            self.seal_pages.add(signed.id, record)
+        return Admitted(signed)
+
+    def _is_stored(self, page: RecordId) -> bool:
+        return self._archive(page) == self._unstored_pages[page].to_bytes()
+
+    def _read_page(self, id: RecordId) -> SealPage | None:
+        signed = self.recalled(id)
+        return signed.record if signed and isinstance(signed.record, SealPage) else None
+
+    def is_known(self, signed: Signed[Record]) -> bool:
+        """Whether admitting the record would add nothing."""
+        if isinstance(signed.record, SealPage):
+            return self.seal_pages.has(signed.record)
+        return signed.id in self._records
 
     def readmit(self, untrusted: bytes, now_ms: int) -> Verdict:
         """Verifies again a record that this peer's own store kept.
@@ -308,7 +355,7 @@ class TrustState:
         if refusal is not None:
             return refusal
         self._records[signed.id] = signed
-        self._of_kind.setdefault(type(record), {})[signed.id] = signed
+        self._of_kind.setdefault(kind_of(record), {})[signed.id] = signed
         for name in _names_of(record):
             self._named.setdefault(name, {})[signed.id] = None
         if not isinstance(record, _LEAVES):
@@ -363,20 +410,36 @@ class TrustState:
                 self.on_drop(org or b"", self._records[record_id])
                 self._forget(record_id, shelf)
             return None
-        is_online = case.signer is not None and isinstance(case.signer.record, _ONLINE)
-        share = 2 if is_online else 1
-        refusal = shelf.take_bounded(
-            case.record,
-            self._config.issuer_count_max,
-            self._config.revocation_count_max // share,
-            self._config.seal_entry_count_max // share,
-        )
-        if refusal:
+        signer = case.signer.record if case.signer else None
+        now_ms = max(case.now_ms, getattr(signer, "not_before_ms", 0))
+        if refusal := shelf.take_bounded(case.record, *self._allowance(signer, now_ms)):
             return TrustRefusal(Reason.FULL, f"{refusal} is reached for its org")
         if isinstance(case.record, RevocationRecord) and case.signer is not None:
             revocation = cast("Signed[RevocationRecord]", case.signed)
             self._revocations.add(revocation, case.signer.record)
         return None
+
+    def _allowance(self, signer: Record | None, now_ms: int) -> Allowance:
+        """What an organisation may have added by now. Unused allowance carries over.
+
+        It follows the federation's age, which no member can influence and all nodes agree on.
+        """
+        first = self._records.get(self._federation)
+        periods = max(0, now_ms - begins_ms(first.record)) // PERIOD_MS if first else 0
+        config, share = self._config, 2 if isinstance(signer, _ONLINE) else 1
+        return Allowance(
+            config.issuer_count_max + config.issuer_count_max // 16 * periods,
+            config.revocation_count_max * (1 + periods) // share,
+            config.seal_entry_count_max // share,
+            config.paged_entry_count_max * (4 + periods) // 4 // share,
+        )
+
+    def inline_seal_room(self, revocation: RevocationRecord) -> int:
+        """How many more entries the signer may put into version 1 seals of this organisation."""
+        signer = self.recalled(RecordId(revocation.signer_record))
+        allowed = self._allowance(signer.record if signer else None, 0).seal_entries
+        shelf = self._shelves.get(revocation.org)
+        return allowed - (shelf.seal_entry_count if shelf else 0)
 
     def unpin(self, key: PublicKey) -> None:
         """Lets the records of a key that this node no longer holds leave memory."""
@@ -468,6 +531,13 @@ class TrustState:
             chain.org, chain.subjects, chain_digest, sequence, delta_id
         )
 
+    def seal_entry(self, revocation: RecordId, chain: bytes) -> SealEntry | None:
+        """An admitted revocation's entry for a log, with sequence 0 if its seal omits the log.
+
+        None if the page that would list the log is missing.
+        """
+        return self._revocations.seal_entry(revocation, chain)
+
     def is_revoked(self, chain: Chain) -> bool:
         """Whether any identity of the chain is ended: for live streams and new writes."""
         return self.ended_by(chain) is not None
@@ -513,7 +583,7 @@ class TrustState:
 
         ordered: list[Signed[Record]] = []
         for kind in TRUST_RECORDS:
-            found = {id: each for id, each in records.items() if type(each.record) is kind}
+            found = {id: each for id, each in records.items() if kind_of(each.record) is kind}
             if found and kind not in _LEAVES:
                 ordered += [found.pop(s.id) for s in self.records_of(kind) if s.id in found]
             ordered += sorted(found.values(), key=lambda s: (depth(s), begins_ms(s.record), s.id))

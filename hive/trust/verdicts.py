@@ -88,5 +88,13 @@ class Sealed:
     is_good: bool = False
 
 
-Standing: TypeAlias = Good | Sealed
+@dataclass(frozen=True, slots=True)
+class Undecided:
+    """The page of `revocation`'s seal that decides is missing. Neither accept nor cut the delta."""
+
+    revocation: RecordId
+    is_good: bool = False
+
+
+Standing: TypeAlias = Good | Sealed | Undecided
 GOOD: Final = Good()

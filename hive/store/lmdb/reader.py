@@ -198,6 +198,11 @@ class LmdbReader:
         with View(self._file) as (txn, tables):
             return self._heads_under(txn, tables, tables.by_author, author)
 
+    def heads_from(self, chain: bytes, count_max: int) -> tuple[Head, ...]:
+        with View(self._file) as (txn, tables), txn.cursor(db=tables.chains) as cursor:
+            entries = islice(cursor if cursor.set_range(chain or b"\0") else (), count_max)
+            return tuple(unpack_head(Digest(key), value)[1] for key, value in entries)
+
     def _heads_under(
         self,
         txn: Transaction,
