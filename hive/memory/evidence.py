@@ -26,7 +26,7 @@ from hive.trust.capability import FORGET_ANY
 from hive.trust.chain import Chain
 from hive.trust.keys import verify
 from hive.trust.state import TrustState
-from hive.trust.verdicts import Sealed
+from hive.trust.verdicts import Sealed, Standing, Undecided
 from hive.wire.clock import HLC_AHEAD_MS_MAX
 from hive.wire.ids import ZERO_DIGEST, Digest, RecordId
 
@@ -159,14 +159,22 @@ def _is_past(case: _Case) -> bool:
     return at_ms <= case.now_ms + HLC_AHEAD_MS_MAX
 
 
-def _is_not_revoked(case: _Case) -> bool:
+def _standings(case: _Case) -> list[Standing]:
     header = case.delta.header
-    standings = [
+    return [
         case.trust.standing(chain, header.chain, header.sequence, case.delta.id)
         for chain in (case.leaf, case.writer)
         if chain is not None
     ]
-    return not any(isinstance(standing, Sealed) for standing in standings)
+
+
+def _is_not_revoked(case: _Case) -> bool:
+    return not any(isinstance(standing, Sealed) for standing in _standings(case))
+
+
+def _has_seal_pages(case: _Case) -> bool:
+    """Otherwise, leaving a page out of a bundle would make a revoked delta valid."""
+    return not any(isinstance(standing, Undecided) for standing in _standings(case))
 
 
 def _is_not_forked(case: _Case) -> bool:
@@ -220,6 +228,7 @@ CHECKS: Final[tuple[tuple[int, str, _Check], ...]] = (
     (6, "stamp_ahead", _is_stamp_before_admission),
     (6, "from_the_future", _is_past),
     (8, "revoked", _is_not_revoked),
+    (8, "seal_unknown", _has_seal_pages),
     (8, "quarantined", _is_not_forked),
     (10, "forged_signature", _is_signed),
     (10, "forged_receipt", _is_receipt_signed),

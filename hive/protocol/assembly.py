@@ -17,6 +17,7 @@ from hive.protocol.attestation.freshness_gossip import FreshnessGossip
 from hive.protocol.attestation.head_pages import HeadPages
 from hive.protocol.attestation.private_writes import may_write_stale
 from hive.protocol.attestation.record_sync import RecordSync
+from hive.protocol.attestation.seal_sync import SealSync
 from hive.protocol.authoring import Authoring
 from hive.protocol.component import Component
 from hive.protocol.config import PeerConfig, PeerPorts
@@ -116,6 +117,8 @@ class Assembly:
             self._neighbours,
             self.replication,
             self.record_sync,
+            self.record_sync.paging,
+            self.seal_sync,
             self.head_pages,
             self.freshness_gossip,
             self.fork_proofs,
@@ -211,7 +214,17 @@ class Assembly:
             self.write_queue,
             self.freshness_gossip,
             refused=lambda sender, record: self.view.refused_leaves.put((sender, record), None),
-            admitted=lambda records, now: self.dispatcher.records_admitted(records, now),
+            admitted=lambda records, now: [
+                *self.dispatcher.records_admitted(records, now),
+                *self.seal_sync.admitted(records, now),
+            ],
+        )
+        self.seal_sync: SealSync = SealSync(
+            core,
+            self.record_sync,
+            self.head_pages,
+            self.write_queue,
+            decided=lambda records, now: self.dispatcher.records_admitted(records, now),
         )
         self.authoring = Authoring(
             core,

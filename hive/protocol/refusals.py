@@ -279,6 +279,14 @@ REVOKED = _reason(
     "name. If the key was rotated on another machine, recover the new key with "
     "`hive keys recover`. Repeat any forgets issued since the revocation.",
 )
+SEAL_UNKNOWN = _reason(
+    "seal_unknown",
+    8,
+    Fault.NOBODY,
+    "A revocation affects the log, and the page of its seal that lists the log is missing.",
+    "The delta is deferred until the page arrives. If `hive doctor` keeps reporting missing pages, "
+    "start a node that has them.",
+)
 WITHDRAWN = _reason(
     "withdrawn",
     8,

@@ -16,7 +16,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from hive.trust.records import IssuerRecord, NodeRecord, OrgRecord, RevocationRecord, SealEntry
+from hive.trust.records import SEAL_KEEPS_COPY, IssuerRecord, NodeRecord, OrgRecord, RevocationRecord, SealEntry
 from hive.trust.revocation import RETIRED, ROTATED
 from hive.trust.state import TrustState
 from hive.wire.ids import RecordId, digest
@@ -24,7 +24,6 @@ from hive.wire.ids import RecordId, digest
 SOURCE_COUNT_MAX: Final = 8
 """Sources named in one record. Older ones reach it through the revocations of those between."""
 _TAG: Final = re.compile(r"copy:([A-Za-z0-9+/]{43}):([0-9]{1,12})")
-_KEPT: Final = digest("hive/kept-copy", b"")
 
 
 class Source(NamedTuple):
@@ -57,11 +56,11 @@ def backends_of_copy(source: NodeRecord) -> tuple[str, ...]:
 
 def keeping(inceptions: Iterable[bytes]) -> list[SealEntry]:
     """The seal entries by which a revocation spares these copies, and copies of them."""
-    return [SealEntry(inception, 0, _KEPT) for inception in dict.fromkeys(inceptions)]
+    return [SealEntry(inception, 0, SEAL_KEEPS_COPY) for inception in dict.fromkeys(inceptions)]
 
 
 def kept_by(revocation: RevocationRecord) -> list[bytes]:
-    return [entry.chain for entry in revocation.seal if entry.head == _KEPT]
+    return [entry.chain for entry in revocation.seal if entry.head == SEAL_KEEPS_COPY]
 
 
 def descends(copy: NodeRecord, subject: Source, reason: str, kept: Iterable[bytes]) -> bool:

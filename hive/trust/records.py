@@ -34,6 +34,8 @@ SEAL_ENTRY_COUNT_MAX: Final = 4_096
 """Entries inside a revocation record."""
 HEAD_COUNT_MAX: Final = 1 << 24
 """Entries under one root of `head_tree`."""
+SEAL_KEEPS_COPY: Final = digest("hive/kept-copy", b"")
+"""The `head` of a seal entry that names a copy of the subject, not a log (see `copies`)."""
 RECORD_BYTES_MAX: Final = 8_192
 SEAL_BYTES_MAX: Final = 512 * 1_024
 

@@ -308,7 +308,7 @@ class TrustState:
         is_expected = record.page.root == self.seal_pages.roots.get(revocation)
         if signed.signatures or not is_expected or not record.page.is_valid():
             return TrustRefusal(Reason.WRONG_SEAL, "the page is not under its revocation's root")
-        if not self.seal_pages.has(record):
+        if not self.is_known(signed):
             for id in list(takewhile(self._is_stored, self._unstored_pages)):
                 del self._unstored_pages[id]
             self._unstored_pages[signed.id] = signed
@@ -325,7 +325,7 @@ class TrustState:
     def is_known(self, signed: Signed[Record]) -> bool:
         """Whether admitting the record would add nothing."""
         if isinstance(signed.record, SealPage):
-            return self.seal_pages.has(signed.record)
+            return self.seal_pages.has(signed.record) and self.recalled(signed.id) is not None
         return signed.id in self._records
 
     def readmit(self, untrusted: bytes, now_ms: int) -> Verdict:

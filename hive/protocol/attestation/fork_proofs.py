@@ -9,7 +9,7 @@ key signed is not a fork. Both are permanent, so peers agree whichever arrives f
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from hive.errors import MalformedFrame
@@ -25,6 +25,7 @@ from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutFork, Truncate, Write
 from hive.protocol.state.quarantine import NOWHERE
 from hive.trust.records import RevocationRecord
+from hive.trust.verdicts import Sealed, Standing, Undecided
 from hive.wire.clock import Now
 from hive.wire.ids import Digest, Inception, PeerId, RecordId
 from hive.wire.schema import Record
@@ -127,6 +128,8 @@ class ForkProofs(Component):
         assert leaf is not None
         if not (checks := self.signature_checks(proof)) or self.is_void(proof):
             return []
+        if any(isinstance(each, Undecided) for each in self._standings(proof)):
+            return []  # a revoked key may have signed it; reconciliation brings it again
         if not self.core.quarantine.is_news(proof, leaf.generation, leaf.org):
             return []
         token = self.core.tokens.fresh()
@@ -178,12 +181,14 @@ class ForkProofs(Component):
 
     def is_void(self, proof: ForkProof) -> bool:
         """Whether a revocation or a withdrawal removes one of the two deltas."""
+        is_sealed = any(isinstance(each, Sealed) for each in self._standings(proof))
+        return is_sealed or self.is_healed(proof)
+
+    def _standings(self, proof: ForkProof) -> Iterator[Standing]:
         trust = self.core.trust
         for delta in (proof.first, proof.second):
-            leaf = trust.chain_of(RecordId(delta.header.leaf))
-            if leaf and not trust.standing(leaf, proof.chain, proof.sequence, delta.id).is_good:
-                return True
-        return self.is_healed(proof)
+            if leaf := trust.chain_of(RecordId(delta.header.leaf)):
+                yield trust.standing(leaf, proof.chain, proof.sequence, delta.id)
 
     def _wait(self, proof: ForkProof, leaf: RecordId, sender: PeerId) -> Effects:
         told = self._waiting.get(sender) or BoundedMap(WAITING_OF_PEER_MAX)

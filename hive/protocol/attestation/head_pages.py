@@ -108,7 +108,7 @@ class HeadPages(Component):
             return []
         token = self.core.tokens.fresh()
         self._storing[token] = kept
-        return [self._write_queue.store(token, tuple(map(_put, kept)))]
+        return [self._write_queue.store(token, tuple(map(put_page, kept)))]
 
     def want(self, root: HeadRoot, source: PeerId | None = None) -> None:
         """Fetches the missing pages, first from `source`. Call it again after a restart."""
@@ -118,6 +118,12 @@ class HeadPages(Component):
     def release(self, root: HeadRoot) -> Effects:
         """Stops fetching and serving a root, and erases its pages."""
         self._trees.pop(root, None)
+        return self.erase_unused(root)
+
+    def erase_unused(self, root: HeadRoot) -> Effects:
+        """Erases a root's pages from the metadata, unless a component uses them."""
+        if root in self._trees:
+            return []
         names = (_name(root, number) for number in range(root.page_count))
         writes = tuple(PutMeta(name, b"") for name in names if self.core.reader.meta(name))
         return [self._write_queue.store(self.core.tokens.fresh(), writes)] if writes else []
@@ -160,7 +166,7 @@ class HeadPages(Component):
 
     def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
         pages = self._storing.pop(token, ())
-        self._write_queue.retry_later(_put(page) for page in pages if page.root in self._trees)
+        self._write_queue.retry_later(put_page(page) for page in pages if page.root in self._trees)
         return []
 
     # The exchange.
@@ -230,6 +236,9 @@ class HeadPages(Component):
         if not missing:
             return []
         self._fetches[root] = fetch
+        drafted = (self._read(root, number) for number in missing[:BATCH_PAGE_COUNT])
+        if pages := [page for page in drafted if page and page.root == root and page.is_valid()]:
+            return self._take(pages, self.core.own.peer, now)  # stored before the root was signed
         rounds, turn = divmod(fetch.failure_count, max(1, len(peers)))
         fetch.due_us = now.monotonic_us + min(RETRY_US_MAX, RETRY_US_MIN << min(rounds, 8))
         fetch.failure_count += 1
@@ -246,5 +255,6 @@ def _name(root: HeadRoot, number: int) -> str:
     return f"head-page/{root.digest.hex()}/{root.count}/{number}"
 
 
-def _put(page: HeadPage) -> PutMeta:
+def put_page(page: HeadPage) -> PutMeta:
+    """The write that keeps a page in the store's metadata."""
     return PutMeta(_name(page.root, page.number), page.to_body())

@@ -14,6 +14,7 @@ from typing import Final, TypeAlias
 
 from hive.errors import ConfigError, MalformedFrame
 from hive.protocol.attestation.freshness_gossip import FreshnessGossip
+from hive.protocol.attestation.revocation_paging import RevocationPaging
 from hive.protocol.commands import AdmitRecords, Command, RecordsTaken
 from hive.protocol.component import ANY_VERSION, Component, Cost
 from hive.protocol.core import Core, Effects
@@ -144,6 +145,7 @@ class RecordSync(Component):
         self._write_queue, self._freshness_gossip = write_queue, freshness_gossip
         self._refused, self._admitted = refused, admitted
         self.truncation = Truncation(core)
+        self.paging = RevocationPaging(core)
         self.leaves = write_queue.leaves
         self._orphans: SharedMap[_OrphanKey, _Orphan] = SharedMap(
             config.orphan_count_max, config.orphan_bytes_max
@@ -204,7 +206,7 @@ class RecordSync(Component):
             case RevocationList():
                 return 1 + len(message.ids) // IDS_PER_CHECK, 0
             case WantRevocations() if message.held != trust.revocation_root():
-                return 1 + trust.revocation_index // IDS_PER_CHECK, 1
+                return 1 + min(trust.revocation_index, REVOCATION_COUNT_MAX) // IDS_PER_CHECK, 1
             case _:
                 return 1, 0
 
@@ -297,7 +299,7 @@ class RecordSync(Component):
             taken.is_faulty = True
             self._blame(sender, now)
             return
-        is_known = self.core.trust.signed(signed.id) is not None
+        is_known = self.core.trust.is_known(signed)
         match self.core.trust.judge(signed, now.wall_us // MILLISECOND_US):
             case Admitted(kept):
                 taken.outcomes.append("admitted")
@@ -487,6 +489,9 @@ class RecordSync(Component):
         """Sends the sorted ids of all admitted revocations, unless the sender's root matches."""
         if request.held == self.core.trust.revocation_root():
             return []
+        is_long = self.core.trust.revocation_index > REVOCATION_COUNT_MAX
+        if is_long and self.core.contacts.speaks(sender, RevocationPaging.version):
+            return self.paging.page_after(b"", sender)
         ids = self.core.trust.revocation_ids()[:REVOCATION_COUNT_MAX]
         return [SendFrame(sender, RevocationList(ids).to_body())]
 

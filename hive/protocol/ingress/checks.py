@@ -55,7 +55,7 @@ from hive.protocol.ingress.verdicts import (
 )
 from hive.protocol.machine import Check
 from hive.protocol.refusals import Refusal
-from hive.trust.verdicts import Sealed
+from hive.trust.verdicts import Sealed, Undecided
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, SECOND_US, Now, is_too_far_ahead
 from hive.wire.ids import RecordId
 from hive.wire.version import NEW_FORMATS
@@ -408,6 +408,7 @@ def is_not_revoked(judgement: Judgement, view: View) -> Verdict | None:
     run = judgement.run
     if not view.trust.revocation_index:
         return None
+    verdict: Verdict | None = None
     for chain in (judgement.leaf, judgement.writer):
         if chain is None:
             continue
@@ -416,7 +417,10 @@ def is_not_revoked(judgement: Judgement, view: View) -> Verdict | None:
             first = view.trust.standing(chain, run.chain, run.first.sequence, run.ids[0])
             refusal = Refusal(refusals.REVOKED, standing.reason)
             return refusal if isinstance(first, Sealed) else PARTED
-    return None
+        if isinstance(standing, Undecided):
+            is_new = judgement.is_own and judgement.receipt is None
+            verdict = Refusal(refusals.REVOKED) if is_new else Waiting(refusals.SEAL_UNKNOWN)
+    return verdict
 
 
 def is_not_quarantined(judgement: Judgement, view: View) -> Verdict | None:

@@ -294,6 +294,9 @@ class IngressPipeline:
         if waiting.reason is refusals.POLICY_UNKNOWN and not waiting.until_us:
             self.waiting.for_record(id, arrival, _POLICY)
             return [replace(refused, delta=b"")]  # the policy may forbid logging the id here
+        if waiting.reason is refusals.SEAL_UNKNOWN:  # released by a page that lists the log
+            self.waiting.for_record(id, arrival, RecordId(run.chain))
+            return [refused]
         if waiting.records:
             self.waiting.for_record(id, arrival, waiting.records[0])
             return [refused, *self._ask_for(waiting.records, sender, judgement.now)]

@@ -197,7 +197,7 @@ def damaged_records(
     trust, forged = TrustState(federation, TrustConfig(), reader.record), dict[RecordId, None]()
     inspector = Inspector(reader)
     trust.use_store(RecordArchive(reader), lambda key: False)
-    for prefix in (b"A", b"R"):
+    for prefix in (b"A", b"P", b"R"):
         for key, _ in reader.record_index(prefix):
             pause()
             if (signed := inspector.record(RecordId(key[-32:]))) is None:

@@ -33,6 +33,7 @@ from hive.trust.archive import RecordArchive, parse_stored
 from hive.trust.copies import sources_of
 from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.links import keys_of, named_by, org_of
+from hive.trust.paged_seals import SealPage
 from hive.trust.records import (
     DAY_MS,
     AgentRecord,
@@ -87,7 +88,8 @@ class RecordRetention:
         """The writes for a newly admitted record. Empty if it is stored only when needed."""
         envelope = signed.to_bytes()
         if self._is_kept_at_once(signed) and not (is_from_peer and self.is_obsolete(signed)):
-            return [PutRecord(signed.id, envelope)]
+            is_page = isinstance(signed.record, SealPage)  # fetched again if it was damaged
+            return [PutRecord(signed.id, envelope, is_repair=is_page)]
         self._recent.put(
             self._core.trust.org_of(signed.id) or b"", signed.id, signed, len(envelope)
         )

@@ -4,29 +4,47 @@ Each affected log is cut at the first position that the revocation excludes, so 
 whether the deltas or the revocation arrived first (P9). Logs are read from the sealed position on.
 The affected logs are an agent's, those written through a node, or, for an issuer or organisation,
 all that may belong to it.
+
+A few logs are cut in the transaction that stores the revocation. Many are scanned in slices, and
+that transaction notes the scan instead. A paged seal is applied page by page, so a log whose page
+is missing is never cut.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
 from functools import cache
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias, cast
 
 from hive.memory.delta import Delta
 from hive.memory.log import Head
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.protocol.core import Core
-from hive.protocol.ports import Truncate, Write
+from hive.protocol.ports import PutMeta, Truncate, Write
 from hive.trust.archive import RecordArchive
 from hive.trust.envelope import Signed
-from hive.trust.records import IssuerRecord, NodeRecord, RevocationRecord, RootRecord, SessionRecord
+from hive.trust.head_tree import ABOVE_ALL
+from hive.trust.paged_seals import SealPage
+from hive.trust.records import PagedRevocation, SealEntry, IssuerRecord, NodeRecord, RevocationRecord, RootRecord, SessionRecord
 from hive.trust.verdicts import Sealed
-from hive.wire.ids import Digest, Inception, RecordId
+from hive.wire.ids import DIGEST_BYTES, Digest, Inception, RecordId
 from hive.wire.schema import Record
 
+SLICE_LOG_COUNT: Final = 512
+SLICE_DELTA_COUNT: Final = 256
+"""A slice of a scan ends after so many logs, or after the log in which it has read so many deltas."""
+SCANS_META: Final = "seal-scans"
 _PAGE: Final = 256
 _Heads: TypeAlias = Callable[[], list[Head]]
 """Lists the heads of all logs. It is costly, so it is called only when no index can be used."""
+
+
+class _Scope(NamedTuple):
+    """The logs that a revocation may affect. If they are one agent's, an index lists them."""
+
+    agent: Inception | None
+    includes: Callable[[Head], bool]
 
 
 class Truncation:
@@ -34,29 +52,111 @@ class Truncation:
 
     def __init__(self, core: Core) -> None:
         self._core = core
+        self._scans: dict[RecordId, deque[tuple[bytes, bytes]]] = {}
+        """By revocation, the ranges of chains that are still to be scanned."""
+        self._read_count = 0
 
     def after(self, signed: Signed[Record]) -> list[Write]:
-        """The cuts that a newly admitted revocation requires. They hide the deltas immediately."""
-        return self._after(signed, self._heads)
+        """The cuts that a newly admitted revocation or page requires, or the note of a scan.
+
+        The cuts hide the deltas immediately.
+        """
+        if isinstance(signed.record, SealPage):
+            revocation = RecordId(signed.record.revocation)
+            writes = self._begin(revocation, *signed.record.page.chain_range(), self._heads)
+        elif type(signed.record) is RevocationRecord:
+            revocation, writes = signed.id, self._begin(signed.id, b"", ABOVE_ALL, self._heads)
+        else:
+            return []
+        return [*writes, self.note()] if revocation in self._scans else writes
 
     def all_cuts(self) -> list[Write]:
         """The cuts that all known revocations require, for a store that may lack some of them."""
         revocations, heads = self._core.trust.records_of(RevocationRecord), cache(self._heads)
-        return [cut for signed in revocations for cut in self._after(signed, heads)]
+        cuts = [cut for each in revocations for cut in self._begin(each.id, b"", ABOVE_ALL, heads)]
+        return [*cuts, self.note()] if self._scans else cuts
 
-    def _after(self, signed: Signed[Record], heads: _Heads) -> list[Write]:
-        record = signed.record
-        if not isinstance(record, RevocationRecord):
+    def _begin(self, revocation: RecordId, low: bytes, high: bytes, heads: _Heads) -> list[Write]:
+        """Cuts the logs in a range of chains now if there are few, and else queues a scan."""
+        core, signed = self._core, self._core.trust.signed(revocation)
+        assert signed is not None
+        record = cast("RevocationRecord", signed.record)
+        if (scope := self._scope(record)) is None:
             return []
-        ends = {entry.chain: entry.last_sequence for entry in record.seal}
+        is_paged = isinstance(record, PagedRevocation) and record.seal_count > SLICE_LOG_COUNT
+        candidates = list(core.pending.pending_heads())
+        stored: Sequence[Head] = ()
+        if scope.agent and not is_paged:
+            stored = core.reader.heads_of(scope.agent)
+        elif revocation not in self._scans:
+            stored = core.reader.heads_from(b"", SLICE_LOG_COUNT + 1)
+        if revocation in self._scans or len(stored) > SLICE_LOG_COUNT:
+            self._scans.setdefault(revocation, deque()).append((low, high))
+        elif scope.agent or is_paged:
+            candidates = list({head.chain: head for head in (*stored, *candidates)}.values())
+        else:
+            candidates = heads()
+        found = (head for head in candidates if low <= head.chain < high)
+        return [cut for head in found for cut in self._cut(revocation, record, scope, head)]
+
+    def _cut(
+        self, revocation: RecordId, record: RevocationRecord, scope: _Scope, head: Head
+    ) -> list[Write]:
+        end = self._core.trust.seal_entry(revocation, head.chain)
+        if end is None:
+            return []  # its page is missing, and starts another scan when it arrives
+        if head.sequence < end.last_sequence or (head.sequence, head.delta) == (
+            end.last_sequence,
+            end.head,
+        ):
+            return []
+        if not scope.includes(head) or (not end.last_sequence and self._is_spared(record, head)):
+            return []
+        self._read_count += 1 + head.sequence - end.last_sequence
+        if not (first := self._first_bad(head, record, end)):
+            return []
+        self._core.pending.truncate(head.chain, first - 1)
+        return [Truncate(head.chain, first - 1)]
+
+    # Scanning a large store in slices.
+
+    @property
+    def is_scanning(self) -> bool:
+        """Whether stored deltas may still be beyond a seal that this node has."""
+        return bool(self._scans)
+
+    def note(self) -> PutMeta:
+        """The write that persists which revocations are being scanned for."""
+        return PutMeta(SCANS_META, b"".join(self._scans))
+
+    def resume(self) -> None:
+        """After a restart, begins the unfinished scans again."""
+        noted = self._core.reader.meta(SCANS_META) or b""
+        for at in range(0, len(noted), DIGEST_BYTES):
+            signed = self._core.trust.signed(RecordId(noted[at : at + DIGEST_BYTES]))
+            if signed is not None and isinstance(signed.record, RevocationRecord):
+                self._scans[signed.id] = deque([(b"", ABOVE_ALL)])
+
+    def next_slice(self) -> list[Write]:
+        """Continues one scan, each in turn. Returns its cuts, and the note if it has ended."""
+        revocation = next(iter(self._scans))
+        ranges, signed = self._scans.pop(revocation), self._core.trust.signed(revocation)
+        assert signed is not None
+        record = cast("RevocationRecord", signed.record)
+        (low, high), scope = ranges.popleft(), self._scope(record)
+        heads = self._core.reader.heads_from(low, SLICE_LOG_COUNT + 1)
         cuts: list[Write] = []
-        for head in self._logs_of(record, heads):
-            if head.chain not in ends and self._is_spared(record, head):
-                continue
-            first = self._first_bad(head, record, ends.get(head.chain, 0))
-            if first:
-                cuts.append(Truncate(head.chain, first - 1))
-                self._core.pending.truncate(head.chain, first - 1)
+        self._read_count = 0
+        for number, head in enumerate(heads):
+            if head.chain >= high or scope is None:
+                break
+            if number == SLICE_LOG_COUNT or self._read_count >= SLICE_DELTA_COUNT:
+                ranges.appendleft((head.chain, high))
+                break
+            cuts += self._cut(revocation, record, scope, head)
+        if not ranges:
+            return [*cuts, self.note()]
+        self._scans[revocation] = ranges
         return cuts
 
     def _is_spared(self, record: RevocationRecord, head: Head) -> bool:
@@ -72,17 +172,17 @@ class Truncation:
 
     # Finding the affected logs.
 
-    def _logs_of(self, record: RevocationRecord, heads: _Heads) -> list[Head]:
+    def _scope(self, record: RevocationRecord) -> _Scope | None:
         subject = Inception(record.subject)
         session = self._core.trust.recalled(RecordId(subject))
         if session is not None and isinstance(session.record, SessionRecord):
             chain = self._core.trust.chain_of(session.id)
-            return self._signed_by(chain.identity, heads) if chain else []
+            return self._signed_by(chain.identity) if chain else None
         if subject == record.org or self._is_issuer(subject):
             if self._is_by_online_key(record):
-                return []
-            return [head for head in heads() if self._may_be_of(head, Inception(record.org))]
-        return self._signed_by(subject, heads)
+                return None
+            return _Scope(None, lambda head: self._may_be_of(head, Inception(record.org)))
+        return self._signed_by(subject)
 
     def _is_by_online_key(self, record: RevocationRecord) -> bool:
         """Whether an issuer or node signed it. These cannot revoke an organisation or an issuer."""
@@ -93,15 +193,13 @@ class Truncation:
         issuers = self._core.trust.records_of(IssuerRecord)
         return any(getattr(issuer.record, "inception", b"") == subject for issuer in issuers)
 
-    def _signed_by(self, identity: Inception, heads: _Heads) -> list[Head]:
+    def _signed_by(self, identity: Inception) -> _Scope:
         """The logs that `identity` authored or, if it is a node, that were written through it."""
-        undecided = self._core.pending.pending_heads()
-        own = {head.chain: head for head in self._core.reader.heads_of(identity)}
-        own |= {head.chain: head for head in undecided if identity in (head.author, head.writer)}
         stored = RecordArchive(self._core.reader)
-        if self._core.trust.node_chain(identity) or stored.first_of_node(identity):
-            own |= {head.chain: head for head in heads() if head.writer == identity}
-        return list(own.values())
+        is_node = self._core.trust.node_chain(identity) or stored.first_of_node(identity)
+        return _Scope(
+            None if is_node else identity, lambda head: identity in (head.author, head.writer)
+        )
 
     def _heads(self) -> list[Head]:
         heads = {
@@ -123,16 +221,16 @@ class Truncation:
 
     # Finding the position of the cut.
 
-    def _first_bad(self, head: Head, record: RevocationRecord, end: int) -> int:
+    def _first_bad(self, head: Head, record: RevocationRecord, end: SealEntry) -> int:
         """The first position from `end` on that a revocation excludes, or 0 if there is none.
 
         Each (author record, node record) pair is resolved only once.
         """
         reached: dict[tuple[bytes, ...], bool] = {}
-        org, expected = Inception(record.org), max(end, 1)
+        org, expected = Inception(record.org), max(end.last_sequence, 1)
         for delta in self._deltas_of(head.chain, expected, _PAGE):
             unread = range(expected, delta.header.sequence)
-            if first := self._first_unread(head, record, unread, delta.header.previous):
+            if first := self._first_unread(head, record, end, unread, delta.header.previous):
                 return first
             expected = delta.header.sequence + 1
             records = _records_of(delta)
@@ -140,10 +238,10 @@ class Truncation:
                 reached[records] = self._is_reached(records, org)
             if reached[records] and not self._is_good(delta, records, head.chain):
                 return delta.header.sequence
-        return self._first_unread(head, record, range(expected, head.sequence + 1), head.delta)
+        return self._first_unread(head, record, end, range(expected, head.sequence + 1), head.delta)
 
     def _first_unread(
-        self, head: Head, record: RevocationRecord, unread: range, last_id: bytes
+        self, head: Head, record: RevocationRecord, end: SealEntry, unread: range, last_id: bytes
     ) -> int:
         """Like `_first_bad` for damaged entries, using the newest records of author and writer.
 
@@ -154,9 +252,9 @@ class Truncation:
         trust = self._core.trust
         named = trust.named(head.author.hex(), record.at_ms)[-1:]
         chains = [trust.node_chain(head.writer), *(trust.chain_of(each.id) for each in named)]
-        sealed = {(each.chain, each.last_sequence): each.head for each in record.seal}
         for sequence in unread:
-            id = last_id if sequence == unread[-1] else sealed.get((head.chain, sequence), b"")
+            sealed = end.head if sequence == end.last_sequence else b""
+            id = last_id if sequence == unread[-1] else sealed
             id = id if any(id) else b"unknown"
             standings = (trust.standing(each, head.chain, sequence, id) for each in chains if each)
             if any(isinstance(each, Sealed) for each in standings):

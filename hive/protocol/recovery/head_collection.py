@@ -14,11 +14,15 @@ node of the same organisation reports only the length, which the seal makes publ
 cannot be verified, so two nodes must report it unless the subject's key is known to be safe. When a
 root holder drafts an expulsion, nodes of other organisations report such lengths too. Otherwise
 what the subject shared only with them would be cut off.
+
+After `hive upgrade`, each request covers a range of chain digests, and the holder reads only a slice
+of its logs for it. So neither a frame nor a pause grows with the number of logs.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from bisect import bisect_left, insort
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Annotated, Final, NamedTuple
 
@@ -42,6 +46,7 @@ from hive.protocol.machine import earliest
 from hive.protocol.messages import WantRecords
 from hive.protocol.persistence.erasure import Pins
 from hive.trust.copies import sources_of
+from hive.trust.head_tree import ABOVE_ALL
 from hive.trust.records import SEAL_ENTRY_COUNT_MAX, IssuerRecord, NodeRecord, OrgRecord
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets
@@ -68,6 +73,11 @@ PAGE_BYTES_MAX: Final = 1 << 20
 RETRY_US: Final = SECOND_US // 2
 SCAN_CHECKS: Final = 200
 """What a request costs its sender, in signature checks: the holder reads the heads of all logs."""
+SLICE_LOG_COUNT: Final = 1_024
+"""The logs that one request for a range lists or reads."""
+LOG_WAIT_US: Final = 5 * MILLISECOND_US
+"""Added to the timeout for each known log of the subject, while a holder keeps answering."""
+WITHHELD_COUNT_MAX: Final = 250_000
 _LOG_COUNT_MAX: Final = 2 * SEAL_ENTRY_COUNT_MAX
 _LENGTH_MAX: Final = 2**63 - 1
 
@@ -107,6 +117,28 @@ class SealHeads(Record):
     has_more: Annotated[bool, Flag()]
 
 
+_Bound = Annotated[bytes, Octets(0, len(ABOVE_ALL))]
+
+
+@record("want-seal-range", 1, bytes_max=FRAME_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class WantSealRange(Record):
+    """`request`, for the chains from `low` to below `high`."""
+
+    request: WantSealHeads
+    low: _Bound
+    high: _Bound
+
+
+@record("seal-range", 1, bytes_max=FRAME_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class SealRange(Record):
+    """`page`, and the chain at which the next request should begin."""
+
+    page: SealHeads
+    following: _Bound
+
+
 @dataclass(frozen=True, slots=True)
 class CollectHeads(BackgroundCommand):
     """Collects the heads of an agent, node, issuer or organisation; answered by `CollectedHeads`.
@@ -121,6 +153,8 @@ class CollectHeads(BackgroundCommand):
     """The subject is retired or rotated, not compromised."""
     kept: tuple[bytes, ...] = ()
     """Clones of the subject node that are not being revoked, and so are asked too."""
+    total_us_max: int = 3_600 * SECOND_US
+    """The limit on extensions of the timeout for a subject with many logs."""
 
 
 class Unanswered(NamedTuple):
@@ -151,9 +185,28 @@ def subject_heads(core: Core, subject: Inception, *, is_agent: bool) -> list[Hea
     if is_agent:
         return list(reader.heads_of(subject))
     heads = (head for name in reader.namespaces() for head in reader.heads(name))
+    return list(filter(affected_by(core, subject), heads))
+
+
+def affected_by(core: Core, subject: Inception) -> Callable[[Head], bool]:
+    """Tells whether a revocation of the subject affects a log."""
     if is_authority(core, subject):
-        return [head for head in heads if rests_on(core, head, subject)]
-    return [head for head in heads if head.writer == subject]
+        return lambda head: rests_on(core, head, subject)
+    return lambda head: subject in (head.author, head.writer)
+
+
+def subject_slice(
+    core: Core, subject: Inception, low: bytes, high: bytes = ABOVE_ALL, *, is_agent: bool
+) -> tuple[list[Head], bytes]:
+    """The subject's heads in one slice of a range of chains, and where the next slice begins."""
+    if is_agent:
+        heads = [head for head in core.reader.heads_of(subject) if head.chain >= low]
+    else:
+        heads = list(core.reader.heads_from(low, SLICE_LOG_COUNT + 1))
+    if len(heads) > SLICE_LOG_COUNT:
+        high = min(high, heads[SLICE_LOG_COUNT].chain)
+    is_affected = affected_by(core, subject)
+    return [head for head in heads if head.chain < high and is_affected(head)], high
 
 
 def is_authority(core: Core, subject: Inception) -> bool:
@@ -198,6 +251,11 @@ class _Holder:
     retry_at_us: int = 0
     has_replied: bool = False
     has_invalid: bool = False
+    is_partial: bool = False
+    low: bytes = b""
+    """With ranges, the holder has answered for the chains below this."""
+    high: bytes = ABOVE_ALL
+    replied_at_us: int = 0
     told: dict[Digest, Head] = field(default_factory=dict)
     """The heads in the last request, which the holder's next page must continue."""
     branches: dict[Digest, Head | None] = field(default_factory=dict)
@@ -215,6 +273,20 @@ class _Collection:
     longest: dict[Digest, Head] = field(default_factory=dict)
     hidden: dict[Digest, None] = field(default_factory=dict)
     """Logs whose ids a seal must not show."""
+    order: list[Digest] | None = None
+    """The keys of `longest`, sorted; None unless requests are for ranges."""
+    unread: bytes = ABOVE_ALL
+    """This node has read its own logs below this chain. It asks nobody until it has read all."""
+    read_count: int = 0
+
+    def is_late(self, holder: _Holder, now_us: int) -> bool:
+        """Whether the holder's time is up. One that keeps answering gets more for each log."""
+        timeout_us = self.command.timeout_us
+        if self.order is None or now_us - holder.replied_at_us > max(timeout_us, 4 * RETRY_US):
+            return now_us >= self.ends_at_us
+        extra_us = 2 * timeout_us + LOG_WAIT_US * (len(self.longest) + self.read_count // 8)
+        is_extended = bool(holder.low) and holder.has_replied
+        return now_us >= self.ends_at_us + min(extra_us, self.command.total_us_max) * is_extended
 
     def waiting(self) -> Iterator[tuple[PeerId, _Holder]]:
         return ((peer, holder) for peer, holder in self.holders.items() if not holder.state)
@@ -223,7 +295,7 @@ class _Collection:
 class HeadCollection(Component):
     """Collects log heads for `CollectHeads`, and answers such requests from other nodes."""
 
-    frames = (WantSealHeads, SealHeads)
+    frames = (WantSealHeads, SealHeads, WantSealRange, SealRange)
     commands = (CollectHeads,)
     version = RECOVERY
 
@@ -233,26 +305,47 @@ class HeadCollection(Component):
         self._collections: dict[RequestId, _Collection] = {}
 
     def cost(self, message: Record) -> Cost:
+        if isinstance(message, WantSealRange):
+            return SCAN_CHECKS // 4, 1
+        message = message.page if isinstance(message, SealRange) else message
         return (2 * len(message.tails), 0) if isinstance(message, SealHeads) else (SCAN_CHECKS, 1)
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
         if isinstance(message, WantSealHeads):
-            return self.send(sender, self._page(message, sender))
+            heads = subject_heads(self.core, Inception(message.subject), is_agent=message.is_agent)
+            return self.send(sender, self._page(message, heads, sender)[0])
+        if isinstance(message, WantSealRange):
+            return self.send(sender, self._range(message, sender))
+        following = None
+        if isinstance(message, SealRange):
+            message, following = message.page, message.following
         assert isinstance(message, SealHeads)
         for collection in self._collections.values():
             holder = collection.holders.get(sender)
             if holder and not holder.state and holder.nonce == message.nonce:
-                return [*self._take(collection, sender, message, now), *self.ticked(now)]
+                effects = self._take(collection, sender, message, following, now)
+                return [*effects, *self.ticked(now)]
         return []
 
     # Answering.
 
-    def _page(self, request: WantSealHeads, asker: PeerId) -> SealHeads:
+    def _range(self, wanted: WantSealRange, asker: PeerId) -> SealRange:
+        request, subject = wanted.request, Inception(wanted.request.subject)
+        heads, high = subject_slice(
+            self.core, subject, wanted.low, wanted.high, is_agent=request.is_agent
+        )
+        page, unfinished = self._page(request, heads, asker)
+        return SealRange(page, unfinished or high)
+
+    def _page(
+        self, request: WantSealHeads, heads: Iterable[Head], asker: PeerId
+    ) -> tuple[SealHeads, bytes]:
+        """The reply, and the first log that did not fit into it, if any."""
         core, known = self.core, dict(request.known)
         tails: list[tuple[tuple[bytes, ...], bytes]] = []
         withheld: list[tuple[Digest, int]] = []
-        room, bytes_room, has_more = PAGE_HEADER_COUNT, PAGE_BYTES_MAX, False
-        for head in subject_heads(core, Inception(request.subject), is_agent=request.is_agent):
+        room, bytes_room, unfinished = PAGE_HEADER_COUNT, PAGE_BYTES_MAX, b""
+        for head in heads:
             if head.sequence <= (length := known.get(head.chain, 0)):
                 continue
             if not core.access.may_hold(asker, head.namespace):
@@ -262,7 +355,7 @@ class HeadCollection(Component):
                     withheld.append((head.chain, head.sequence))
                 continue
             if room <= 0 or bytes_room <= 0 or len(tails) == PAGE_LOG_COUNT:
-                has_more = True
+                unfinished = unfinished or head.chain
                 continue
             deltas = list(self._tail(head, length + 1, room, bytes_room, asker))
             if deltas:
@@ -270,8 +363,10 @@ class HeadCollection(Component):
                 tails.append((headers, replace(deltas[-1], body=b"").to_bytes()))
                 room -= len(deltas)
                 bytes_room -= sum(len(each.header_bytes) for each in deltas)
-            has_more |= length + len(deltas) < head.sequence
-        return SealHeads(request.nonce, tuple(tails), tuple(withheld[:_LOG_COUNT_MAX]), has_more)
+            if length + len(deltas) < head.sequence:
+                unfinished = unfinished or head.chain
+        lengths = tuple(withheld[:_LOG_COUNT_MAX])
+        return SealHeads(request.nonce, tuple(tails), lengths, bool(unfinished)), unfinished
 
     def _is_expelling(self, asker: PeerId, request: WantSealHeads) -> bool:
         """Whether a root holder asks about a whole organisation other than this node's."""
@@ -312,11 +407,30 @@ class HeadCollection(Component):
             holders[peer_id(member.node, member.org)] = _Holder(
                 member, "expired" if is_expired else state
             )
-        heads = subject_heads(self.core, command.subject, is_agent=command.is_agent)
-        own = {head.chain: head for head in heads[: SEAL_ENTRY_COUNT_MAX + 1]}
         ends_at_us = now.monotonic_us + command.timeout_us
-        self._collections[request] = _Collection(command, ends_at_us, own, holders, dict(own))
+        collection = self._collections[request] = _Collection(command, ends_at_us, {}, holders)
+        if self.core.formats.is_upgraded:
+            collection.order, collection.unread = [], b""
+        else:
+            heads = subject_heads(self.core, command.subject, is_agent=command.is_agent)
+            collection.own = {head.chain: head for head in heads[: SEAL_ENTRY_COUNT_MAX + 1]}
+            collection.longest = dict(collection.own)
         return self.ticked(now)
+
+    def _read_slice(self, collection: _Collection, now: Now) -> None:
+        """Reads more of this node's own logs. The timeout begins after the last."""
+        command = collection.command
+        heads, collection.unread = subject_slice(
+            self.core, command.subject, collection.unread, is_agent=command.is_agent
+        )
+        assert collection.order is not None
+        for head in heads:
+            collection.own[head.chain] = collection.longest[head.chain] = head
+            collection.order.append(head.chain)
+        collection.read_count += SLICE_LOG_COUNT
+        collection.ends_at_us = now.monotonic_us + command.timeout_us
+        for _, holder in collection.waiting():
+            holder.retry_at_us = now.monotonic_us + (collection.unread != ABOVE_ALL)
 
     def _holders(self, command: CollectHeads) -> list[Member]:
         """The nodes to ask: any node may hold one of the logs, but the subject is not trusted."""
@@ -344,7 +458,8 @@ class HeadCollection(Component):
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        times = [each.ends_at_us for each in self._collections.values()]
+        now_us = self.core.now.monotonic_us if self.core.now else 0
+        times = [each.ends_at_us for each in self._collections.values() if each.ends_at_us > now_us]
         times += [h.retry_at_us for each in self._collections.values() for _, h in each.waiting()]
         return earliest(*times) if times else None
 
@@ -363,6 +478,10 @@ class HeadCollection(Component):
             return []
         effects: Effects = []
         for request, collection in list(self._collections.items()):
+            if collection.unread != ABOVE_ALL and any(collection.waiting()):
+                self._read_slice(collection, now)
+                if collection.unread != ABOVE_ALL:
+                    continue
             for peer, holder in collection.waiting():
                 effects += self._advance(collection, peer, holder, now)
             if not any(collection.waiting()):
@@ -377,7 +496,7 @@ class HeadCollection(Component):
         contact = self.core.contacts.get(peer)
         if contact is not None and 0 < contact.version < self.version:
             holder.state = "old_protocol"
-        elif now.monotonic_us >= collection.ends_at_us:
+        elif collection.is_late(holder, now.monotonic_us):
             holder.state = "incomplete" if holder.has_replied else "no_answer"
         if holder.state or now.monotonic_us < holder.retry_at_us:
             return []
@@ -385,25 +504,27 @@ class HeadCollection(Component):
         if peer not in self.core.connected or not self.core.contacts.speaks(peer, self.version):
             return []
         if not holder.nonce:
+            chains, holder.high = _next_range(collection, holder)
             holder.nonce = 1 + self.core.stream.bits(62)
-            longest = collection.longest.items()
-            shown = {chain: head for chain, head in longest if self._may_know(holder, head)}
+            longest = map(collection.longest.__getitem__, chains)
+            shown = {head.chain: head for head in longest if self._may_know(holder, head)}
             holder.told = {chain: head for chain, head in (shown | holder.branches).items() if head}
         lengths = {chain: head.sequence for chain, head in holder.told.items()}
-        known = tuple((lengths | dict.fromkeys(holder.rejected, _LENGTH_MAX)).items())
+        known = tuple((lengths | dict.fromkeys(holder.rejected, _LENGTH_MAX)).items())[:_LOG_COUNT_MAX]
         command = collection.command
-        return self.send(
-            peer, WantSealHeads(holder.nonce, command.subject, command.is_agent, known)
-        )
+        request = WantSealHeads(holder.nonce, command.subject, command.is_agent, known)
+        if collection.order is None:
+            return self.send(peer, request)
+        return self.send(peer, WantSealRange(request, holder.low, holder.high))
 
     def _may_know(self, holder: _Holder, head: Head) -> bool:
         return self.core.access.may_hold(
             peer_id(holder.member.node, holder.member.org), head.namespace
         )
 
-    def _take(self, collection: _Collection, peer: PeerId, page: SealHeads, now: Now) -> Effects:
+    def _take(self, collection: _Collection, peer: PeerId, page: SealHeads, following: bytes | None, now: Now) -> Effects:
         holder = collection.holders[peer]
-        holder.has_replied = True
+        holder.has_replied, holder.replied_at_us = True, now.monotonic_us
         try:
             tails = [(headers, parse_delta_untrusted(last)) for headers, last in page.tails]
             cited = dict.fromkeys(id for _, last in tails for id in _records_of(last))
@@ -414,10 +535,15 @@ class HeadCollection(Component):
             holder.state = "invalid"
             return []
         if holder.member.org == self.core.own.org or self._is_other_org(collection.command.subject):
-            holder.withheld = dict(page.withheld)
+            if following is None:
+                holder.withheld = dict(page.withheld)
+            elif len(holder.withheld) < WITHHELD_COUNT_MAX:
+                holder.withheld.update(page.withheld)
         holder.nonce = holder.retry_at_us = 0
         if len(holder.rejected) >= SEAL_ENTRY_COUNT_MAX - PAGE_LOG_COUNT:
             holder.state = "invalid"
+        elif following is not None and collection.order is not None:
+            _move_on(holder, page, min(following, holder.high), must_repeat=any(repeats))
         elif len(collection.longest) > SEAL_ENTRY_COUNT_MAX or (page.has_more and not tails):
             holder.state = "incomplete"
         elif not page.has_more and not any(repeats):
@@ -459,6 +585,8 @@ class HeadCollection(Component):
             collection.hidden[chain] = None  # without an id, the seal leaves both branches valid
         if best is None or best.sequence < head.sequence:
             collection.longest[chain] = head
+        if best is None and collection.order is not None:
+            insort(collection.order, chain)
         return False
 
     def _is_of(self, subject: Inception, delta: Delta) -> bool:
@@ -471,7 +599,7 @@ class HeadCollection(Component):
             if chain not in collection.hidden and self.core.access.is_unrestricted(head.namespace)
             else replace(head, delta=DeltaId(ZERO_DIGEST))
             for chain, head in collection.longest.items()
-            if head != collection.own.get(chain)
+            if head is not collection.own.get(chain)
         ]
         holders = collection.holders.values()
         return CollectedHeads(
@@ -513,6 +641,30 @@ class HeadCollection(Component):
                 lengths[chain] = sorted(claimed)[-needed]
             unconfirmed += max(claimed) > lengths.get(chain, known.sequence if known else 0)
         return tuple(lengths.items()), unconfirmed
+
+
+def _next_range(collection: _Collection, holder: _Holder) -> tuple[Iterable[Digest], bytes]:
+    """The known logs to list in the holder's next request, and the chain at which it ends."""
+    if collection.order is None:
+        return collection.longest, ABOVE_ALL
+    first = bisect_left(collection.order, holder.low)
+    chains = collection.order[first : first + SLICE_LOG_COUNT + 1]
+    high = chains.pop() if len(chains) > SLICE_LOG_COUNT else ABOVE_ALL
+    return chains, high
+
+
+def _move_on(holder: _Holder, page: SealHeads, following: bytes, *, must_repeat: bool) -> None:
+    """Advances past the range that a holder has answered for, and ends the exchange at the last."""
+    if must_repeat:
+        return
+    if following <= holder.low and not page.tails:  # a log that the holder cannot read
+        holder.is_partial = True
+        following = holder.low + b"\0" if len(holder.low) == DIGEST_BYTES else ABOVE_ALL
+    holder.low = max(holder.low, following)
+    holder.branches = {chain: x for chain, x in holder.branches.items() if chain >= holder.low}
+    if holder.low == ABOVE_ALL:
+        answered = "incomplete" if holder.is_partial else "answered"
+        holder.state = "invalid" if holder.has_invalid else answered
 
 
 def _continues(before: Head | None, headers: Iterable[bytes], last: Delta) -> bool:

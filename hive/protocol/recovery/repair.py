@@ -129,7 +129,8 @@ class Repairs(Component):
         core, writes, wanted = self.core, list[PutRecord](), list[RecordId]()
         for id in list(islice(self._records, ASKED_COUNT_MAX)):
             del self._records[id]
-            signed = core.trust.signed(id)
+            found = core.trust.recalled(id)  # the pages of seals are not kept in memory
+            signed = found if found and core.trust.is_known(found) else None
             if signed is None:
                 wanted.append(id)
             elif core.reader.record(id) != signed.to_bytes():

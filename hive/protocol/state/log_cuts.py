@@ -39,6 +39,11 @@ class LogCuts:
     def __bool__(self) -> bool:
         return bool(self._ends)
 
+    @property
+    def is_backlogged(self) -> bool:
+        """Whether more logs wait to be cut than one transaction can finish."""
+        return len(self._deferred) > CUT_BATCH_COUNT
+
     def end_of(self, chain: Digest) -> int | None:
         """The last remaining position of a log that is being cut, or None."""
         return self._ends.get(chain)
