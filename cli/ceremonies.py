@@ -35,7 +35,7 @@ from hive.federation.ceremony import (
 from hive.federation.file import REVOCATION, Founded, read_federation, read_revocation
 from hive.federation.requests import org_fingerprint
 from hive.node import clocks
-from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX
+from hive.trust.armour import PAGED_ARMOUR_BYTES_MAX
 from hive.trust.envelope import sign_record
 from hive.trust.records import IssuerRecord, OrgRecord, RevocationRecord, RootKey, RootRecord
 from hive.trust.roots import Proposable, federation_of
@@ -307,7 +307,7 @@ def write_made(session: Session, output: Path, content: bytes, data: dict[str, A
 
 
 def _content(path: Path) -> bytes:
-    return read_file_bounded(path, SEALED_ARMOUR_BYTES_MAX)
+    return read_file_bounded(path, PAGED_ARMOUR_BYTES_MAX)
 
 
 def _parsed(path: Path, read: Callable[[bytes], T]) -> T:

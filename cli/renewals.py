@@ -208,21 +208,27 @@ def admit_file(session: Session, path: Path) -> None:
     """Gives a federation's or revocation's file to the node; what it knew is no change."""
     founded = read_admissible(path)
     with session.client() as client:
-        fresh = _admit(client, founded.envelopes)
+        answer = _admitted(client, founded.envelopes)
+    fresh = int(answer["new"])
     count = len(founded.envelopes)
     data = {"file": str(path), "records": count, "new": fresh}
     session.emit(data, f"{fresh} of {count} records were new")
+    session.warn(answer)
 
 
 def _admit(client: Client, envelopes: Sequence[bytes]) -> int:
     """How many records were new there; `StateError` where one was refused."""
+    return int(_admitted(client, envelopes)["new"])
+
+
+def _admitted(client: Client, envelopes: Sequence[bytes]) -> dict[str, Any]:
     records = [base64.b64encode(envelope).decode("ascii") for envelope in envelopes]
     answer = client.call("admit_records", records=records)
     refused = [outcome for outcome in answer["outcomes"] if outcome != "admitted"]
     if refused:
         hint = remedy_of(refused[0], "see `hive doctor`")
         raise StateError(f"the node refused a record: {refused[0]}", hint=hint)
-    return int(answer["new"])
+    return answer
 
 
 def _issuer_shown(issuer: Signed[IssuerRecord], founded: Founded) -> dict[str, Any]:

@@ -9,7 +9,7 @@ from typing import Any, Final
 from hive.errors import MalformedFrame, StateError
 from hive.federation.ceremony import read_ceremony
 from hive.federation.file import ODD, Founded
-from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX
+from hive.trust.armour import PAGED_ARMOUR_BYTES_MAX
 from hive.trust.records import (
     AgentRecord,
     IssuerRecord,
@@ -17,6 +17,7 @@ from hive.trust.records import (
     OrgRecord,
     RevocationRecord,
     RootRecord,
+    sealed_count,
 )
 from hive.wire.ids import RecordId
 
@@ -50,7 +51,7 @@ def propose_revoked(session: Session, output: Path, wanted: Mapping[str, Any]) -
 
 def _first_record(path: Path) -> object:
     try:
-        return read_ceremony(read_file_bounded(path, SEALED_ARMOUR_BYTES_MAX))[0]
+        return read_ceremony(read_file_bounded(path, PAGED_ARMOUR_BYTES_MAX))[0]
     except MalformedFrame as error:
         raise StateError(
             f"{path} already exists and is not a valid proposal: {error}",
@@ -62,7 +63,8 @@ def _terms(record: object) -> tuple[object, ...]:
     """The subject and generation, then the other terms; the date and log positions move on."""
     if not isinstance(record, RevocationRecord):
         return ()
-    return record.subject, record.generation, record.reason, record.signer_record, not record.seal
+    keeps_nothing = not record.seal and not sealed_count(record)
+    return record.subject, record.generation, record.reason, record.signer_record, keeps_nothing
 
 
 def revocation_shown(revocation: RevocationRecord, evidence: Founded | None) -> dict[str, Any]:
@@ -84,7 +86,7 @@ def revocation_shown(revocation: RevocationRecord, evidence: Founded | None) -> 
         "generation": revocation.generation,
         "reason": revocation.reason,
         "at": moment(revocation.at_ms),
-        "logs_that_stay_good": len(revocation.seal),
+        "logs_that_stay_good": sealed_count(revocation),
         "signed_by": f"{needed} of {count} of the {voices.LABEL} {getattr(voices, 'name', '')}",
     }
 

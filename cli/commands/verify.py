@@ -158,9 +158,9 @@ def _known(revocations: tuple[Path, ...], now_ms: int) -> list[bytes]:
     if not revocations:
         return []
     from hive.federation.file import read_revocation
-    from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX
+    from hive.trust.armour import PAGED_ARMOUR_BYTES_MAX
 
-    contents = (read_file_bounded(path, SEALED_ARMOUR_BYTES_MAX) for path in revocations)
+    contents = (read_file_bounded(path, PAGED_ARMOUR_BYTES_MAX) for path in revocations)
     read = [read_revocation(content, now_ms)[0].envelopes for content in contents]
     return list(dict.fromkeys(envelope for envelopes in read for envelope in envelopes))
 

@@ -15,6 +15,7 @@ from hive.memory.bundle import (
     DELTA_COUNT_MAX,
     FILE_BYTES_MAX,
     cited_records,
+    needed_pages,
     needed_records,
     parse_bundle_untrusted,
     write_bundle,
@@ -143,6 +144,7 @@ async def _bundle(node: Node, deltas: Sequence[Delta]) -> bytes:
     forks = [proof for proof in node.history.forks() if proof.chain in chains]
     cited = await trio.to_thread.run_sync(cited_records, deltas, forks)
     needed = needed_records(node.trust, cited, node.store.record)
+    needed += tuple(await paced_map(bytes, needed_pages(node.trust, deltas)))
     return await trio.to_thread.run_sync(write_bundle, needed, deltas, forks)
 
 

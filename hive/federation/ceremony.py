@@ -32,8 +32,10 @@ from hive.federation.file import (
     write_federation,
     write_revocation,
 )
+from hive.federation.seal_files import read_pages, without_pages, write_pages
 from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.envelope import ENVELOPE_BYTES_MAX, Signed, parse_body_untrusted, sign_record
+from hive.trust.head_tree import HeadPage
 from hive.trust.issuing import make_org
 from hive.trust.keys import PublicKey, SigningKey
 from hive.trust.links import commitment_of, keys_of
@@ -174,10 +176,13 @@ def write_proposal(
 
 
 def propose_revocation(
-    revocation: RevocationRecord, asked: Sequence[PublicKey], evidence: Sequence[bytes]
+    revocation: RevocationRecord,
+    asked: Sequence[PublicKey],
+    evidence: Sequence[bytes],
+    pages: Sequence[HeadPage] = (),
 ) -> bytes:
     """The end of an identity, for the keys that are asked; `evidence` proves whose end it is."""
-    return _proposal(asked, [revocation], evidence)
+    return _proposal(asked, [revocation], evidence) + write_pages(pages)
 
 
 def _proposal(
@@ -281,7 +286,7 @@ def _id_of(untrusted_proposal: bytes) -> bytes:
 
 
 def _body_of(untrusted_proposal: bytes) -> bytes:
-    return unarmour(PROPOSAL, untrusted_proposal, SEALED_ARMOUR_BYTES_MAX)
+    return unarmour(PROPOSAL, without_pages(untrusted_proposal), SEALED_ARMOUR_BYTES_MAX)
 
 
 # Combining.
@@ -317,7 +322,8 @@ def combine_ceremony(
     first = founded or Founded(TrustState(_federation_of(records), TrustConfig()), ())
     envelopes = [signed.to_bytes() for signed in done.values()]
     if isinstance(records[0], RevocationRecord):
-        return write_revocation(_read(untrusted_proposal).evidence, envelopes[0], now_ms)
+        file = write_revocation(_read(untrusted_proposal).evidence, envelopes[0], now_ms)
+        return file + write_pages(read_pages(untrusted_proposal))
     return write_federation(first, envelopes, now_ms)
 
 

@@ -9,10 +9,11 @@ from typing import Annotated, Final, TypeVar, cast
 from hive.custody.signer import Keyring
 from hive.errors import MalformedFrame, NotPermitted, StateError
 from hive.federation.cards import ISSUER_KEY, ORG_KEY
+from hive.federation.seal_files import verified_pages, without_pages
 from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, Capability
 from hive.trust.checks import precedence
-from hive.trust.envelope import ENVELOPE_BYTES_MAX, Signed, parse_untrusted
+from hive.trust.envelope import ENVELOPE_BYTES_MAX, Signed, page_envelopes, parse_untrusted
 from hive.trust.issuing import make_issuer
 from hive.trust.keys import PublicKey, SigningKey
 from hive.trust.links import previous_id_of, signer_id_of
@@ -243,13 +244,20 @@ def write_revocation(evidence: Sequence[bytes], revocation: bytes, now_ms: int) 
     return armour(REVOCATION, RevocationFile(envelopes=whole.envelopes).to_body())
 
 
-def read_revocation(untrusted: bytes, now_ms: int) -> tuple[Founded, Signed[RevocationRecord]]:
-    """A revocation's file, every record judged as a node would; raises `MalformedFrame`."""
-    body = unarmour(REVOCATION, untrusted, SEALED_ARMOUR_BYTES_MAX)
+def read_revocation(
+    untrusted: bytes, now_ms: int, *, needs_pages: bool = True
+) -> tuple[Founded, Signed[RevocationRecord]]:
+    """A revocation's file, every record judged as a node would; raises `MalformedFrame`.
+
+    The envelopes end with the pages of a paged seal, unless they come from elsewhere.
+    """
+    body = unarmour(REVOCATION, without_pages(untrusted), SEALED_ARMOUR_BYTES_MAX)
     founded = read_envelopes(RevocationFile.from_body_untrusted(body).envelopes, now_ms)
     found = founded.state.records_of(RevocationRecord)
     if len(found) != 1:
         raise MalformedFrame(f"expected one revocation in the file, found {len(found)}", hint=ODD)
+    if needs_pages and (pages := verified_pages(untrusted, found[0].record)):
+        founded = Founded(founded.state, (*founded.envelopes, *page_envelopes(found[0].id, pages)))
     return founded, cast("Signed[RevocationRecord]", found[0])
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass
 from typing import Final, TypeVar
 
@@ -177,6 +177,18 @@ def needed_records(
         if isinstance(signed.record, RevocationRecord) and signed.record.org in orgs:
             _want(trust, kept, signed.id, wanted)
     return tuple(signed.to_bytes() for signed in trust.in_order(wanted))
+
+
+def needed_pages(trust: TrustState, deltas: Iterable[Delta]) -> Iterator[bytes]:
+    """The pages of the paged seals that decide about these deltas, each once."""
+    found: dict[RecordId, None] = {}
+    for delta in deltas if trust.seal_pages.roots else ():
+        chains = filter(None, map(trust.chain_of, cited_records([delta])))
+        for revocation in (each for chain in chains for each in trust.revocations_of(chain)):
+            held = trust.seal_pages.range_of(revocation, delta.header.chain)
+            if held and held.id not in found and (page := trust.recalled(held.id)):
+                found[held.id] = None
+                yield page.to_bytes()
 
 
 def _want(

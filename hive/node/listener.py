@@ -209,6 +209,7 @@ class Listener:
             node.log,
             self._answer_request,
             node.head_collector,
+            node.peer.core,
         )
         config = link_config(node.settings)
         return Links(self.streams, node.driver.post, node.driver.has_room, server.serve, config)

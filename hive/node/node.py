@@ -53,6 +53,7 @@ from hive.node.identity.restore import take_new_identity
 from hive.node.identity.sessions import Sessions
 from hive.node.issuer.copy_watch import CopyWatch
 from hive.node.issuer.head_collector import HeadCollector
+from hive.node.issuer.seal_copies import secure_copy
 from hive.node.issuer.service import IssuerService
 from hive.node.listener import Listener
 from hive.node.logs import Log
@@ -87,7 +88,9 @@ from hive.search.models import make_embedder, make_reranker, require_installed
 from hive.store.backup import RESTORED
 from hive.store.lmdb.store import LmdbStore
 from hive.store.postgres.url import require_usable
+from hive.transport.addresses import format_address
 from hive.trust.records import OrgRecord, RevocationRecord
+from hive.wire.ids import RecordId
 
 if TYPE_CHECKING:
     from hive.node.runtime.postgres_follower import PostgresFollower
@@ -329,6 +332,15 @@ class Node:
             return ()
         answer = await self.driver.ask(AdmitRecords(tuple(envelopes)))
         return getattr(answer, "outcomes", ())
+
+    async def secure_seal(self, revocation: RecordId) -> list[str]:
+        """Waits until another node has the pages of a paged seal. Returns warnings."""
+        if revocation not in self.trust.seal_pages.roots:
+            return []
+        addresses = list(dict.fromkeys((*self.departure.addresses(), *self.org_peer_addresses())))
+        own = format_address(self.tls_address) if self.tls_address else ""
+        others = [each for each in addresses if each != own]
+        return await secure_copy(self.peer, revocation, others, self.settings.outbound_proxy)
 
     async def admits(self, envelopes: Sequence[bytes]) -> bool:
         """Submits a chain of records. True if the last one was admitted."""

@@ -22,7 +22,9 @@ from hive.wire.schema import Many, Record, record
 from hive.wire.version import NEW_FORMATS
 
 STATE_BYTES_MAX: Final = 1024 * 1024
-"""This application's share of a log snapshot. Proposals are refused beyond it."""
+"""This application's share of a log snapshot for each period. Proposals are refused beyond it."""
+PERIOD_MS: Final = 30 * 86_400_000
+PERIOD_COUNT_MAX: Final = 180
 ORG_BYTES_MAX: Final = STATE_BYTES_MAX // 2
 CLOSED_COUNT_MAX: Final = 64
 PROPOSAL_AGE_MS_MAX: Final = 300_000
@@ -33,11 +35,11 @@ EPOCHS_PER_GENERATION: Final = 1_000_000
 _ID: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)
 
 
-@record("policy-state", 1, bytes_max=8 * STATE_BYTES_MAX)
+@record("policy-state", 1, bytes_max=(8 + PERIOD_COUNT_MAX) * STATE_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class _Snapshot(Record):
     actions: Annotated[tuple[Action, ...], Many(2**20)] = ()
-    approved: Annotated[tuple[bytes, ...], Array(_ID, 2**20)] = ()
+    approved: Annotated[tuple[bytes, ...], Array(_ID, 2**23)] = ()
     approved_counts: Annotated[
         tuple[tuple[Inception, int], ...], Array(Fields((_ID, Integer())), 2**20)
     ] = ()
@@ -158,11 +160,20 @@ class Approvals:
         for action in (*self._retained(at_ms), new):
             org = action.proposal.proposer.org
             used[org] = used.get(org, 0) + len(encode(action.to_plain()))
-        if used[new.proposal.proposer.org] > ORG_BYTES_MAX or sum(used.values()) > STATE_BYTES_MAX:
+        periods = self._periods(at_ms)
+        is_org_full = used[new.proposal.proposer.org] > ORG_BYTES_MAX * periods
+        if is_org_full or sum(used.values()) > STATE_BYTES_MAX * periods:
             raise StateError(
                 "the governance log has no room for more policies and approvals",
                 hint="decide or withdraw pending actions; see the limits in docs/policies.md",
             )
+
+    def _periods(self, at_ms: int) -> int:
+        """The periods begun since the first policy. Before the upgrade, older nodes count one."""
+        if self.table.protocol < NEW_FORMATS:
+            return 1
+        first_ms = min((x.proposal.at_ms for x in self.actions.values() if x.epoch), default=at_ms)
+        return min(1 + max(0, at_ms - first_ms) // PERIOD_MS, PERIOD_COUNT_MAX)
 
     def _retained(self, at_ms: int) -> list[Action]:
         return [

@@ -23,8 +23,10 @@ ARMOUR_BYTES_MAX: Final = 64 * 1_024
 """A file beyond this is not read."""
 SEALED_ARMOUR_BYTES_MAX: Final = 1_024 * 1_024
 """The same for a file in which a seal of 4,096 logs may be."""
+PAGED_ARMOUR_BYTES_MAX: Final = 128 * 1_024 * 1_024
+"""The same for a file with the pages of a seal: about 1.3 million logs."""
 
-_HEADER: Final = re.compile(r"bytes (\d{1,6}) check ([0-9a-f]{16})")
+_HEADER: Final = re.compile(r"bytes (\d{1,9}) check ([0-9a-f]{16})")
 _RESEND: Final = "ask the sender to resend the whole file, as an attachment if email altered it"
 
 

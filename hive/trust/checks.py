@@ -18,16 +18,16 @@ from hive.trust.keys import PublicKey, verify
 from hive.trust.links import DATED, IDENTITIES, Case, Requirement
 from hive.trust.records import (
     SEAL_KEEPS_COPY,
-    PagedRevocation,
-    kind_of,
     AgentRecord,
     FreshnessRecord,
     IssuerRecord,
     NodeRecord,
     OrgRecord,
+    PagedRevocation,
     RevocationRecord,
     RootRecord,
     inception,
+    kind_of,
 )
 from hive.wire.clock import HLC_AHEAD_MS_MAX
 from hive.wire.ids import Inception

@@ -16,10 +16,17 @@ from base64 import b64decode, b64encode
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from hive.trust.records import SEAL_KEEPS_COPY, IssuerRecord, NodeRecord, OrgRecord, RevocationRecord, SealEntry
+from hive.trust.records import (
+    SEAL_KEEPS_COPY,
+    IssuerRecord,
+    NodeRecord,
+    OrgRecord,
+    RevocationRecord,
+    SealEntry,
+)
 from hive.trust.revocation import RETIRED, ROTATED
 from hive.trust.state import TrustState
-from hive.wire.ids import RecordId, digest
+from hive.wire.ids import RecordId
 
 SOURCE_COUNT_MAX: Final = 8
 """Sources named in one record. Older ones reach it through the revocations of those between."""

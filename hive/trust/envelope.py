@@ -33,7 +33,7 @@ class Signature(Part):
 
 
 _ENVELOPE: Final = Fields((Octets(1, SEAL_BYTES_MAX), Array(Signature.SHAPE, 2 * KEY_COUNT_MAX)))
-_BY_LABEL: Final = {cls.LABEL: cls for cls in (*TRUST_RECORDS, SealPage)}
+_BY_LABEL: Final = {cls.LABEL: cls for cls in TRUST_RECORDS} | {SealPage.LABEL: SealPage}
 
 T = TypeVar("T", bound=Record)
 

@@ -156,6 +156,10 @@ class PagedHeads:
         """A page by its number, if it is here."""
         return self._pages.get(number)
 
+    def entries(self) -> list[SealEntry]:
+        """The entries of the pages that are here, in order."""
+        return [entry for _, _, number in self._ranges for entry in self._pages[number].entries]
+
     def add(self, untrusted: HeadPage) -> bool:
         """Verifies and keeps a page. Returns False if it does not belong to the root."""
         if untrusted.root != self.root or not untrusted.is_valid():

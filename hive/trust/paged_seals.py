@@ -95,7 +95,9 @@ class SealPages:
         return [number for number in range(count) if number not in held]
 
     def has(self, page: SealPage) -> bool:
-        return any(each.number == page.page.number for each in self.ranges(RecordId(page.revocation)))
+        return any(
+            each.number == page.page.number for each in self.ranges(RecordId(page.revocation))
+        )
 
     def add(self, id: RecordId, page: SealPage) -> None:
         """Registers a verified page, which `read` must find from now on."""
@@ -113,7 +115,11 @@ class SealPages:
     def page(self, revocation: RecordId, held: PageRange) -> HeadPage | None:
         """Reads one of `ranges`."""
         found = self._read(held.id)
-        if found is not None and found.page.root == self.roots[revocation] and found.page.is_valid():
+        if (
+            found is not None
+            and found.page.root == self.roots[revocation]
+            and found.page.is_valid()
+        ):
             return found.page
         self._ranges[revocation] = [each for each in self.ranges(revocation) if each != held]
         self.on_damage(self.roots[revocation])

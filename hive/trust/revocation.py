@@ -17,11 +17,11 @@ from hive.trust.envelope import Signed
 from hive.trust.head_tree import seal_root
 from hive.trust.paged_seals import SealPages, root_of
 from hive.trust.records import (
-    PagedRevocation,
     AgentRecord,
     IssuerRecord,
     NodeRecord,
     OrgRecord,
+    PagedRevocation,
     RevocationRecord,
     RootRecord,
     SealEntry,

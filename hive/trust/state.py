@@ -26,8 +26,6 @@ from hive.trust.keys import PublicKey, is_sound
 from hive.trust.paged_seals import SealPage, SealPages
 from hive.trust.records import (
     DAY_MS,
-    SealEntry,
-    kind_of,
     TRUST_RECORDS,
     AgentRecord,
     FreshnessRecord,
@@ -36,7 +34,9 @@ from hive.trust.records import (
     OrgRecord,
     RevocationRecord,
     RootRecord,
+    SealEntry,
     SessionRecord,
+    kind_of,
 )
 from hive.trust.revocation import ROTATED, RevocationIndex
 from hive.trust.roots import RootHistory
@@ -435,11 +435,9 @@ class TrustState:
         )
 
     def inline_seal_room(self, revocation: RevocationRecord) -> int:
-        """How many more entries the signer may put into version 1 seals of this organisation."""
-        signer = self.recalled(RecordId(revocation.signer_record))
-        allowed = self._allowance(signer.record if signer else None, 0).seal_entries
+        """How many more entries fit into half of the lowest limit on an org's version 1 seals."""
         shelf = self._shelves.get(revocation.org)
-        return allowed - (shelf.seal_entry_count if shelf else 0)
+        return self._config.seal_entry_count_max // 4 - (shelf.seal_entry_count if shelf else 0)
 
     def unpin(self, key: PublicKey) -> None:
         """Lets the records of a key that this node no longer holds leave memory."""

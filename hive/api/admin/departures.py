@@ -30,6 +30,7 @@ from hive.federation.requests import (
     require_no_root_key,
     require_sponsoring_holder,
 )
+from hive.federation.seal_files import read_pages, without_pages
 from hive.memory.authority import for_departed
 from hive.memory.delta import PERMANENT_KINDS, Kind
 from hive.memory.log import Held, State
@@ -41,6 +42,7 @@ from hive.node.runtime.replication_lag import replication_status
 from hive.node.views import View
 from hive.policy.actions import Party
 from hive.policy.decisions import DENY
+from hive.protocol.attestation.head_pages import put_page
 from hive.protocol.policy.proposals import departed_forget_orgs
 from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, unarmour
 from hive.trust.capability import FORGET_ANY
@@ -69,7 +71,12 @@ async def org_expel(
     drafted = await revocations.propose_after_asking(
         node, name, revocations.ORG, reason, revocations.HOLDERS, keep_nothing=False, wait_s=wait_s
     )
-    terms = unarmour(PROPOSAL, drafted["proposal"].encode(), SEALED_ARMOUR_BYTES_MAX)
+    proposal = drafted["proposal"].encode()
+    if pages := await trio.to_thread.run_sync(read_pages, proposal):
+        # The request carries only the root. This node supplies the pages once it is signed.
+        await trio.to_thread.run_sync(node.store.apply, [put_page(page) for page in pages])
+        warnings.append("keep this node running until the vote ends: only it has the seal's pages")
+    terms = unarmour(PROPOSAL, without_pages(proposal), SEALED_ARMOUR_BYTES_MAX)
     done = await open_request(node, replace(ledger.draft(EXPEL, name), card=terms))
     return done | {"warnings": [*drafted["warnings"], *warnings]}
 
@@ -98,6 +105,8 @@ async def org_leave(
         done["state"] = "expelled"
     if not dry_run:
         await node.departure.announce()
+        if own := node.departure.own:
+            done["warnings"] += await node.secure_seal(own.revocation.id)
         await node.departure.erase()
         await node.eraser.erase()
     if not node.departure.is_announced:

@@ -26,7 +26,8 @@ from hive.node.identity.rotation import (
     member,
     signed_by_issuer,
 )
-from hive.node.issuer.seals import NOT_COLLECTED, heads_signed_by, seal_of
+from hive.node.issuer.cosigning import end_of
+from hive.node.issuer.seals import NOT_COLLECTED, heads_signed_by, require_room
 from hive.node.node import Node
 from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.node.views import View
@@ -146,8 +147,7 @@ async def _rotate_once(node: Node, name: str, key_name: str, ssh_key: str, custo
             f"no key {name!r} on this node", hint="use `node`, or an agent from `hive agent list`"
         )
     _require_rotatable(node, name, old)
-    heads = heads_signed_by(node.store, old.record)
-    seal_of(node.store, heads)  # raises where the old key could never end
+    _require_sealable(node, old.record)
     outside = node.signers.outside if key_name in node.signers.outside.names() else None
     revealed = (outside or node.keyring).next_signer(key_name)
     following = await _following(node, name, key_name, ssh_key, custody)
@@ -186,7 +186,7 @@ async def _rotate_derived(node: Node, agent: Signed[AgentRecord]) -> View:
     revealed = derived.find(old.name, generation, old.next_key_digest)
     if revealed is None:
         raise next_key_missing(old.name)
-    seal_of(node.store, heads_signed_by(node.store, old))  # raises if the seal would be too large
+    _require_sealable(node, old)
     make = partial(
         next_generation,
         old=agent,
@@ -200,15 +200,24 @@ async def _rotate_derived(node: Node, agent: Signed[AgentRecord]) -> View:
     return await _seal_old_key(node, old.name, key_name, revealed)
 
 
+def _require_sealable(node: Node, old: Member) -> None:
+    """Refuses to begin a rotation whose old key could not be revoked."""
+    if not node.governance.is_upgraded:
+        require_room(len(heads_signed_by(node.store, old)), may_page=False)
+
+
 async def _seal_old_key(node: Node, name: str, key_name: str, revealed: Signer) -> View:
     collected: dict[str, CollectedHeads] = {}
     standing = await end_former_generations(node, collected)
+    report = node.head_collector.report(collected.get(key_name, NOT_COLLECTED))
+    if (new := member(node, key_name)) and (revocation := end_of(node.trust, new.record)):
+        report["warnings"] += await node.secure_seal(revocation)
     return {
         "name": name,
         "key": revealed.public.octets.hex(),
         "custody_class": revealed.custody_class,
         "is_old_key_ended": key_name not in standing,
-        **node.head_collector.report(collected.get(key_name, NOT_COLLECTED)),
+        **report,
     }
 
 

@@ -54,6 +54,7 @@ from hive.trust.capability import REGION_COUNT_MAX
 from hive.trust.departures import departures
 from hive.trust.invite import SECRET_BYTES, with_checkpoint
 from hive.trust.issuing import NODE_QUOTA, NodePlace
+from hive.trust.records import PagedRevocation
 
 GOSSIP_WAIT_S: Final = 10
 POLL_S: Final = 0.01
@@ -397,7 +398,9 @@ def _view(node: Node, located: Located) -> View:
         view["round"] = 2 if tally.proposal else 1
     elif request.kind == EXPEL:
         draft, subject = expulsion_of(request), member(founded, request.name).record
-        view |= {"cause": draft.reason, "writes_cut_off": cut_off_count(node, subject, draft)}
+        view["cause"] = draft.reason
+        if not isinstance(draft, PagedRevocation):  # its pages are only on the drafting node
+            view["writes_cut_off"] = cut_off_count(node, subject, draft)
     else:
         org = org_of(request, founded)
         view |= {

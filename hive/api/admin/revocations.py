@@ -18,14 +18,22 @@ from hive.federation.file import issuers_of, newest, orgs_of, what_rests_under
 from hive.memory.log import Head
 from hive.node import clocks, signing
 from hive.node.issuer.head_collector import WAIT_S
-from hive.node.issuer.seals import NOT_COLLECTED, all_heads, heads_signed_by, seal_of
+from hive.node.issuer.seals import (
+    NOT_COLLECTED,
+    all_heads,
+    fitted,
+    heads_signed_by,
+    seal_in_slices,
+    seal_of,
+    sized,
+)
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.labels import NodeLabels
 from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol.recovery.head_collection import CollectedHeads
-from hive.trust.copies import Source, descends, keeping, kept_by, sources_of
-from hive.trust.envelope import Signed, sign_record
+from hive.trust.copies import Source, descends, keeping, sources_of
+from hive.trust.envelope import Signed, page_envelopes, sign_record
 from hive.trust.keys import PublicKey
 from hive.trust.records import (
     AgentRecord,
@@ -35,6 +43,7 @@ from hive.trust.records import (
     RevocationRecord,
     RootRecord,
     SealEntry,
+    sealed_count,
 )
 from hive.trust.revocation import make_revocation
 from hive.wire.clock import iso_time
@@ -85,18 +94,23 @@ async def revoke(
     collected = await node.head_collector.collect(subject, reason, wait_s, kept)
     subject = find_member(node, subject.inception.hex())  # it may have rotated meanwhile
     signer, held = signer_for(node, subject)
-    seal = seal_of(node.store, _heads_of(node, subject), collected)
-    revocation = _revocation(subject, signer.id, reason, [*seal, *keeping(kept)])
+    core = node.peer.core
+    seal = [*await seal_in_slices(core, subject, collected), *keeping(kept)]
+    revocation, pages = await sized(
+        len(seal), lambda: fitted(core, _revocation(subject, signer.id, reason, seal))
+    )
     shown = {
         **_shown(subject, revocation),
         "stops_here": _what_stops_here(node, subject) + _unseen(node, collected),
         **node.head_collector.report(collected),
     }
-    shown["warnings"] += _unreplicated(node, subject, collected)
+    shown["warnings"] += await sized(len(seal), lambda: _unreplicated(node, subject, collected))
     if is_dry_run:
         return shown
     signed = await signing.run(sign_record, revocation, held)
-    await admit_own(node, [signed.to_bytes()])
+    carried = await sized(len(seal), lambda: page_envelopes(signed.id, pages))
+    await admit_own(node, [signed.to_bytes(), *carried])
+    shown["warnings"] += await node.secure_seal(signed.id)
     return {"revocation": signed.id.hex(), **shown}
 
 
@@ -181,7 +195,7 @@ def _shown(subject: Ended, revocation: RevocationRecord) -> View:
         "kind": subject.LABEL,
         "name": "" if isinstance(subject, IssuerRecord) else subject.name,
         "generation": subject.generation,
-        "sealed_chains": len(revocation.seal) - len(kept_by(revocation)),
+        "sealed_chains": sealed_count(revocation),
     }
 
 
@@ -202,10 +216,12 @@ async def propose_after_asking(
 ) -> View:
     """`propose` with the holders' heads."""
     subject, _ = _subject_and_voice(node, name, kind, reason, by)
-    collected = NOT_COLLECTED
+    collected, seal = NOT_COLLECTED, list[SealEntry]()
     if not keep_nothing:
         collected = await node.head_collector.collect(subject, reason, wait_s)
-    return propose(node, name, kind, reason, by, keep_nothing=keep_nothing, collected=collected)
+        seal = await seal_in_slices(node.peer.core, subject, collected)
+    write = _proposal_writer(node, name, kind, reason, by, seal, collected)
+    return await sized(len(seal), write)
 
 
 def _subject_and_voice(
@@ -234,17 +250,38 @@ def propose(
     collected: CollectedHeads = NOT_COLLECTED,
 ) -> View:
     """The proposal that keepers of this organisation, or holders of the root, sign by mail."""
+    subject, _ = _subject_and_voice(node, name, kind, reason, by)
+    heads, may_page = [] if keep_nothing else _heads_of(node, subject), node.governance.is_upgraded
+    seal = [] if keep_nothing else seal_of(node.store, heads, collected, may_page=may_page)
+    return _proposal_writer(node, name, kind, reason, by, seal, collected)()
+
+
+def _proposal_writer(
+    node: Node,
+    name: str,
+    kind: str,
+    reason: str,
+    by: str,
+    seal: list[SealEntry],
+    collected: CollectedHeads,
+) -> Callable[[], View]:
+    """Reads the trust state now, and returns the rest of the work, which a thread may do."""
     subject, voice = _subject_and_voice(node, name, kind, reason, by)
-    seal = [] if keep_nothing else seal_of(node.store, _heads_of(node, subject), collected)
-    seal += keeping(own_if_copy(node, subject, reason))
-    revocation = _revocation(subject, voice.record, reason, seal)
+    seal = [*seal, *keeping(own_if_copy(node, subject, reason))]
     evidence = what_rests_under(node.trust, [voice.record, _record_of(subject)])
-    return {
-        "proposal": propose_revocation(revocation, voice.keys, evidence).decode("ascii"),
-        "signatures_needed": voice.threshold,
-        **_shown(subject, revocation),
-        **node.head_collector.report(collected),
-    }
+    report = node.head_collector.report(collected)
+
+    def write() -> View:
+        revocation, pages = fitted(node.peer.core, _revocation(subject, voice.record, reason, seal))
+        proposal = propose_revocation(revocation, voice.keys, evidence, pages)
+        return {
+            "proposal": proposal.decode("ascii"),
+            "signatures_needed": voice.threshold,
+            **_shown(subject, revocation),
+            **report,
+        }
+
+    return write
 
 
 def _previous(node: Node, current: Ended, reason: str) -> Ended:

@@ -15,6 +15,7 @@ from hive.api.arguments import ITEM_COUNT_MAX
 from hive.api.call import Call
 from hive.api.governance import require_listed_key
 from hive.api.operation import operation
+from hive.api.pacing import paced_map
 from hive.api.schema import Pattern, Range
 from hive.custody.device import DeviceSigner, check_label
 from hive.custody.keyfile import DeviceKey, Material
@@ -176,10 +177,12 @@ async def admit_records(call: Call, records: Sequence[str]) -> View:
             f"{len(records)} records", hint=f"at most {ITEM_COUNT_MAX} items per request"
         )
     envelopes = [_decoded(record, "a record") for record in records]
-    new = sum(call.node.trust.recalled(parse_untrusted(each).id) is None for each in envelopes)
+    parsed = await paced_map(parse_untrusted, envelopes)
+    new = sum(call.node.trust.recalled(each.id) is None for each in parsed)
     outcomes = await call.node.admit(envelopes)
+    warnings = [text for each in parsed for text in await call.node.secure_seal(each.id)]
     await call.node.renewer.renew_what_is_due()
-    return {"outcomes": list(outcomes), "new": new}
+    return {"outcomes": list(outcomes), "new": new, "warnings": warnings}
 
 
 @operation()

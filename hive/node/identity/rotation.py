@@ -7,8 +7,11 @@ old one. An interruption between them loses nothing, and each renewal pass retri
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Final, Protocol, TypeAlias, cast
+
+import trio
 
 from hive.custody.signer import CustodyUnavailable, Signer
 from hive.errors import HiveError, NotPermitted, StateError, TransportError
@@ -22,7 +25,7 @@ from hive.node.issuer.client import ask_for_renewal, not_granted_error
 from hive.node.issuer.cosigning import end_of
 from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.messages import RenewalReply, RotationLetter
-from hive.node.issuer.seals import heads_signed_by, seal_of
+from hive.node.issuer.seals import fitted, seal_in_slices, sized
 from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
 from hive.node.runtime.driver import Driver
@@ -31,7 +34,8 @@ from hive.protocol.peer import Peer
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.protocol.recovery.head_collection import CollectedHeads
 from hive.store.lmdb.store import LmdbStore
-from hive.trust.envelope import Signed, sign_record
+from hive.trust.envelope import Signed, page_envelopes, sign_record
+from hive.trust.head_tree import HeadPage
 from hive.trust.records import AgentRecord, NodeRecord, RevocationRecord
 from hive.trust.revocation import ROTATED
 from hive.trust.rotation import end_of_former
@@ -74,17 +78,20 @@ async def signed_by_issuer(
     subject: Member,
     key: Signer,
     make: Callable[[RecordId], Member | RevocationRecord],
+    pages: Sequence[HeadPage] = (),
 ) -> RenewalReply:
     """Builds a record with `make`, and has it signed by the issuer and the revealed key.
 
-    Raises `NotPermitted` on a refusal, and `TransportError` if no issuer is reachable.
+    `pages` are those of a paged revocation. Raises `NotPermitted` on a refusal, and
+    `TransportError` if no issuer is reachable.
     """
     here = node.issuer_service.signer_for(subject)
     if here is not None:
         record = make(here[0].id)
         signers = (here[1],) if isinstance(record, RevocationRecord) else (here[1], key)
         signed = await signing.in_thread(sign_record, record, *signers)
-        return RenewalReply((signed.to_bytes(),), b"", "")
+        carried = await trio.to_thread.run_sync(page_envelopes, signed.id, pages) if pages else []
+        return RenewalReply((signed.to_bytes(), *carried), b"", "")
     heard: list[HiveError] = [node.issuer_service.closed] if node.issuer_service.closed else []
     for issuer in _valid_issuers(node):
         record = make(issuer)
@@ -92,7 +99,11 @@ async def signed_by_issuer(
         ended = subject if isinstance(record, RevocationRecord) else None
         admits = partial(_admits, node, ended)
         reply, errors = await ask_for_renewal(
-            node.org_peer_addresses(), letter, admits, proxy=node.settings.outbound_proxy
+            node.org_peer_addresses(),
+            letter,
+            admits,
+            proxy=node.settings.outbound_proxy,
+            pages=pages,
         )
         if reply is not None:
             return reply
@@ -194,9 +205,16 @@ async def _end_former(node: Rotating, name: str, new: Signed[Member]) -> Collect
         await node.agents.follow_node_rotation()
     collected = await node.head_collector.collect(new.record, ROTATED)
     await node.driver.wait_for_writes()
-    seal = seal_of(node.store, heads_signed_by(node.store, new.record), collected)
+    core = node.peer.core
+    seal = await seal_in_slices(core, new.record, collected)
     now_ms = clocks.read().wall_us // 1_000
-    make = partial(end_of_former, new=new.record, seal=seal, now_ms=now_ms)
-    reply = await signed_by_issuer(node, new.record, node.signers.named(name), make)
+    draft, pages = await sized(
+        len(seal), lambda: fitted(core, end_of_former(RecordId(b""), new.record, seal, now_ms))
+    )
+
+    def make(signer: RecordId) -> RevocationRecord:
+        return replace(draft, signer_record=signer)
+
+    reply = await signed_by_issuer(node, new.record, node.signers.named(name), make, pages)
     await node.admit(reply.records)
     return collected

@@ -13,7 +13,11 @@ import trio
 
 from hive.errors import HiveError, MalformedFrame, NotPermitted, TransportError
 from hive.node.issuer.messages import (
+    PAGES_WANTED,
     UNKNOWN_RECORD,
+    UPLOAD_PAGE_COUNT,
+    PagesTaken,
+    PageUpload,
     RenewalLetter,
     RenewalReply,
     RenewalWithChain,
@@ -26,8 +30,11 @@ from hive.transport.proxy import Proxy, ProxyError
 from hive.transport.stream_config import StreamConfig
 from hive.transport.streams import TlsStreams
 from hive.trust.envelope import parse_untrusted
+from hive.trust.head_tree import HeadPage
 
 DEADLINE_S: Final = 20
+SEAL_DEADLINE_S: Final = 60
+"""For a paged seal, which the issuer first compares with the holders' logs."""
 
 
 class _EmptyTrust:
@@ -66,6 +73,23 @@ async def exchange(
     return untrusted
 
 
+async def upload_pages(
+    address: str,
+    pages: Sequence[HeadPage],
+    records: Sequence[bytes] = (),
+    *,
+    proxy: Proxy | None = None,
+) -> None:
+    """Sends the pages of a seal. Raises `TransportError` unless the server takes all of them."""
+    uploads = [PageUpload(tuple(records), ())] if records else []
+    for first in range(0, len(pages), UPLOAD_PAGE_COUNT):
+        uploads.append(PageUpload((), tuple(pages[first : first + UPLOAD_PAGE_COUNT])))
+    for upload in uploads:
+        untrusted = await exchange(address, upload.to_body(), proxy=proxy)
+        if untrusted != PagesTaken(len(upload.pages)).to_body():
+            raise TransportError(f"{address}: the pages of the seal were refused")
+
+
 async def ask_for_renewal(
     addresses: Sequence[str],
     letter: RenewalLetter | RotationLetter,
@@ -75,18 +99,24 @@ async def ask_for_renewal(
     chain: Sequence[bytes] = (),
     on_evidence: Callable[[Sequence[bytes]], Awaitable[object]] | None = None,
     proxy: Proxy | None = None,
+    pages: Sequence[HeadPage] = (),
 ) -> tuple[RenewalReply | None, list[HiveError]]:
     """Asks each address in turn. Returns the first valid reply, and the errors before it.
 
     A reply counts only if it matches the request and `admits` verifies it, so an impostor cannot
     block the issuer. `on_evidence` receives the untrusted records that come with a refusal. `chain`
-    is the requester's trust chain, which is sent if the issuer lacks it.
+    is the requester's trust chain, which is sent if the issuer lacks it. `pages` are those of a
+    paged revocation in the letter.
     """
     heard: list[HiveError] = []
     for address in addresses:
         try:
             untrusted = await exchange(address, letter.to_body(), deadline_s, proxy=proxy)
             reply = RenewalReply.from_body_untrusted(untrusted)
+            if pages and reply.refusal == PAGES_WANTED:
+                await upload_pages(address, pages, proxy=proxy)
+                untrusted = await exchange(address, letter.to_body(), SEAL_DEADLINE_S, proxy=proxy)
+                reply = RenewalReply.from_body_untrusted(untrusted)
             lacks_chain = chain and reply.refusal.startswith(UNKNOWN_RECORD)
             if lacks_chain or reply.refusal.startswith(UPGRADE_REQUIRED):
                 retry = RenewalWithChain(letter.to_body(), tuple(chain))

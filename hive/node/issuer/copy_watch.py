@@ -8,6 +8,7 @@ keys.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import Final
 
 import trio
@@ -15,13 +16,13 @@ import trio
 from hive.errors import HiveError, StateError
 from hive.node import signing
 from hive.node.issuer.head_collector import HeadCollector
-from hive.node.issuer.seals import heads_signed_by, seal_of
+from hive.node.issuer.seals import fitted, seal_in_slices, sized
 from hive.node.issuer.service import IssuerService
 from hive.node.labels import full_label
 from hive.node.logs import Log
 from hive.protocol.peer import Peer
 from hive.trust.copies import copies_in, keeping, kept_by, sources_of
-from hive.trust.envelope import sign_record
+from hive.trust.envelope import page_envelopes, sign_record
 from hive.trust.records import NodeRecord, RevocationRecord
 from hive.trust.revocation import make_revocation
 from hive.wire.ids import Inception
@@ -92,8 +93,9 @@ class CopyWatch:
             return
         core, (signer, key) = self._core, issuer
         collected = await self._heads.collect(copy, cause.reason, kept=tuple(kept_by(cause)))
-        seal = seal_of(core.reader, heads_signed_by(core.reader, copy), collected)
-        revocation = make_revocation(
+        seal = await seal_in_slices(core, copy, collected)
+        draft = partial(
+            make_revocation,
             federation=core.federation,
             org=core.own.org,
             signer_record=signer.id,
@@ -103,7 +105,9 @@ class CopyWatch:
             at_ms=signing.now_ms(),
             seal=[*seal, *keeping(kept_by(cause))],
         )
+        revocation, pages = await sized(len(seal), lambda: fitted(core, draft()))
         signed = await signing.run(sign_record, revocation, key)
-        if (outcomes := await self._admit([signed.to_bytes()])) != ("admitted",):
+        carried = await sized(len(seal), lambda: page_envelopes(signed.id, pages))
+        if (outcomes := (await self._admit([signed.to_bytes(), *carried]))[:1]) != ("admitted",):
             raise StateError(f"the revocation was refused: {outcomes}", hint="run `hive doctor`")
         self._log.write("warning", "copy_revoked", identity=full_label(copy.name, copy.inception))

@@ -7,7 +7,7 @@ before the seal is decoded.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable
 from functools import partial
 from typing import Final, cast
 
@@ -15,15 +15,14 @@ from hive.custody.file import StoredKey
 from hive.errors import NotPermitted, StateError
 from hive.node import clocks
 from hive.node.issuer.messages import RenewalReply, RotationLetter
-from hive.node.issuer.seals import NOT_COLLECTED, heads_signed_by, seal_of
+from hive.node.issuer.seals import NOT_COLLECTED, heads_signed_by, require_room, seal_of
 from hive.node.issuer.service import REVIVAL_HINT, IssuerService
 from hive.protocol.recovery.head_collection import CollectedHeads
 from hive.trust.checks import has_begun
-from hive.trust.envelope import Signature, Signed, countersign, sign_record
+from hive.trust.envelope import Signature, Signed, countersign, parse_body_untrusted, sign_record
 from hive.trust.keys import is_sound, verify
 from hive.trust.links import signer_id_of
 from hive.trust.records import (
-    SEAL_ENTRY_COUNT_MAX,
     AgentRecord,
     IssuerRecord,
     NodeRecord,
@@ -41,11 +40,22 @@ LATE_MS_MAX: Final = 600_000
 
 
 def countersigned(
-    service: IssuerService, letter: RotationLetter, collected: CollectedHeads = NOT_COLLECTED
+    service: IssuerService,
+    letter: RotationLetter,
+    collected: CollectedHeads = NOT_COLLECTED,
+    extended: RevocationRecord | None = None,
 ) -> tuple[RenewalReply, bytes]:
-    """Returns the reply, and the envelope of the new record if one was signed."""
+    """Returns the reply, and the envelope of the new record if one was signed.
+
+    `extended` is the letter's revocation with its seal already extended, which takes long if it is
+    large.
+    """
     is_end = label_of_untrusted(letter.body) == RevocationRecord.LABEL
-    make = partial(_end_of_former, collected=collected) if is_end else _next_generation
+    make = (
+        partial(_end_of_former, collected=collected, extended=extended)
+        if is_end
+        else _next_generation
+    )
     return service.answer(letter.kind, lambda: make(service, letter))
 
 
@@ -144,7 +154,10 @@ def _require_successor(
 
 
 def _end_of_former(
-    service: IssuerService, letter: RotationLetter, collected: CollectedHeads
+    service: IssuerService,
+    letter: RotationLetter,
+    collected: CollectedHeads,
+    extended: RevocationRecord | None,
 ) -> tuple[RenewalReply, bytes]:
     found = service.newest_of(letter.key, service.org)
     new = service.trust.recalled(found) if found else None
@@ -155,33 +168,45 @@ def _end_of_former(
     before = service.trust.recalled(known) if known else None
     if before is not None:
         return RenewalReply((before.to_bytes(),), b"", ""), b""
-    record = RevocationRecord.from_body_untrusted(letter.body)
+    record = revocation_in(letter)
     signer = RecordId(record.signer_record)
-    if record != end_of_former(signer, new.record, record.seal, record.at_ms):
+    if _terms(record) != _terms(end_of_former(signer, new.record, (), record.at_ms)):
         raise NotPermitted("a rotation may revoke only the previous generation")
     _, held = _issuer_of(service, record)
-    seal = _extend_seal(service, new.record, record.seal, collected)
-    made = sign_record(end_of_former(signer, new.record, seal, record.at_ms), held).to_bytes()
+    if extended is None:
+        if record != end_of_former(signer, new.record, record.seal, record.at_ms):
+            raise NotPermitted("a rotation may revoke only the previous generation")
+        own = seal_of(service.reader, heads_signed_by(service.reader, new.record), collected)
+        extended = extend_seal(record, new.record, record.seal, own)
+        require_room(len(extended.seal), may_page=False)
+    made = sign_record(extended, held).to_bytes()
     return RenewalReply((made,), b"", ""), made
 
 
-def _extend_seal(
-    service: IssuerService,
+def revocation_in(letter: RotationLetter) -> RevocationRecord:
+    """The revocation, of either version, that a letter asks for. Raises `MalformedFrame`."""
+    return cast("RevocationRecord", parse_body_untrusted(letter.body))
+
+
+def _terms(record: RevocationRecord) -> tuple[object, ...]:
+    return record.federation, record.org, record.subject, record.generation, record.reason
+
+
+def extend_seal(
+    asked: RevocationRecord,
     new: NodeRecord | AgentRecord,
-    seal: Sequence[SealEntry],
-    collected: CollectedHeads,
-) -> list[SealEntry]:
-    """Extends a seal to the writes that this node and other holders have.
+    seal: Iterable[SealEntry],
+    own: Iterable[SealEntry],
+) -> RevocationRecord:
+    """The revocation with a seal that also keeps the writes that this node and other holders have.
 
     Otherwise whoever stole the key could cut those writes off by sending a shorter seal.
     """
     found = {entry.chain: entry for entry in seal}
-    for entry in seal_of(service.reader, heads_signed_by(service.reader, new), collected):
+    for entry in own:
         if entry.chain not in found or found[entry.chain].last_sequence < entry.last_sequence:
             found[entry.chain] = entry
-    if len(found) > SEAL_ENTRY_COUNT_MAX:
-        raise StateError(f"{len(found)} logs would remain valid, more than a seal can list")
-    return list(found.values())
+    return end_of_former(RecordId(asked.signer_record), new, found.values(), asked.at_ms)
 
 
 def _require_signed(letter: RotationLetter, subject: Digest, label: str) -> None:

@@ -37,10 +37,12 @@ class HeadCollector:
         reason: str,
         wait_s: int = WAIT_S,
         kept: Sequence[bytes] = (),
+        wait_s_max: int = 3_600,
     ) -> CollectedHeads:
         """Asks the holders for the subject's log heads, and waits up to `wait_s` for all answers.
 
-        An offline node asks nobody.
+        With many logs, holders that keep answering get up to `wait_s_max` more. An offline node
+        asks nobody.
         """
         ends_at = trio.current_time() + wait_s
         await self.await_peers(wait_s / 2)
@@ -51,6 +53,7 @@ class HeadCollector:
             timeout_us=left_us if self._is_online() else 0,
             is_key_safe=reason in (RETIRED, ROTATED),
             kept=tuple(kept),
+            total_us_max=wait_s_max * SECOND_US,
         )
         answer = await self._driver.ask(command)
         if not isinstance(answer, CollectedHeads):

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Annotated, Final
 
 from hive.trust.envelope import ENVELOPE_BYTES_MAX, Signed
+from hive.trust.head_tree import HeadPage
 from hive.trust.keys import SIGNATURE_BYTES, PublicKey
 from hive.trust.records import (
     RECORD_BYTES_MAX,
@@ -18,14 +19,17 @@ from hive.trust.records import (
     NodeRecord,
     RevocationRecord,
 )
-from hive.wire.codec import Array, Octets, Text, encode
+from hive.wire.codec import Array, Integer, Octets, Text, encode
 from hive.wire.ids import DIGEST_BYTES, Digest, digest
-from hive.wire.schema import Record, label_of_untrusted, record
+from hive.wire.schema import Many, Record, label_of_untrusted, record
 
 ANSWER_BYTES_MAX: Final = SEAL_BYTES_MAX + 256 * 1024
 LEAF_BYTES_MAX: Final = 8_192
 UNKNOWN_RECORD: Final = "the record is unknown to this node"
 """The refusal that makes a client retry with `RenewalWithChain`."""
+PAGES_WANTED: Final = "send the pages of the seal"
+"""The refusal that makes a client send `PageUpload`s, and then its `RotationLetter` again."""
+UPLOAD_PAGE_COUNT: Final = 12
 RENEW_NODE, RENEW_AGENT, REBIRTH = "renew-node", "renew-agent", "rebirth"
 FIND_AGENT: Final = "find-agent"
 FIND_NODE: Final = "find-node"
@@ -113,6 +117,27 @@ class RotationLetter(Record):
         if label_of_untrusted(self.body) == RevocationRecord.LABEL:
             return isinstance(last.record, RevocationRecord)
         return _is_of_key(last.record, self.key)
+
+
+@record("page-upload", 1, bytes_max=SEAL_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class PageUpload(Record):
+    """Pages of a seal, after any records that the receiver needs to verify them.
+
+    The receiver takes pages of a revocation that it has admitted, or that a `RotationLetter` has
+    just asked it to sign.
+    """
+
+    records: Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), 65)]
+    pages: Annotated[tuple[HeadPage, ...], Many(UPLOAD_PAGE_COUNT)]
+
+
+@record("pages-taken", 1, bytes_max=64)
+@dataclass(frozen=True, slots=True)
+class PagesTaken(Record):
+    """How many pages of a `PageUpload` the receiver now has."""
+
+    count: Annotated[int, Integer(0, UPLOAD_PAGE_COUNT)]
 
 
 def _is_of_key(record: Record, key: PublicKey) -> bool:

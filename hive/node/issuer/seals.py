@@ -2,27 +2,43 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Final, TypeVar
+
+import trio
 
 from hive.errors import StateError
 from hive.memory.log import Head
 from hive.memory.namespaces import COMMONS
+from hive.protocol.core import Core
 from hive.protocol.ports import StoreReader
-from hive.protocol.recovery.head_collection import CollectedHeads
+from hive.protocol.recovery.head_collection import (
+    WITHHELD_COUNT_MAX,
+    CollectedHeads,
+    affected_by,
+    subject_slice,
+)
 from hive.protocol.state.handed_over import with_handed_over
 from hive.protocol.state.rule_table import stored_regions
 from hive.trust.archive import RecordArchive
 from hive.trust.capability import covers_namespace
+from hive.trust.head_tree import ABOVE_ALL, HeadPage
+from hive.trust.paged_seals import paged
 from hive.trust.records import (
     SEAL_ENTRY_COUNT_MAX,
     AgentRecord,
+    IssuerRecord,
     NodeRecord,
     OrgRecord,
+    RevocationRecord,
     SealEntry,
     chain_digest,
+    sealed_count,
 )
 from hive.wire.ids import ZERO_DIGEST, Digest, Inception
+
+T = TypeVar("T")
 
 NOT_COLLECTED: Final = CollectedHeads()
 SPARE_COUNT: Final = 64
@@ -31,9 +47,13 @@ verified, and must not prevent a revocation by filling the seal."""
 
 
 def seal_of(
-    reader: StoreReader, heads: Sequence[Head], collected: CollectedHeads = NOT_COLLECTED
+    reader: StoreReader,
+    heads: Sequence[Head],
+    collected: CollectedHeads = NOT_COLLECTED,
+    *,
+    may_page: bool = False,
 ) -> list[SealEntry]:
-    """The longest known head of each log. Raises `StateError` if there are too many logs.
+    """The longest known head of each log. Raises `StateError` if they need pages and may not.
 
     Every node receives the seal, so it must not reveal the id of a delta that is restricted to some
     regions (P7) or organisations (P15). The entry for such a log has the position after its last
@@ -42,24 +62,76 @@ def seal_of(
     lengths = {head.chain: head.sequence for head in heads}
     ahead = {h.chain: h for h in collected.heads if h.sequence >= lengths.get(h.chain, 0)}
     heads = [*(head for head in heads if head.chain not in ahead), *ahead.values()]
-    if len(heads) > SEAL_ENTRY_COUNT_MAX:
-        raise StateError(
-            f"{len(heads)} logs would remain valid, but a seal can list at most "
-            f"{SEAL_ENTRY_COUNT_MAX}",
-            hint="revoke the agents with the most logs first, or invalidate all of the logs: "
-            "`hive org revoke NAME --keep-nothing`",
-        )
+    require_room(len(heads), may_page=may_page)
     bound = stored_regions(reader)
     public = _public(reader, {head.namespace for head in heads if head.namespace not in bound})
     entries = [_entry(head, is_free=head.namespace in public) for head in heads]
-    return _with_lengths(entries, collected.lengths) if collected.lengths else entries
+    count_max = (
+        len(entries) + WITHHELD_COUNT_MAX if may_page else SEAL_ENTRY_COUNT_MAX - SPARE_COUNT
+    )
+    return _with_lengths(entries, collected.lengths, count_max) if collected.lengths else entries
 
 
-def _with_lengths(seal: list[SealEntry], lengths: Sequence[tuple[Digest, int]]) -> list[SealEntry]:
+def require_room(count: int, *, may_page: bool) -> None:
+    """Raises `StateError` if so many entries need a paged seal, and that format is off."""
+    if count > SEAL_ENTRY_COUNT_MAX and not may_page:
+        raise StateError(
+            f"{count} logs would remain valid, but a seal can list at most "
+            f"{SEAL_ENTRY_COUNT_MAX} until the federation is upgraded",
+            hint="run `hive upgrade`, which allows seals of any size; or invalidate all of the "
+            "logs: `hive org revoke NAME --keep-nothing`",
+        )
+
+
+def fitted(core: Core, draft: RevocationRecord) -> tuple[RevocationRecord, tuple[HeadPage, ...]]:
+    """The revocation to sign, and its pages. A small seal stays inside the record.
+
+    It is paged too if the organisation has used half of its room for such seals, so that signers
+    who have not seen each other's revocations do not exceed it. A worker thread may call this.
+    """
+    may_page, count = core.formats.is_upgraded, len(draft.seal)
+    require_room(count, may_page=may_page)
+    is_small = count <= min(SEAL_ENTRY_COUNT_MAX, core.trust.inline_seal_room(draft))
+    return (draft, ()) if is_small or not may_page or not sealed_count(draft) else paged(draft)
+
+
+async def seal_in_slices(
+    core: Core,
+    subject: AgentRecord | NodeRecord | IssuerRecord | OrgRecord,
+    collected: CollectedHeads,
+) -> list[SealEntry]:
+    """`seal_of` all logs that a revocation of the subject affects, without stalling the node."""
+    inception, heads, low = Inception(subject.inception), list[Head](), b""
+    if isinstance(subject, AgentRecord):
+        heads = heads_signed_by(core.reader, subject)
+    else:
+        while low != ABOVE_ALL:
+            if low:
+                await trio.lowlevel.checkpoint()
+            found, low = subject_slice(core, inception, low, is_agent=False)
+            heads += found
+        stored, is_affected = {head.chain for head in heads}, affected_by(core, inception)
+        heads = [
+            head
+            for head in with_handed_over(core.reader, heads)
+            if head.chain in stored or is_affected(head)
+        ]
+    make = partial(seal_of, core.reader, heads, collected, may_page=core.formats.is_upgraded)
+    return await sized(len(heads) + len(collected.heads), make)
+
+
+async def sized(log_count: int, work: Callable[[], T]) -> T:
+    """Runs work on a seal: in a thread if the seal is large, and else without a checkpoint."""
+    return await trio.to_thread.run_sync(work) if log_count > SEAL_ENTRY_COUNT_MAX else work()
+
+
+def _with_lengths(
+    seal: list[SealEntry], lengths: Sequence[tuple[Digest, int]], count_max: int
+) -> list[SealEntry]:
     entries = {entry.chain: entry for entry in seal}
     for chain, length in lengths:
         known = entries.get(chain)
-        has_room = len(entries) < SEAL_ENTRY_COUNT_MAX - SPARE_COUNT
+        has_room = len(entries) < count_max
         if known.last_sequence <= length if known else has_room:
             entries[chain] = SealEntry(chain, length + 1, ZERO_DIGEST)
     return list(entries.values())

@@ -9,26 +9,37 @@ import trio
 
 from hive.errors import MalformedFrame
 from hive.node import signing
-from hive.node.issuer.cosigning import countersigned, member_to_seal
+from hive.node.issuer.cosigning import countersigned, extend_seal, member_to_seal, revocation_in
 from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.messages import (
+    PAGES_WANTED,
     EnrolmentLetter,
+    PagesTaken,
+    PageUpload,
     RenewalLetter,
     RenewalReply,
     RenewalWithChain,
     RotationLetter,
 )
-from hive.node.issuer.seals import NOT_COLLECTED
+from hive.node.issuer.seals import fitted, seal_in_slices, sized
 from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
+from hive.protocol.core import Core
+from hive.protocol.limits.bounded import BoundedMap
 from hive.store.lmdb.store import LmdbStore
 from hive.transport.frames import FrameStream
-from hive.trust.envelope import parse_untrusted
+from hive.trust.envelope import page_envelopes, parse_untrusted
+from hive.trust.head_tree import HeadPage, PagedHeads
+from hive.trust.paged_seals import root_of
+from hive.trust.records import PagedRevocation
 from hive.trust.revocation import ROTATED
 from hive.wire.schema import label_of_untrusted
 
 COLLECT_S: Final = 2
 """How long a rotation request waits for the holders to report their log heads."""
+COLLECT_S_MAX: Final = 30
+"""The same for a large seal, within the life of an anonymous stream."""
+UPLOAD_COUNT_MAX: Final = 4
 
 
 class IssuerServer:
@@ -42,7 +53,11 @@ class IssuerServer:
         log: Log,
         answer_other: Callable[[bytes], Awaitable[bytes]] | None = None,
         heads: HeadCollector | None = None,
+        core: Core | None = None,
     ) -> None:
+        self._core = core
+        self._uploads: BoundedMap[bytes, PagedHeads] = BoundedMap(UPLOAD_COUNT_MAX)
+        """The pages received for the rotations in progress, by the rotating identity."""
         self._heads = heads
         self._answer_other = answer_other
         self._issuer_service = service
@@ -74,8 +89,10 @@ class IssuerServer:
                     )
                 case RotationLetter.LABEL:
                     rotation = RotationLetter.from_body_untrusted(untrusted)
-                    answer = await self._countersign(rotation)
-                    await self._reply(stream, *answer)
+                    await self._reply(stream, *await self._countersign(rotation))
+                case PageUpload.LABEL:
+                    count = await self._take_pages(PageUpload.from_body_untrusted(untrusted))
+                    await stream.send(PagesTaken(count).to_body())
                 case _:
                     reply = await self._answer_other(untrusted) if self._answer_other else b""
                     if not reply:
@@ -85,13 +102,60 @@ class IssuerServer:
             self._log.write("info", "paperwork_malformed", reason=str(error))
         return True
 
-    async def _countersign(self, letter: RotationLetter) -> tuple[RenewalReply, bytes]:
-        """Countersigns a rotation. For a revocation it first collects log heads itself, because a
-        requester with a stolen keyring could send an incomplete seal."""
-        collected = NOT_COLLECTED
-        if self._heads and (subject := member_to_seal(self._issuer_service, letter)):
+    async def _countersign(
+        self, letter: RotationLetter
+    ) -> tuple[RenewalReply, bytes, Sequence[bytes]]:
+        """Countersigns a rotation. Returns the reply, the new record and the pages of its seal.
+
+        For a revocation it first collects log heads itself, because a requester with a stolen
+        keyring could send an incomplete seal.
+        """
+        service, core = self._issuer_service, self._core
+        subject = member_to_seal(service, letter)
+        if self._heads is None or subject is None:
+            return *await signing.run(countersigned, service, letter), ()
+        if core is None or not core.formats.is_upgraded:
             collected = await self._heads.collect(subject, ROTATED, COLLECT_S)
-        return await signing.run(countersigned, self._issuer_service, letter, collected)
+            return *await signing.run(countersigned, service, letter, collected), ()
+        asked = revocation_in(letter)
+        seal = list(asked.seal)
+        if isinstance(asked, PagedRevocation):
+            upload = self._uploads.get(subject.inception)
+            if upload is None or upload.root != root_of(asked) or not upload.is_complete:
+                self._uploads.put(subject.inception, PagedHeads(root_of(asked)))
+                return RenewalReply((), b"", PAGES_WANTED), b"", ()
+            self._uploads.pop(subject.inception)
+            seal = upload.entries()
+        collected = await self._heads.collect(subject, ROTATED, COLLECT_S, wait_s_max=COLLECT_S_MAX)
+        own = await seal_in_slices(core, subject, collected)
+        count = len(seal) + len(own)
+        extended, pages = await sized(
+            count, lambda: fitted(core, extend_seal(asked, subject, seal, own))
+        )
+        reply, made = await signing.run(countersigned, service, letter, collected, extended)
+        if not made:
+            return reply, made, ()
+        id = parse_untrusted(made).id
+        return reply, made, await sized(count, lambda: page_envelopes(id, pages))
+
+    async def _take_pages(self, upload: PageUpload) -> int:
+        """Takes pages up to the first that is unexpected or invalid. Returns their number."""
+        await self._admit_chain(upload.records)
+        for count, page in enumerate(upload.pages):
+            if not await self._take_page(page):
+                return count
+        return len(upload.pages)
+
+    async def _take_page(self, page: HeadPage) -> bool:
+        for _, upload in self._uploads.items():
+            if upload.root == page.root and not upload.is_complete:
+                return upload.add(page)
+        revocations = self._issuer_service.trust.seal_pages.by_root.get(page.root, [])
+        if not revocations or not page.is_valid():
+            return False
+        await self._admit([page_envelopes(id, [page])[0] for id in revocations[-4:]])
+        # A node that the revocation ends could not pass the pages on.
+        return self._core is not None and not self._core.is_known_revoked(self._core.own.record)
 
     async def _admit_chain(self, untrusted: Sequence[bytes]) -> None:
         """Admits records up to the first invalid one, to bound the work a stranger can cause."""
@@ -102,10 +166,12 @@ class IssuerServer:
             if self._issuer_service.trust.recalled(id) is None:
                 return
 
-    async def _reply(self, stream: FrameStream, reply: RenewalReply, record: bytes) -> None:
+    async def _reply(
+        self, stream: FrameStream, reply: RenewalReply, record: bytes, pages: Sequence[bytes] = ()
+    ) -> None:
         self._log_refusals("renewal_letter_refused")
         if record:
-            await self._admit([record])
+            await self._admit([record, *pages])  # in one transaction, so that no crash parts them
         await stream.send(reply.to_body())
 
     async def _enrol(self, stream: FrameStream, letter: EnrolmentLetter) -> None:

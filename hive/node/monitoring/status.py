@@ -22,6 +22,7 @@ from hive.node.monitoring import (
     network_checks,
     policy_checks,
     postgres,
+    seals,
     writes,
 )
 from hive.node.monitoring.policy import policy_status
@@ -244,6 +245,7 @@ def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
         *policy_checks.held_findings(node.peer),
         *holder_checks.findings(node.peer),
         *copies.findings(node.peer.core),
+        *seals.findings(node.peer),
         *_other_findings(node),
     ]
     findings = membership.with_findings(node, findings)

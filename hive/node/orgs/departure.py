@@ -145,10 +145,14 @@ class DepartureWatch:
             value = "\n".join(live[:ADDRESS_COUNT_MAX]).encode()
             await trio.to_thread.run_sync(self._store.apply, [PutMeta(ADDRESSES_META, value)])
 
+    def addresses(self) -> list[str]:
+        """TLS addresses of other organisations' nodes, then guesses at further ones."""
+        guesses = map(format_address, (*self._peers.seeds, *self._peers.remembered()))
+        return list(dict.fromkeys((*self._live_addresses(), *self._remembered(), *guesses)))
+
     async def _ask(self, departure: Departure | None) -> bool:
         """Asks the next few nodes. True if a member answered with the revocation."""
-        guesses = map(format_address, (*self._peers.seeds, *self._peers.remembered()))
-        known = list(dict.fromkeys((*self._live_addresses(), *self._remembered(), *guesses)))
+        known = self.addresses()
         first = self._asked_count % max(1, len(known))
         self._asked_count += ASKED_COUNT
         confirmed = False

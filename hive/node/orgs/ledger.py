@@ -226,7 +226,7 @@ class RequestLedger:
         known = replace(self.founded, envelopes=lineage(self._core.trust, org, now_ms()))
         file = combine_ceremony(tally.proposal, tally.request.signatures, now_ms(), known)
         if request.kind == EXPEL:
-            made = read_revocation(file, now_ms())[0].envelopes
+            made = read_revocation(file, now_ms(), needs_pages=False)[0].envelopes
         else:
             made = read_federation(file, now_ms()).envelopes
         for outcome in await self.admit([each for each in made if each not in known.envelopes]):

@@ -17,7 +17,7 @@ from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.machine import Token
 from hive.protocol.persistence.write_queue import WriteQueue
-from hive.protocol.ports import PutMeta
+from hive.protocol.ports import DropMeta, PutMeta
 from hive.protocol.refusals import Refusal
 from hive.trust.head_tree import DEPTH_MAX, HeadPage, HeadRoot, PagedHeads
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
@@ -125,7 +125,7 @@ class HeadPages(Component):
         if root in self._trees:
             return []
         names = (_name(root, number) for number in range(root.page_count))
-        writes = tuple(PutMeta(name, b"") for name in names if self.core.reader.meta(name))
+        writes = tuple(DropMeta(name) for name in names if self.core.reader.meta(name))
         return [self._write_queue.store(self.core.tokens.fresh(), writes)] if writes else []
 
     def subscribe(self, callback: Callable[[HeadRoot, Now], Effects]) -> None:

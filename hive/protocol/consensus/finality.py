@@ -34,7 +34,7 @@ from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
 from hive.trust.records import RevocationRecord, chain_digest
 from hive.trust.revocation import COMPROMISED
-from hive.trust.verdicts import Sealed
+from hive.trust.verdicts import Sealed, Undecided
 from hive.wire.codec import INTEGER_MAX
 from hive.wire.ids import DeltaId, Digest, RecordId
 
@@ -212,7 +212,10 @@ class Finality:
             return 0 if any(self._is_wholly_revoked(log, each) for each in signers) else None
         chain = chain_digest(signers[0].identity, signers[1].identity, namespace)
         fork = self._core.quarantine.begins(chain, signers[0].generation)
-        last = min(fork - 1, *(self._sealed_at(each, chain, head.sequence) for each in signers))
+        ends = [self._sealed_at(each, chain, head.sequence) for each in signers]
+        if None in ends:
+            return None
+        last = min(fork - 1, *(end or 0 for end in ends))
         held = reader.at(chain, last) if last else None
         if last < head.sequence:
             return last if held or not last else None
@@ -247,18 +250,23 @@ class Finality:
         signed = self._core.trust.signed(ended.revocation) if ended else None
         if signed is None or not isinstance(signed.record, RevocationRecord):
             return False
+        if signed.id in self._core.trust.seal_pages.roots:
+            return False  # pages cannot be searched by the blinded name that an anchor has
         return all(blinded(each.chain) != log.chain for each in signed.record.seal)
 
-    def _sealed_at(self, signer: Chain, chain: Digest, sequence: int) -> int:
-        """The last sequence up to this one that the signer's revocations leave valid."""
+    def _sealed_at(self, signer: Chain, chain: Digest, sequence: int) -> int | None:
+        """The last sequence up to this one that the signer's revocations leave valid. None if a
+        page of a seal is missing."""
         trust, position, tried = self._core.trust, (sequence, b""), []
         while position not in tried:
             tried.append(position)
             standing = trust.standing(signer, chain, *position)
-            signed = trust.signed(standing.revocation) if isinstance(standing, Sealed) else None
-            if signed is not None and isinstance(signed.record, RevocationRecord):
-                sealed = (each for each in signed.record.seal if each.chain == chain)
-                position = next(((each.last_sequence, each.head) for each in sealed), (0, b""))
+            if isinstance(standing, Undecided):
+                return None
+            if isinstance(standing, Sealed) and (
+                end := trust.seal_entry(standing.revocation, chain)
+            ):
+                position = end.last_sequence, end.head
         return position[0]
 
     def _chain(self, record: bytes) -> Chain | None:

@@ -26,14 +26,22 @@ from hive.trust.archive import RecordArchive
 from hive.trust.envelope import Signed
 from hive.trust.head_tree import ABOVE_ALL
 from hive.trust.paged_seals import SealPage
-from hive.trust.records import PagedRevocation, SealEntry, IssuerRecord, NodeRecord, RevocationRecord, RootRecord, SessionRecord
+from hive.trust.records import (
+    IssuerRecord,
+    NodeRecord,
+    PagedRevocation,
+    RevocationRecord,
+    RootRecord,
+    SealEntry,
+    SessionRecord,
+)
 from hive.trust.verdicts import Sealed
 from hive.wire.ids import DIGEST_BYTES, Digest, Inception, RecordId
 from hive.wire.schema import Record
 
 SLICE_LOG_COUNT: Final = 512
 SLICE_DELTA_COUNT: Final = 256
-"""A slice of a scan ends after so many logs, or after the log in which it has read so many deltas."""
+"""A slice ends after so many logs, or after the log in which it has read so many deltas."""
 SCANS_META: Final = "seal-scans"
 _PAGE: Final = 256
 _Heads: TypeAlias = Callable[[], list[Head]]

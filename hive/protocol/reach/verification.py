@@ -45,7 +45,9 @@ class Verification:
             return
         for delta in deltas:
             (report,) = judge_deltas(trust, [delta], {}, now.wall_us // MILLISECOND_US)
-            if report.reason == "seal_unknown":  # this node lacks a page; the holder is not at fault
+            if (
+                report.reason == "seal_unknown"
+            ):  # this node lacks a page; the holder is not at fault
                 continue
             if report.verdict != "valid":
                 raise MalformedFrame(report.reason or report.verdict)

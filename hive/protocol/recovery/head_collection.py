@@ -15,8 +15,8 @@ cannot be verified, so two nodes must report it unless the subject's key is know
 root holder drafts an expulsion, nodes of other organisations report such lengths too. Otherwise
 what the subject shared only with them would be cut off.
 
-After `hive upgrade`, each request covers a range of chain digests, and the holder reads only a slice
-of its logs for it. So neither a frame nor a pause grows with the number of logs.
+After `hive upgrade`, each request covers a range of chain digests, and the holder reads only a
+slice of its logs for it. So neither a frame nor a pause grows with the number of logs.
 """
 
 from __future__ import annotations
@@ -318,7 +318,7 @@ class HeadCollection(Component):
             return self.send(sender, self._range(message, sender))
         following = None
         if isinstance(message, SealRange):
-            message, following = message.page, message.following
+            following, message = message.following, message.page
         assert isinstance(message, SealHeads)
         for collection in self._collections.values():
             holder = collection.holders.get(sender)
@@ -510,7 +510,9 @@ class HeadCollection(Component):
             shown = {head.chain: head for head in longest if self._may_know(holder, head)}
             holder.told = {chain: head for chain, head in (shown | holder.branches).items() if head}
         lengths = {chain: head.sequence for chain, head in holder.told.items()}
-        known = tuple((lengths | dict.fromkeys(holder.rejected, _LENGTH_MAX)).items())[:_LOG_COUNT_MAX]
+        known = tuple((lengths | dict.fromkeys(holder.rejected, _LENGTH_MAX)).items())[
+            :_LOG_COUNT_MAX
+        ]
         command = collection.command
         request = WantSealHeads(holder.nonce, command.subject, command.is_agent, known)
         if collection.order is None:
@@ -522,7 +524,14 @@ class HeadCollection(Component):
             peer_id(holder.member.node, holder.member.org), head.namespace
         )
 
-    def _take(self, collection: _Collection, peer: PeerId, page: SealHeads, following: bytes | None, now: Now) -> Effects:
+    def _take(
+        self,
+        collection: _Collection,
+        peer: PeerId,
+        page: SealHeads,
+        following: bytes | None,
+        now: Now,
+    ) -> Effects:
         holder = collection.holders[peer]
         holder.has_replied, holder.replied_at_us = True, now.monotonic_us
         try:

@@ -33,6 +33,7 @@ from hive.trust.chain import STEPS as TRUST_STEPS
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.issuing import issue_agent
 from hive.trust.keys import ED25519, PublicKey
+from hive.trust.paged_seals import paged
 from hive.trust.records import AGENT_LIFE_MS, NodeRecord, SealEntry
 from hive.trust.revocation import COMPROMISED, make_revocation
 from hive.trust.state import TrustState
@@ -546,6 +547,24 @@ def a_delta_beyond_the_seal(gate: Gate) -> bool:
     gate.send(good)
     assert gate.is_live(good)
     return succeeds(gate, pen.write("bad", after=good))
+
+
+@case("seal_unknown", "revocations and seals")
+def a_delta_whose_page_of_the_seal_is_missing(gate: Gate) -> bool:
+    pen, acme = gate.pen(), gate.acme
+    delta, agent = pen.write(), pen.agent.record
+    draft = make_revocation(
+        federation=agent.federation,
+        org=agent.org,
+        signer_record=acme.issuer.id,
+        subject=agent.inception,
+        generation=0,
+        reason="compromised",
+        at_ms=agent.not_before_ms,
+        seal=[SealEntry(bytes(32), 1, bytes(32))],
+    )
+    gate.view.trust.admit(sign_record(paged(draft)[0], acme.issuer_key).to_bytes(), draft.at_ms)
+    return succeeds(gate, delta)
 
 
 @case("revoked", "revocations and seals")

@@ -1,0 +1,26 @@
+"""Doctor findings about paged seals."""
+
+from __future__ import annotations
+
+from hive.node.views import View
+from hive.protocol import refusals
+from hive.protocol.peer import Peer
+
+SHOWN_COUNT_MAX = 8
+
+
+def findings(peer: Peer) -> list[View]:
+    """One finding for each of the first few seals of which pages are missing."""
+    reason, roots = refusals.SEAL_UNKNOWN, peer.core.trust.seal_pages.roots
+    return [
+        {
+            "code": reason.code,
+            "step": reason.step,
+            "severity": "warning",
+            "cause": "This node lacks pages of a seal. It neither accepts nor cuts their logs.",
+            "remedy": "Start the node that made the revocation, or any node that has its pages, "
+            "or load the revocation's file here with `hive org admit`.",
+            "detail": f"revocation {id.hex()[:12]}: {count} of {roots[id].page_count} are missing",
+        }
+        for id, count in list(peer.seal_sync.missing_counts().items())[:SHOWN_COUNT_MAX]
+    ]
