@@ -71,9 +71,13 @@ class SealPages:
         self._listed, self._read = listed, read
         self.roots: dict[RecordId, HeadRoot] = {}
         self.by_root: dict[HeadRoot, list[RecordId]] = {}
-        self.on_damage: Callable[[HeadRoot], None] = lambda root: None
+        self._listeners: list[Callable[[HeadRoot], None]] = []
         self._ranges: dict[RecordId, list[PageRange]] = {}
         self._cache: OrderedDict[RecordId, bytes] = OrderedDict()
+
+    def on_damage(self, listener: Callable[[HeadRoot], None]) -> None:
+        """Calls back with the root of each page that turns out to be damaged."""
+        self._listeners.append(listener)
 
     def expect(self, revocation: RecordId, root: HeadRoot) -> None:
         """Registers an admitted revocation."""
@@ -122,7 +126,8 @@ class SealPages:
         ):
             return found.page
         self._ranges[revocation] = [each for each in self.ranges(revocation) if each != held]
-        self.on_damage(self.roots[revocation])
+        for listener in self._listeners:
+            listener(self.roots[revocation])
         return None
 
     def entry(self, revocation: RecordId, chain: bytes) -> SealEntry | None:

@@ -60,7 +60,7 @@ class SealSync(Component):
         self._slice: Token | None = None
         """The transaction of the last slice, until it is durable."""
         self._slice_at_us = 0
-        self._pages.on_damage = exchange.fetch
+        self._pages.on_damage(exchange.fetch)
         exchange.add_store(self)
 
     def recover(self, now: Now) -> None:

@@ -195,7 +195,7 @@ def test_a_node_with_too_many_logs_for_a_seal_keeps_its_key_and_can_reopen(
                 await one.call("rotate", name="node")
             assert core.own.key == key
             # the last log is created after the check
-            monkeypatch.setattr(identities, "seal_of", lambda reader, heads: [])
+            monkeypatch.setattr(identities, "_require_sealable", lambda node, old: None)
             assert not (await one.call("rotate", name="node"))["is_old_key_ended"]
             assert core.own.key != key
         async with living(home, is_online=False) as one:
