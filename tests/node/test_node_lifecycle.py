@@ -190,7 +190,8 @@ def test_doctor_does_not_call_a_healthy_node_stale_just_after_its_start(tmp_path
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     for _ in range(5):
         with connect(tmp_path / "home") as client:
-            assert client.call("doctor") == {"refuses_writes": False, "findings": []}
+            doctor = client.call("doctor")
+            assert (doctor["refuses_writes"], doctor["findings"]) == (False, [])
 
 
 def test_an_isolated_node_recalls_and_reports_how_long_it_has_been_isolated(
