@@ -67,7 +67,7 @@ class Kind(IntEnum):
 
 
 PERMANENT_KINDS: Final = (Kind.FORGET, Kind.READS)
-"""The kinds that nobody can forget or amend. They are never joined into runs."""
+"""The kinds that nobody can forget or amend. They never expire, and are never joined into runs."""
 
 ACTION_OF: Final[dict[int, int]] = {
     Kind.MEMORY: REMEMBER,

@@ -1,8 +1,8 @@
 """The entries of the read log: who read which deltas of a namespace, and who was denied.
 
 A node keeps one read log for each audited namespace. It is an ordinary log of that namespace whose
-author is the node itself, with deltas of the kind `READS`. Holders, residency and retention
-therefore apply to it as they do to the memories. No entry has a field for content or a query.
+author is the node itself, with deltas of the kind `READS`. Holders and residency therefore apply
+as they do to the memories; retention does not. No entry has a field for content or a query.
 """
 
 from __future__ import annotations

@@ -86,6 +86,17 @@ def test_a_write_waits_for_running_reads_only_while_that_pays(world):
     assert [spaced(4), spaced(1), spaced(4)] == [1, 1, 4]
 
 
+def test_retention_erases_the_memories_and_keeps_the_records(world):
+    record(world, world.eu)
+    (id,) = world.write(world.eu, "acme/x").ids
+    world.until(lambda: world.us.store.has(id) and entries(world.us))
+    world.enact("acme", "retention_days = 1")
+    world.let_pass(25)
+    for node in (world.eu, world.us):
+        world.until(lambda: not node.store.delta(id).delta.body)  # noqa: B023
+        assert entries(node) == [READ]
+
+
 def test_records_stay_in_the_policys_regions():
     world = Governed()
     north = world.start("acme-north", "eu-north")

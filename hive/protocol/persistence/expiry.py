@@ -3,7 +3,7 @@
 A delta expires at its signed time plus the namespace's retention, or at the time in its header
 (`hive.memory.expiry`). Its body is then removed from the store and the indexes, and is neither kept
 nor requested again. Header, proof and receipt stay, so the log remains verifiable and replica
-digests agree whatever the clocks say. Forgets never expire.
+digests agree whatever the clocks say. Forgets and read records never expire.
 
 Removal is irreversible, so it is postponed while the node lacks recent freshness statements or they
 show that its clock is ahead. Extending retention restores nothing.
@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from hive.errors import ConfigError
-from hive.memory.delta import Delta, Header, Kind
+from hive.memory.delta import PERMANENT_KINDS, Delta, Header
 from hive.memory.expiry import expires_at_ms, has_expired, has_expiring
 from hive.memory.log import State
 from hive.memory.reissue import first_signed_ms
@@ -84,7 +84,7 @@ class Expiry:
         """Whether the delta has expired, by its own expiry or its namespace's retention."""
         if (at_ms := expires_at_ms(header)) and self.is_past(at_ms):
             return True
-        return header.kind != Kind.FORGET and self._is_over(header)
+        return header.kind not in PERMANENT_KINDS and self._is_over(header)
 
     def is_hidden(self, header: Header) -> bool:
         """Whether reads omit a delta. Its own expiry applies even if the clock is not trusted."""
