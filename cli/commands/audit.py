@@ -16,7 +16,7 @@ from ..files import write_once
 from ..flags import refuse_flags
 from ..inputs import DELTA_ID, MOMENT, NAMESPACE, NEW_FILE
 from ..memories import given
-from ..output import table, whose
+from ..output import quoted, table, whose
 from ..session import Session
 from ..times import moment
 
@@ -112,15 +112,18 @@ def _emit(session: Session, found: Mapping[str, Any]) -> None:
 
 def _row(read: Mapping[str, Any]) -> tuple[str, ...]:
     name = read["agent_name"] or read["agent"][:12] or "unidentified agent"
+    reader = whose(name, read["org_name"])
     if read["operator"]:
-        name = f"operator as {name}" if read["agent"] else "operator"
+        reader = whose("operator", read["org_name"]) + f", as {quoted(name)}" * bool(read["agent"])
+    elif name == "operator":
+        reader = f"agent {reader}"
     ids = [id[:12] for id in read["ids"][:IDS_SHOWN]]
     if more := len(read["ids"][IDS_SHOWN:]):
         ids.append(f"and {more} more")
     return (
         moment(read["at_ms"]),
         read["outcome"] + " (cut off)" * read["cut_off"],
-        whose(name, read["org_name"]),
+        reader,
         read["node_name"],
         read["operation"],
         read["namespace"],

@@ -18,13 +18,22 @@ from ..times import moment
 
 OUTCOMES: Final = {
     "forgotten": ("would be forgotten", "forgotten"),
-    "awaiting_approval": ("", "waiting for approval"),
+    "awaiting_approval": ("would need approval", "waiting for approval"),
     "requested": ("would be requested of their organisation", "requested of their organisation"),
     "left_to_sender": ("of others, visible to the sender",) * 2,
     "permanent": ("in the reason of a forget, which cannot be erased",) * 2,
     "failed": ("could not be forgotten", "failed"),
 }
 """The words for each outcome in a dry run, and in a real one."""
+REMEDIES: Final = {
+    "not forgotten": "see `hive policy pending` and `hive subject requests`",
+    "not_forgotten": "that holder has not received the forget yet",
+    "pending": "that holder confirms after its next erasure pass, or after `hive compact` there",
+    "no_answer": "that holder must be running and reachable",
+    "revoked": "that holder can never confirm; have its disk wiped",
+    "kept_by_former_member": "it keeps what it wrote; ask it to delete its home and its exports",
+}
+"""What to do about each state that keeps a certificate incomplete."""
 
 _exclude = click.option(
     "--exclude",
@@ -209,6 +218,8 @@ def requests(session: Session, id: str | None) -> None:
         for each in found["requests"]
     ]
     session.emit(found, table([("ID", "SENT", "FROM", "TO", "ERASED", "STATE"), *rows]))
+    if any(each["state"] == "departed" and not each["is_incoming"] for each in found["requests"]):
+        session.say("A former member cannot answer. Erase its entries with `hive org forget`.")
     if any(each["is_incoming"] and each["state"] == "open" for each in found["requests"]):
         session.say("Answer with `hive subject erase --request ID` or `hive subject decline ID`.")
 
@@ -257,13 +268,16 @@ def certificate(session: Session, case: str, output: Path) -> None:
         "entry_count": len(issued["entries"]),
         "holder_count": len(issued["nodes"]),
         "outstanding": found["outstanding"],
+        "former_members": issued["former_members"],
     }
     session.emit(result, outline(result))
+    for org in issued["former_members"]:
+        session.say(f"Not covered: {quoted(org)} is no longer a member, and signs no receipt.")
     if not issued["is_complete"]:
-        session.say(
-            "The certificate is incomplete. A `pending` holder confirms after its next erasure "
-            "pass, or at once after `hive compact` there."
-        )
+        session.say("The certificate is incomplete. Repeat the command later, with a new file.")
+        for state, remedy in REMEDIES.items():
+            if any(f"{state} (" in each for each in found["outstanding"]):
+                session.say(f"`{state}`: {remedy}.")
         if not session.is_node_running():
             session.say("Run `hive up` so that other nodes can be asked.")
         click.get_current_context().exit(FAILED)

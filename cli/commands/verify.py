@@ -147,6 +147,8 @@ def _report_erasure(session: Session, report: dict[str, Any]) -> None:
         session.say(f"The certificate does not verify: {report['problems'][0]}.")
     elif not report["is_complete"]:
         session.say("The certificate is authentic, but the erasure is incomplete.")
+    if report.get("former_members"):
+        session.say("It does not cover the former members, which may have kept a copy.")
     if report["is_valid"] and not report["is_root_trusted"]:
         session.say("No trusted root was given: the certificate was checked only against its own.")
     if not report["is_complete"]:

@@ -60,8 +60,10 @@ def test_the_owner_sees_reads_on_a_partners_copy_and_by_federation_wide_query(tm
                     await trio.sleep(0.05)
             digest = lambda node: sorted(x.delta for x in node.node.store.heads(SPACE))  # noqa: E731
             await until(lambda: digest(acme) == digest(bell), "equal replicas")
-            seen = (await bell.call("audit_log"))["reads"]
-            assert {each["recorded_by"] for each in seen} == {"bell/bell-1"}
+            seen = await bell.call("audit_log")
+            assert {each["recorded_by"] for each in seen["reads"]} == {"bell/bell-1"}
+            assert "only the owners" in seen["warnings"][0]
+            assert "no read log" in (await corp.call("audit_log", prefix=SPACE))["warnings"][0]
             assert not corp.node.store.namespaces()
             with pytest.raises(StateError):
                 await corp.call("audit_access", namespace=SPACE)

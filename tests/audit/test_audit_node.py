@@ -211,6 +211,8 @@ def test_the_log_is_filtered_and_paged(served):
     assert log(org="bell")["reads"] == log(until="2001-01-01")["reads"] == []
     assert everything[0] in log(since=everything[0]["at_ms"])["reads"]
     assert "not being recorded" in log(prefix="home/notes")["warnings"][0]
+    assert "check the names" in log(reader="clark")["warnings"][0]
+    assert "warnings" not in log(reader="clerk")
     with pytest.raises(ConfigError):
         log(cursor="1:zz:2")
 

@@ -184,6 +184,37 @@ def test_an_expelled_node_learns_it_after_a_restart_and_the_owners_forget_its_me
 
 
 @pytest.mark.slow
+def test_certificates_and_reviews_name_a_former_member_instead_of_waiting_for_it(world):
+    def certificate(case):
+        return json.loads(world.type("acme", f"subject certificate {case} -o {case} --json").stdout)
+
+    world.start()
+    world.ask("acme", "governance enable")
+    world.enrol("corp")
+    world.settle()
+    world.share("acme", "corp", "commons")
+    world.share("corp", "acme", "commons")
+    succeeds(world, "acme", "upgrade --yes")
+    theirs = world.ask("acme", "subject erase 'from corp' --yes")["case"]
+    world.ask("acme", "org expel corp --yes")
+    world.down("corp")
+
+    assert [x["state"] for x in world.ask("acme", "subject requests")["requests"]] == ["departed"]
+    review = world.ask("acme", "audit access commons")
+    assert [each["org_name"] for each in review["orgs"]] == ["acme"]
+    assert "corp was expelled" in review["warnings"][-1]
+
+    ours = world.ask("acme", "subject erase 'from acme' --yes")["case"]
+    assert certificate(ours)["is_complete"]
+    assert world.ask("-", f"verify {ours}")["former_members"] == ["corp"]
+
+    succeeds(world, "acme", "org forget corp -n commons --yes")
+    eventually(lambda: "from corp" not in logged(world, "acme"), "forgotten", 90)
+    (outstanding,) = certificate(theirs)["outstanding"]
+    assert "kept_by_former_member" in outstanding
+
+
+@pytest.mark.slow
 def test_an_organisation_leaves(world, monkeypatch):
     world.start()
     world.enrol("bell")

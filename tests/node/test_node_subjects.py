@@ -264,8 +264,9 @@ def test_under_a_policy_reads_are_audited_and_a_forget_waits_in_its_case(home):
                     "link", subject=NAME, relation="in", object="x", namespace="home/hr"
                 )
 
-            done = await node.call("subject_erase", term=NAME)
-            assert [x["outcome"] for x in done["entries"]] == ["awaiting_approval", "forgotten"]
+            for dry_run in (True, False):
+                done = await node.call("subject_erase", term=NAME, dry_run=dry_run)
+                assert [x["outcome"] for x in done["entries"]] == ["awaiting_approval", "forgotten"]
             again = await node.call("subject_erase", term=NAME)
             assert (again["case"], again["pending_actions"]) == (
                 done["case"],

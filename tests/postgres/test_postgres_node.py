@@ -128,6 +128,23 @@ def test_the_shipped_audit_policy_gets_a_receipt_and_is_restored(home, postgres_
     assert "1 of 2 zones" in hive.type(*write).stderr
 
 
+def test_a_restore_brings_back_the_read_log(home, postgres_url, tmp_path):
+    hive, policy = Laptop(home.path), tmp_path / "policy.toml"
+    policy.write_text('namespace = "home"\naudit_reads = true\n')
+    hive.ask("policy", "propose", str(policy), "--approve")
+    id = hive.ask("remember", "Ada has otitis")["id"]
+    assert [hit["id"] for hit in hive.ask("recall", "otitis")["hits"]] == [id]
+    (read,) = hive.ask("audit", "reads", id)["reads"]
+    hive.ask("postgres", "sync")
+    assert copied(postgres_url) == {id, read["record"]}
+    shutil.rmtree(home.store)
+    assert hive.ask("postgres", "restore")["admitted"] == 2
+    assert hive.ask("audit", "reads", id)["reads"] == [read]
+    assert listed(hive) == {id}
+    hive.ask("audit", "log", "-o", file := str(tmp_path / "reads.hive"))
+    assert hive.ask("verify", file)["read_count"] == 2
+
+
 def test_erasure_waits_for_a_database_whose_url_is_no_longer_set(home):
     hive = Laptop(home.path)
     id = hive.ask("remember", SECRET, "--durability", "audit")["id"]

@@ -14,6 +14,7 @@ from hive.errors import StateError
 from hive.node.identity.agent_table import AgentFilter
 from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
+from hive.trust.departures import departures
 from hive.trust.records import AgentRecord, NodeRecord
 from hive.wire.ids import Inception
 
@@ -88,6 +89,11 @@ async def audit_access(call: Call, namespace: str) -> Access:
             "agents of other nodes are listed only if this node has their records; "
             "each organisation above can issue more"
         )
+    call.warnings += [
+        f"{each}; it keeps what it wrote here, and has not proved that it erased the rest"
+        for org, each in departures(node.trust).items()
+        if any(org in access.holders.of(name) for name in parts)
+    ]
     return {
         "namespace": namespace,
         "audited": access.policies.of(namespace).audits_reads,
@@ -113,8 +119,9 @@ def _live_nodes(call: Call) -> list[Chain]:
 
 
 def _orgs(call: Call, parts: list[str]) -> list[OrgAccess]:
-    """Each organisation at the outermost part where it has its roles."""
-    access, names, found = call.node.access, org_names(call.node), list[OrgAccess]()
+    """Each member at the outermost part where it has its roles."""
+    access, departed, found = call.node.access, departures(call.node.trust), list[OrgAccess]()
+    names = {org: name for org, name in org_names(call.node).items() if org not in departed}
     for name in parts:
         policy = access.policies.of(name)
         for org, org_name in sorted(names.items(), key=lambda each: each[1]):

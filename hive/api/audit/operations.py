@@ -117,7 +117,12 @@ async def audit_log(
     ]
     if not any(overlaps(each, prefix) for each in policies.audited):
         call.warnings.append(_not_audited(prefix or "any namespace"))
-    return await _page(call, [*call.namespaces(prefix), *above], is_wanted, since_ms, count, cursor)
+    _warn_if_partial(call, prefix)
+    names = [*call.namespaces(prefix), *above]
+    page = await _page(call, names, is_wanted, since_ms, count, cursor)
+    if (reader or org) and not (page["reads"] or cursor):
+        call.warnings.append("nothing matches: check the names with `hive audit access NAMESPACE`")
+    return page
 
 
 @operation(read_only=True)
@@ -136,6 +141,7 @@ async def audit_reads(call: Call, id: Id, count: Count = 100, cursor: Cursor = "
 
     if not node.access.policies.of(header.namespace).audits_reads:
         call.warnings.append(_not_audited(header.namespace))
+    _warn_if_partial(call, header.namespace)
     return await _page(call, [header.namespace], is_wanted, written_ms, count, cursor)
 
 
@@ -219,6 +225,19 @@ def _parse_position(text: str) -> Position:
 
 def _not_audited(where: str) -> str:
     return f"reads are not being recorded in {where}: set `audit_reads = true` in a policy"
+
+
+def _warn_if_partial(call: Call, prefix: str) -> None:
+    """Otherwise an empty list on the wrong node would read as "nobody read it"."""
+    node, stored = call.node, call.node.store.namespaces
+    for audited in filter(lambda each: overlaps(each, prefix), node.access.policies.audited):
+        name = prefix if covers_namespace(audited, prefix) else audited
+        if not (prefix or node.own.org in node.access.holders.of(name)):
+            continue
+        if not (node.access.may_hold(node.own.peer, name) and stored(name, "", 1)):
+            call.warnings.append(f"this node has no read log of {name}: ask a node that stores it")
+        elif node.own.org not in node.access.holders.owners(name):
+            call.warnings.append(f"only the owners of {name} see what other organisations recorded")
 
 
 def _may_see(call: Call, header: Header) -> bool:

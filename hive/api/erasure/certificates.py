@@ -62,6 +62,7 @@ class Certificate(TypedDict):
     issuer_record: str
     is_complete: Annotated[bool, "Whether every known holder has confirmed every entry."]
     from_roster: Annotated[bool, "Whether the governance log supplied the list of holders."]
+    former_members: Annotated[list[str], "Holders that have left. The file does not cover them."]
     requests: list[CertifiedRequest]
     nodes: dict[str, dict[str, str]]
     entries: list[CertifiedEntry]
@@ -220,5 +221,6 @@ def _summary(certificate: Certificate, issuer: Chain, trust: TrustState) -> dict
             if (chain := _node(trust, records[node]))
         ],
         "requests": certificate["requests"],
+        "former_members": certificate["former_members"],
         "outstanding": outstanding(certificate),
     }

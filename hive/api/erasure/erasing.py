@@ -17,6 +17,7 @@ from hive.api.pacing import paced_map
 from hive.errors import HiveError, Refused
 from hive.memory.delta import Delta, Kind
 from hive.memory.subject_requests import reference_to
+from hive.policy.decisions import APPROVAL
 from hive.protocol.refusals import APPROVAL_REQUIRED
 from hive.trust.departures import departures
 from hive.wire.ids import DeltaId
@@ -54,6 +55,17 @@ class Erasure:
                     require_forgettable(call.node, call.agent, call.chain.leaf, each.held)
                 outcome = "forgotten"
         self.outcomes |= {each.id: outcome for each in group}
+
+    def predict_approvals(self) -> None:
+        """For a dry run: marks the entries whose forget a policy would hold for approval."""
+        call, due = self._call, self.having("forgotten")
+        decide, region = call.node.access.decide_write, call.node.own.region
+        held = {
+            name
+            for name in {each.namespace for each in due}
+            if decide(call.chain, Kind.FORGET, name, region, call.now_ms).effect == APPROVAL
+        }
+        self.outcomes |= {each.id: "awaiting_approval" for each in due if each.namespace in held}
 
     def having(self, *outcomes: str) -> list[Match]:
         return [each for each in self._selection.matches if self.outcomes[each.id] in outcomes]

@@ -36,6 +36,7 @@ from hive.policy.regions import admits
 from hive.protocol.consensus.members import Member
 from hive.protocol.persistence.erasure import AskHolder, HolderAnswer, Progress, erasable
 from hive.protocol.ports import PutMeta, StoreReader, is_dropped, noted
+from hive.trust.departures import departures
 from hive.trust.records import OrgRecord
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId, RecordId, peer_id
@@ -152,17 +153,29 @@ async def issue_certificate(
         raise StateError("this node has no key to sign a certificate", hint="see `hive doctor`")
     nodes: dict[str, dict[str, str]] = {}
     cited = {issuer.leaf: None}
+    departed, former_members = departures(node.trust), set[str]()
 
     def entry(id: DeltaId) -> CertifiedEntry:
         held = erasable(node.store, id)
         rows = receipts.get(id) or ({} if held else _saved(call, id, None))
         state = "forgotten" if rows else "not_forgotten" if held else "not_stored"
         unknown = orgs_without_known_nodes(call, held.delta.header.namespace, rows) if held else []
+        # A former member can never sign a receipt, so it is named instead of awaited. It keeps
+        # what it wrote itself, so such an entry stays outstanding.
+        author = node.trust.org_of(RecordId(held.delta.header.leaf)) if held else None
+        gone = {each.name for org, each in departed.items() if org != author}
+        former_members.update(gone & {*unknown, *(row["org_name"] for row in rows.values())})
+        unknown = [name for name in unknown if name not in gone]
         found = CertifiedEntry(
             id=id.hex(), state=state, receipts=[], unconfirmed={}, orgs_without_known_nodes=unknown
         )
         for holder, row in sorted(rows.items()):
+            if row["org_name"] in gone:
+                continue
             nodes[holder] = {name: row[name] for name in ("name", "org_name", "region")}
+            if author and author in departed and row["org"] == author.hex():
+                found["unconfirmed"][holder] = "kept_by_former_member"
+                continue
             if not _is_provable(call, row):
                 found["unconfirmed"][holder] = "not_asked" if "receipt" in row else row["state"]
                 continue
@@ -190,6 +203,7 @@ async def issue_certificate(
         issuer_record=issuer.leaf.hex(),
         is_complete=is_complete(entries),
         from_roster=node.governance.is_enabled,
+        former_members=sorted(former_members),
         requests=list(requests),
         nodes=nodes,
         entries=entries,

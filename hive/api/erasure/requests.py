@@ -45,6 +45,7 @@ from hive.policy.decisions import ALLOW
 from hive.protocol.persistence.erasure import erasable
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.capability import REMEMBER
+from hive.trust.departures import departures
 from hive.trust.secrets_at_rest import NONCE_BYTES, open_secret, seal_secret
 from hive.wire.ids import RecordId, digest
 from hive.wire.schema import Record
@@ -83,7 +84,7 @@ class SubjectRequest(TypedDict):
     from_org: str
     to_org: str
     sent_at_ms: int
-    state: Annotated[str, "open, accepted, declined or erased."]
+    state: Annotated[str, "open, accepted, declined, erased or departed."]
     reason: str
     ids: Annotated[list[str], "Those of its entries that this node stores."]
     entry_count: int
@@ -185,6 +186,8 @@ async def request_view(call: Call, request: Request) -> SubjectRequest:
     state, reason = "open", ""
     if erased_count == len(resolved):
         state = "erased"
+    elif request.to in departures(call.node.trust):
+        state = "departed"
     elif reply and delta and reply.entry_count >= len(resolved):
         state, reason = "accepted" if reply.is_accepted else "declined", views.text_of(delta)
     names = org_names(call)

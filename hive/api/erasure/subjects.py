@@ -194,7 +194,9 @@ async def subject_erase(
             await erasure.forget(reason or f"subject request {case.hex()[:12]}")
             if answering and erasure.having("forgotten", "awaiting_approval"):
                 await _accept(call, answering, reason)
-    if not dry_run:
+    if dry_run:
+        erasure.predict_approvals()
+    else:
         await erasure.remove_bytes()
 
     def erased(match: Match, entry: SubjectEntry) -> ErasedEntry:
