@@ -173,7 +173,9 @@ def test_a_seal_includes_only_log_heads_that_are_verified_or_confirmed_by_a_seco
         async def sealed(lie, liars=(db,), reason="compromised"):
             with monkeypatch.context() as patch:
                 for part in (each.node.peer.head_collection for each in liars):
-                    patch.setattr(part, "_page", lambda *a, honest=part._page: lie(honest(*a)))
+                    patch.setattr(
+                        part, "_page", lambda *a, honest=part._page: (lie(honest(*a)[0]), b"")
+                    )
                 collected = await issuer.node.head_collector.collect(scribe, reason, 60)
             seal = seal_of(issuer.node.store, [], collected)
             states = [each.state for each in collected.unanswered]
