@@ -408,6 +408,9 @@ def _judge(
     data = {**outcome.to_plain(), "promises": standing, "never_exercised": missed}
     data["require_coverage"] = require_coverage
     text = _guarantees_text(outcome.checked, (each.promise for each in outcome.violations))
+    if outcome.years:
+        growth = module("years.growth")
+        text += ["", table(growth.table_of(outcome.years)), growth.verdict(outcome.years)]
     text += ["", f"{outcome.event_count} events, {outcome.virtual_us / 1e6:.0f} virtual seconds, "]
     text[-1] += f"{outcome.cpu_s:.2f} CPU s; faults: {', '.join(outcome.faults) or 'none'}"
     text.append(f"history {outcome.digest}")

@@ -44,8 +44,8 @@ def backdate(cluster: Cluster, node: Node, namespace: str) -> None:
 class PastCheck:
     """Asks nodes about the shared namespaces as of fixed times, and compares final answers."""
 
-    def __init__(self, cluster: Cluster, guarantees: Guarantees) -> None:
-        self._cluster, self._guarantees = cluster, guarantees
+    def __init__(self, cluster: Cluster, guarantees: Guarantees, prefix: str = COMMONS) -> None:
+        self._cluster, self._guarantees, self._prefix = cluster, guarantees, prefix
         self._answers: dict[int, set[DeltaId]] = {}
         self._authors: dict[DeltaId, bytes] = {}
 
@@ -55,7 +55,7 @@ class PastCheck:
             anchoring = self._cluster.peers[node.number].governance.anchoring
             first_ms = START_US // MILLISECOND_US + STEP_MS // 2
             for at_ms in range(first_ms, anchoring.frontier_ms + 1, STEP_MS)[:8]:
-                past = anchoring.finality.past(COMMONS, at_ms, lambda namespace: True)
+                past = anchoring.finality.past(self._prefix, at_ms, lambda namespace: True)
                 if past.final and not node.troubles:
                     self._compare(node, at_ms, self._written(node, at_ms) - past.hidden)
                     self._cluster.world.note("late write hidden", len(past.hidden))
@@ -66,7 +66,7 @@ class PastCheck:
 
     def _written(self, node: Node, at_ms: int) -> set[DeltaId]:
         span = Hlc(0), Hlc(at_ms << 16 | 0xFFFF), DELTA_COUNT_MAX
-        names = [each for each in node.store.namespaces() if each.startswith(COMMONS)]
+        names = [each for each in node.store.namespaces() if each.startswith(self._prefix)]
         lines = (line for name in names for line in node.store.summaries(name, *span))
         ids = {line.id for line in lines if line.state is not State.VOID}
         for id in sorted(ids - self._authors.keys()):

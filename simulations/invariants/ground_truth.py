@@ -35,6 +35,8 @@ class GroundTruth:
     ended_writers: dict[bytes, None] = field(default_factory=dict, kw_only=True)
     """Nodes that an operator revokes, and their copies."""
     node_revocations: list[bytes] = field(default_factory=list, kw_only=True)
+    retired: list[str] = field(default_factory=list, kw_only=True)
+    """Prefixes that their owners retire."""
     _hearers: dict[Inception, dict[int, None]] = field(default_factory=dict)
     _keepers: dict[tuple[Digest, int], dict[DeltaId, dict[int, None]]] = field(default_factory=dict)
     _forks: dict[tuple[Digest, int], Forked] = field(default_factory=dict)

@@ -62,6 +62,7 @@ PROMISES: Final[dict[str, str]] = {
     "P17": "only a deliberate erasure destroys text",
     "P18": "every answered read of an audited namespace is in the read log",
     "G1": "the governance log is linearizable, and recovers when the faults end",
+    "G2": "garbage is collected without losing or reviving data, and no lifetime cap is reached",
     "M1": "a live, reachable node is not declared dead",
 }
 NOT_BUILT: Final[tuple[str, ...]] = ()
@@ -351,6 +352,11 @@ class Guarantees:
         unhealed = (each.text for each in self._rollbacks.comparisons() if not each.holds)
         return self._convergence.obstacle() or next(unhealed, "")
 
+    def unequal_replicas(self) -> str:
+        """Like `unconverged`, but only about the stored data."""
+        compared = (*self._convergence.replicas(), *self._convergence.bodies())
+        return next((f"{x.node.identity.name} {x.text}" for x in compared if not x.holds), "")
+
     def expect_revocations(self) -> None:
         """P4's bound has passed since the last fault ended."""
         self._expect_all(self._convergence.revocations())
@@ -425,11 +431,13 @@ class Guarantees:
         self.expect("P8", is_there, node, text)
 
     def _is_excused(self, id: DeltaId) -> bool:
-        """Whether its author or writer was revoked: a seal takes what it does not call good."""
+        """Whether its namespace was retired, or its author or writer revoked."""
         header_bytes = self._bytes_of.get(id)
         if header_bytes is None:
             return False
         header = Header.from_body_untrusted(header_bytes)
+        if any(covers_namespace(each, header.namespace) for each in self.truth.retired):
+            return True
         return header.author in self.truth.revocations or header.writer in self.truth.ended_writers
 
 

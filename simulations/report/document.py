@@ -10,7 +10,7 @@ from typing import Final
 from hive.errors import ConfigError
 
 from ..runs.rows import DAMAGE, DAMAGE_HINT, NO_ROWS_HINT, Results, rows_below
-from . import components, kernels, scaling, worlds
+from . import components, kernels, scaling, worlds, years
 from .files import REPORT_NAMES, OtherFiles, other_files
 from .pages import Section, Table, counted, html_page, markdown_page, seed_list
 
@@ -24,6 +24,7 @@ SECTIONS: Final = (
     components.false_positives,
     components.heat,
     scaling.scaling,
+    years.growth,
     kernels.membership_kernel,
     kernels.dissemination_kernel,
     components.lookups,

@@ -23,6 +23,7 @@ from ..invariants.coverage import SITUATIONS
 from ..invariants.guarantees import PROMISES
 from ..world.federation import COMMONS
 from ..world.workload import UserConfig
+from ..years.settings import ROLE_COUNT, YEAR_SITUATIONS, YearSettings
 from .agents import AGENT_SITUATIONS, AgentSettings
 from .clones import CLONE_SITUATIONS
 from .collection import COLLECTION_SITUATIONS, CollectionSettings
@@ -51,6 +52,7 @@ OCCURRENCES: Final = (
     *REPAIR_SITUATIONS,
     *CLONE_SITUATIONS,
     *COLLECTION_SITUATIONS,
+    *YEAR_SITUATIONS,
 )
 """The names that `occurs` accepts."""
 
@@ -157,6 +159,7 @@ class Scenario:
     durability: DurabilitySettings = field(default_factory=DurabilitySettings)
     agents: AgentSettings = field(default_factory=AgentSettings)
     collection: CollectionSettings = field(default_factory=CollectionSettings)
+    years: YearSettings = field(default_factory=YearSettings)
     exercises: tuple[str, ...] = ()
     occurs: tuple[str, ...] = ()
     residency: tuple[tuple[str, tuple[str, ...]], ...] = ()
@@ -187,9 +190,15 @@ _SECTIONS: Final[dict[str, type]] = {
     "durability": DurabilitySettings,
     "agents": AgentSettings,
     "collection": CollectionSettings,
+    "years": YearSettings,
 }
 _OTHERS: Final = ("about", "exercises", "occurs", "faults", "residency")
-_SWITCHES: Final = {"governance": "voters", "durability": "writes", "liars": "count"}
+_SWITCHES: Final = {
+    "governance": "voters",
+    "durability": "writes",
+    "liars": "count",
+    "years": "count",
+}
 """Tables whose other keys have no effect while this one is 0."""
 _KINDS: Final = {
     int: "an integer",
@@ -244,6 +253,8 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
     if parts["governance"].races and parts["phases"].inject_s < RACE_PHASE_S_MIN:
         said = f"a policy race needs inject_s of at least {RACE_PHASE_S_MIN}"
         raise file.wrong(said, "phases", "inject_s")
+    if parts["years"].count and (problem := _years_problem(parts, faults, residency)):
+        raise file.wrong(problem, "years", "count")
     if not isinstance(about, str):
         raise file.wrong("about must be a string", "", "about")
     try:
@@ -259,6 +270,17 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
     except ConfigError as error:
         raise file.wrong(str(error), "liars", "count", hint=error.hint) from None
     return _with_matrix(file, scenario, folder)
+
+
+def _years_problem(parts: Mapping[str, Any], *excluded: object) -> str:
+    world, governance = parts["world"], parts["governance"]
+    if not governance.voters or world.nodes < max(governance.voters, len(world.orgs)) + ROLE_COUNT:
+        return f"years need voters, and {ROLE_COUNT} nodes that are neither voters nor issuers"
+    changes = parts["liars"].count, parts["users"].revoke_count, parts["durability"].writes
+    changes += governance.liars, governance.voter_changes, governance.races
+    if any((*excluded, *changes, governance.aggregates, governance.reads)):
+        return "years cannot be combined with faults, liars, revokes, residency or other checks"
+    return ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -467,6 +489,8 @@ def to_plain(scenario: Scenario) -> dict[str, Any]:
         del data["agents"]
     if not scenario.collection.keep_s:
         del data["collection"]
+    if not scenario.years.count:
+        del data["years"]
     data["faults"] = dict(scenario.faults)
     data["about"] = scenario.about
     data["exercises"] = list(scenario.exercises)

@@ -71,6 +71,8 @@ class Shrinker:
         return Shrunk(self.case, self.outcome, self.promise, self.run_count, is_whole)
 
     def _search(self) -> None:
+        if self.case.scenario.years.count:  # it has no faults, and each of its nodes has a role
+            return
         self._list(lambda case: case.faults, lambda case, kept: replace(case, faults=kept))
         self._peers()
         self._list(lambda case: case.deeds, lambda case, kept: replace(case, deeds=kept))

@@ -45,6 +45,7 @@ from ..world.livelock import StormError
 from ..world.nodes import Identity
 from ..world.simulation import Make, World
 from ..world.workload import Deed, Revoke, draw_deeds
+from ..years.workload import YearsWorkload
 from .agents import AgentWorkload, region_loss
 from .clones import Clones
 from .collection import CollectionWorkload
@@ -205,6 +206,8 @@ class Outcome:
     converged_us: int | None
     cpu_s: float
     traffic: dict[str, int]
+    years: tuple[dict[str, Any], ...] = ()
+    """The costs of a node at the end of each year, if the scenario has `[years]`."""
 
     @property
     def is_good(self) -> bool:
@@ -229,6 +232,7 @@ class Outcome:
             "converged_us": self.converged_us,
             "cpu_s": round(self.cpu_s, 4),
             "traffic": self.traffic,
+            **({"years": list(self.years)} if self.years else {}),
         }
 
 
@@ -273,6 +277,10 @@ class Trial:
         self.collection: CollectionWorkload | None = None
         if scenario.collection.keep_s:
             self.collection = CollectionWorkload(self.world, self.promises)
+        self.years: YearsWorkload | None = None
+        if self.governance is not None and scenario.years.count:
+            cluster, limit_s = self.governance.cluster, scenario.phases.converge_s
+            self.years = YearsWorkload(cluster, scenario.years, self.promises, limit_s)
         self.revocations = PartialViewRevocations(self.world, self.promises, case.faults)
         questions = scenario.users.question_count
         self.reach = ReachWorkload(self.world, questions, self.promises) if questions else None
@@ -314,6 +322,9 @@ class Trial:
             if world.now_us == healed_us + REVOKED_WITHIN_US:
                 self.promises.expect_revocations()
             left = self._is_unsettled()
+        converged_us = None if left else world.now_us - healed_us
+        if self.years is not None and not left and not self.years.run():
+            return None
         self.promises.conclude()
         self.revocations.conclude()
         self.scans.conclude()
@@ -324,7 +335,7 @@ class Trial:
             self.collection.conclude()
         for workload in self._workloads():
             workload.conclude()
-        return None if left else world.now_us - healed_us
+        return converged_us
 
     def _workloads(self) -> list[GovernanceWorkload | DurabilityWorkload]:
         return [each for each in (self.governance, self.durability) if each is not None]
@@ -437,6 +448,7 @@ class Trial:
             converged_us=converged_us,
             cpu_s=cpu_s,
             traffic={pair: row.bytes_count for pair, row in traffic.items()},
+            years=tuple(self.years.years) if self.years else (),
         )
 
 

@@ -39,7 +39,7 @@ from hive.trust.records import (
     SealEntry,
 )
 from hive.trust.revocation import COMPROMISED, make_revocation
-from hive.trust.roots import first_root
+from hive.trust.roots import federation_of, first_root
 from hive.trust.sealing import DatagramKey
 from hive.wire.clock import MILLISECOND_US
 from hive.wire.ids import Digest, FederationId, Inception, peer_id
@@ -170,22 +170,28 @@ class Federation:
 
     root: Signed[RootRecord]
     orgs: dict[str, Org] = field(default_factory=dict, hash=False)
+    earlier_roots: tuple[Signed[RootRecord], ...] = ()
 
     @property
     def id(self) -> FederationId:
         """The id of R(0)."""
-        return FederationId(self.root.id)
+        return federation_of(self.root)
 
     @property
     def records(self) -> tuple[bytes, ...]:
-        """Root, organisations and issuers, parents first."""
+        """All roots, and the newest organisation and issuer records, parents first."""
         below = [signed for org in self.orgs.values() for signed in (org.record, org.issuer)]
-        return (self.root.to_bytes(), *(signed.to_bytes() for signed in below))
+        return tuple(signed.to_bytes() for signed in (*self.earlier_roots, self.root, *below))
 
     def chain(self, org: str) -> tuple[bytes, ...]:
         """What stands above a node's record, parents last."""
         held = self.orgs[org]
         return (held.issuer.to_bytes(), held.record.to_bytes(), self.root.to_bytes())
+
+
+def root_key(org: Org, number: int) -> Ed25519Key:
+    """An organisation's key in the root with this number."""
+    return org.key_of(f"{org.label}/{org.name}-root" + "-next" * number)
 
 
 @lru_cache(maxsize=64)

@@ -222,7 +222,7 @@ def test_every_command_that_a_report_names_is_one() -> None:
         if words[2] == "measure":
             assert words[3] in known
         elif words[0] == "hive":
-            assert words[2:4] in (["sweep", "correctness"], *KERNELS)
+            assert words[2:4] in (["sweep", "correctness"], ["sweep", "decade"], *KERNELS)
 
 
 def sweep_row(seed: int, **more: Any) -> dict[str, Any]:

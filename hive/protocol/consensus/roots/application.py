@@ -73,12 +73,13 @@ class AnchorRoots(Application):
         for node in close.retired:
             if member := self._log.members.nodes.get(Inception(node)):
                 check.record(member.record)
-        if not all(map(self._has_departed, close.retired)):
+        if not all(map(self.has_departed, close.retired)):
             return RETRY if check.missing else "a retired node is still a member"
         is_past = close.at_ms <= check.at_ms - HLC_AHEAD_MS_MAX
         return "" if is_past else "the frontier must lie in the past"
 
-    def _has_departed(self, node: bytes) -> bool:
+    def has_departed(self, node: bytes) -> bool:
+        """Whether a node is off the roster, or revoked according to the log."""
         members, trust = self._log.members, self._core.trust
         member = members.nodes.get(Inception(node))
         chain = trust.chain_of(RecordId(member.record)) if member else None
@@ -162,7 +163,7 @@ class AnchorRoots(Application):
     def _review(self, now_us: int) -> None:
         log, branches = self._log, self.branches
         self._extend_index()
-        departed = filter(self._has_departed, self.table.by_node)
+        departed = filter(self.has_departed, self.table.by_node)
         self.departed = {node: self.departed.get(node, now_us) for node in departed}
         pinned = branches.pinned()
         for each in pinned.values():
@@ -185,5 +186,5 @@ class AnchorRoots(Application):
         """The departed nodes whose logs the other owners have had time to anchor."""
         latest_us = now.monotonic_us - RETIRE_GRACE_PERIODS * self._log.config.grace_us
         nodes = (node for node, since_us in self.departed.items() if since_us <= latest_us)
-        due = (each for each in nodes if each in self.table.by_node and self._has_departed(each))
+        due = (each for each in nodes if each in self.table.by_node and self.has_departed(each))
         return tuple(due)[:RETIRED_COUNT_MAX]

@@ -1,0 +1,1 @@
+"""The `[years]` table of a scenario: how a node's cost changes as its federation ages."""
