@@ -17,7 +17,7 @@ from hive.policy.regions import NOWHERE
 from hive.policy.table import PolicyTable, Version, overlaps
 from hive.trust.records import chain_digest
 from hive.wire.codec import Array, Fields, Integer, Octets, encode
-from hive.wire.ids import DIGEST_BYTES, Inception
+from hive.wire.ids import DIGEST_BYTES, ZERO_DIGEST, Inception, RecordId
 from hive.wire.schema import Many, Record, record
 from hive.wire.version import NEW_FORMATS
 
@@ -29,6 +29,7 @@ ORG_BYTES_MAX: Final = STATE_BYTES_MAX // 2
 CLOSED_COUNT_MAX: Final = 64
 PROPOSAL_AGE_MS_MAX: Final = 300_000
 """Older proposals are refused and younger ones never pruned, so votes cannot be replayed."""
+RETIREMENT_VOTES_KEPT_MS: Final = 30 * 86_400_000
 EPOCHS_PER_GENERATION: Final = 1_000_000
 """A reset of the log may drop versions. Their epoch numbers must not be used again."""
 
@@ -194,7 +195,21 @@ class Approvals:
             size += len(encode(each.to_plain()))
             if count > CLOSED_COUNT_MAX or size > STATE_BYTES_MAX // 8:
                 del self.actions[each.id]
+        self._compact_retirements(at_ms)
         self.actions[action.id] = action
+
+    def _compact_retirements(self, at_ms: int) -> None:
+        """Drops the votes of old retirements, so that the records that they cite can be collected.
+
+        Dated namespaces add retirements for ever. The log's entries still have the votes.
+        """
+        versions = {each.epoch: each for each in self.table.versions}
+        for action in self.in_state("active"):
+            policy = versions[action.epoch].policy
+            is_old = at_ms - action.changed_at_ms > RETIREMENT_VOTES_KEPT_MS
+            if policy.retired and is_old and action.votes and not policy.named_orgs:
+                proposal = replace(action.proposal, record=RecordId(ZERO_DIGEST), orgs=())
+                self.actions[action.id] = replace(action, proposal=proposal, quorums=(), votes=())
 
     # Deciding.
 
