@@ -17,6 +17,7 @@ from hive.protocol.consensus.entries import verify_cached
 from hive.protocol.core import Effects
 from hive.protocol.machine import Verify
 from hive.protocol.peer import Peer
+from hive.store.lmdb.rewrite import rewrite
 from hive.store.lmdb.schema import TABLE_NAMES
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
 from hive.trust import keys
@@ -30,6 +31,7 @@ _SIMULATOR: Final = __name__.partition(".years.")[0]
 _PARTS: Final = {
     "records": "trust records",
     "record_ids": "trust records",
+    "erased/": "list of erased rows",
     "meta/\0records/": "trust records",
     "meta/=governance/entry/": "governance entries",
     "meta/=governance/branch/": "anchors",
@@ -52,6 +54,7 @@ class DiskMeter:
             for batch in history[self._applied_count :]:
                 store.apply(batch)
             self._applied_count = len(history)
+            rewrite(store, sweeps=True)  # as the erasure pass after a retirement does
             with store.view() as (txn, tables):
                 for table in TABLE_NAMES:
                     for key, value in txn.cursor(db=getattr(tables, table)):
@@ -66,7 +69,7 @@ def _part_of(name: str) -> str:
 
 def memory_of(peer: Peer) -> dict[str, int]:
     """The bytes of the Python objects that a peer refers to, without its store, by part."""
-    parts = {"trust": peer.core.trust, "governance": peer.governance, "policies": peer.policy}
+    parts = {"trust records": peer.core.trust, "governance and policies": peer.governance}
     seen = {id(each) for each in (peer, peer.core, *peer.components, *parts.values())}
     sizes = {name: _bytes_below([part], seen) for name, part in parts.items()}
     return sizes | {"other": _bytes_below([peer, peer.core, *peer.components], seen)}
