@@ -276,6 +276,8 @@ def _years_problem(parts: Mapping[str, Any], *excluded: object) -> str:
     world, governance = parts["world"], parts["governance"]
     if not governance.voters or world.nodes < max(governance.voters, len(world.orgs)) + ROLE_COUNT:
         return f"years need voters, and {ROLE_COUNT} nodes that are neither voters nor issuers"
+    if governance.pruned_percent < 100:
+        return "years need the upgraded formats: set governance.pruned_percent = 100"
     changes = parts["liars"].count, parts["users"].revoke_count, parts["durability"].writes
     changes += governance.liars, governance.voter_changes, governance.races
     if any((*excluded, *changes, governance.aggregates, governance.reads)):

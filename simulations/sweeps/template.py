@@ -100,7 +100,8 @@ COMMENTS: Final[dict[str, str]] = {
     "collection": "The collection of trust records that nothing cites.",
     "collection.keep_s": "Seconds after its expiry at which such a record goes; 0 means 30 days.",
     "years": "After the other phases, the federation lives on for years, and the cost of a node is "
-    "measured. It needs voters and three other nodes that are not issuers, and no faults or liars.",
+    "measured. It needs voters, pruned_percent = 100, three other nodes that are not issuers, and "
+    "no faults or liars.",
     "years.count": "Number of years, at least 3. 0 disables this table.",
     "years.periods": "Active periods in a year: 2, 3, 4, 6, 8, 12 or 24. All nodes are stopped "
     "between them.",

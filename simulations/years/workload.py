@@ -66,7 +66,7 @@ class YearsWorkload:
         self.years: list[dict[str, Any]] = []
 
     def run(self) -> bool:
-        """Runs all years. Returns False if a step did not finish in time, which is a violation."""
+        """Runs until the last year or a violation. Returns False if a step timed out."""
         try:
             with TemporaryDirectory(prefix="hive-years-") as folder:
                 self._run(Path(folder))
@@ -101,6 +101,8 @@ class YearsWorkload:
                     **join,
                 }
             )
+            if self._guarantees.violations:
+                return
             if not year:
                 bundle = self._export()
                 self._leave()

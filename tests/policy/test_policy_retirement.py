@@ -1,17 +1,22 @@
 """Owners retire a namespace: every node purges it, and nothing brings it back."""
 
+from dataclasses import replace
+
 import pytest
 
 from hive.memory.bundle import cited_records, needed_records, verify_bundle, write_bundle
 from hive.policy.actions import PROPOSE
+from hive.policy.approvals import RETIREMENT_VOTES_KEPT_MS, Approvals
 from hive.policy.document import parse
 from hive.policy.model import PolicyError
+from hive.policy.table import PolicyTable
 from hive.protocol import events as ev
 from hive.protocol.consensus.anchors import tag_of
 from hive.protocol.messages import Deltas
 from hive.protocol.policy.retirement import PURGED, tombstones
 from hive.protocol.ports import Row
 from hive.protocol.refusals import NAMESPACE_RETIRED
+from hive.wire.codec import encode
 from tests.policy.policy_world import Governed, holds
 
 RETIRED, OLD, KEPT = "retired = true", "commons/2027", "commons/20270"
@@ -94,3 +99,18 @@ def test_it_needs_the_upgrade_and_spares_top_level_namespaces(world):
     assert "upgraded" in world.submit(world.eu, PROPOSE, world.proposal(OLD, RETIRED).to_body())
     with pytest.raises(PolicyError, match="line 2: commons is a top-level"):
         parse(f'namespace = "commons"\n{RETIRED}')
+
+
+def test_an_old_retirement_drops_its_votes_and_stays_in_force(world):
+    retire(world)
+    approvals, restored = world.eu.peer.policy.approvals, Approvals(PolicyTable())
+    (action,) = approvals.in_state("active")
+    cited = [action.proposal.record, *(x.record for x in (*action.votes, *action.proposal.orgs))]
+    for age_ms, is_cited in ((1, True), (RETIREMENT_VOTES_KEPT_MS + 1, False)):
+        at_ms = action.changed_at_ms + age_ms
+        approvals.propose(replace(world.proposal(KEPT), at_ms=at_ms), at_ms)
+        kept = encode(approvals.actions[action.id].to_plain())
+        assert {each in kept for each in cited} == {is_cited}
+    restored.restore(approvals.snapshot())
+    assert restored.table.is_retired(OLD)
+    assert restored.snapshot() == approvals.snapshot()
