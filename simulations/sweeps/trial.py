@@ -295,7 +295,7 @@ class Trial:
         began = time.process_time()
         converged_us = None
         try:
-            with young_only() if self.agents else nullcontext():
+            with young_only() if self.agents or self.years else nullcontext():
                 converged_us = self._pass_phases(on_second)
         except StormError as storm:
             self.promises.stormed(self.world.nodes[storm.number], str(storm))

@@ -295,14 +295,22 @@ class YearsWorkload:
         return write_bundle(records, deltas)
 
     def _verify(self, old: bytes) -> None:
-        """Verifies the first year's bundle, and a new one, against every later revocation."""
-        trust, root = self._measured.machine.core.trust, Digest(self._world.federation.id)
+        """Verifies the first year's bundle by itself, then it and a new one against revocations.
+
+        A seal lists only the logs that still exist. So a later revocation also ends what its
+        subject wrote in namespaces that had been retired by then.
+        """
+        node, now_ms, expect = self._measured, self._operators.now_ms, self._guarantees.expect
+        trust, root = node.machine.core.trust, Digest(self._world.federation.id)
+        report = verify_bundle(old, root, now_ms)
+        expect("G2", report.is_valid, node, f"the first bundle does not verify: {report.totals}")
         revocations = [each.id for each in trust.records_of(RevocationRecord)]
-        known = needed_records(trust, revocations, self._measured.store.record)
-        for name, bundle in (("the first year's", old), ("a new", self._export())):
-            report = verify_bundle(bundle, root, self._operators.now_ms, known)
-            text = f"{name} bundle does not verify: {report.totals}"
-            self._guarantees.expect("G2", report.is_valid, self._measured, text)
+        known = needed_records(trust, revocations, node.store.record)
+        for bundle in (old, self._export()):
+            deltas = verify_bundle(bundle, root, now_ms, known).deltas
+            refused = (each.namespace for each in deltas if each.verdict == "refused")
+            count = sum(not node.machine.core.policies.is_retired(each) for each in refused)
+            expect("G2", not count, node, f"revocations invalidate {count} deltas of a bundle")
         self._world.note("old bundle verified")
 
 
