@@ -17,6 +17,7 @@ from hive.api.drafts import refused
 from hive.api.operation import operation
 from hive.api.pacing import from_base64, paced_map
 from hive.errors import ConfigError
+from hive.memory.delta import parse_delta_untrusted
 from hive.node.views import View, absent_count
 from hive.protocol.commands import Import, Imported
 from hive.store.backup import back_up
@@ -61,12 +62,19 @@ async def take_bundle(call: Call, bundle: Annotated[str, "The bundle in base64."
         if not isinstance(answer, Imported):
             raise refused(answer)
     absent = await trio.to_thread.run_sync(count_absent)
+    if absent and call.node.access.policies.retired:
+        outcomes = (*outcomes, *await trio.to_thread.run_sync(_retired_in, call, envelopes))
     return {
         "count": len(envelopes),
         "admitted": max(0, before - absent),
         "absent": absent,
         "outcomes": list(outcomes),
     }
+
+
+def _retired_in(call: Call, envelopes: Sequence[bytes]) -> list[str]:
+    names = dict.fromkeys(parse_delta_untrusted(each).header.namespace for each in envelopes)
+    return [f"{each} is retired" for each in names if call.node.access.policies.is_retired(each)]
 
 
 def _batches(envelopes: Sequence[bytes]) -> Iterator[tuple[bytes, ...]]:

@@ -114,13 +114,18 @@ class Eraser:
 
     async def collect(self) -> RecordsCollected:
         """Finishes the purge of retired namespaces, and deletes the uncited trust records."""
+        await self._finish_purge()
         with trio.move_on_after(SWEEP_S_MAX):
-            while self._driver.peer.retirement.is_purging:  # noqa: ASYNC110
-                await trio.sleep(0.005)
             answer = await self._driver.ask(CollectRecords())
             assert isinstance(answer, RecordsCollected)
             return answer
         return RecordsCollected(0, "it takes longer, and continues in the background")
+
+    async def _finish_purge(self) -> None:
+        retirement = self._driver.peer.retirement
+        if retirement.is_purging and not self._store.is_read_only:
+            with trio.move_on_after(SWEEP_S_MAX):
+                await _until(lambda: not retirement.is_purging)
 
     def erase_soon(self) -> None:
         """Makes the next scheduled pass due at once."""
@@ -156,8 +161,7 @@ class Eraser:
     async def _erase_pending(self, *, sweeps: bool = False) -> None:
         try:
             if sweeps:
-                if self._driver.peer.retirement.is_purging:
-                    await self.collect()
+                await self._finish_purge()
                 await self._sweep_expired()
                 await self._sweep_cut_off_offline()
             async with self._lock:

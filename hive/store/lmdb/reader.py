@@ -417,9 +417,10 @@ class LmdbReader:
 
     def meta_after(self, name: str) -> tuple[str, bytes] | None:
         with View(self._file) as (txn, tables), txn.cursor(db=tables.meta) as cursor:
-            if not cursor.set_range(meta_key(name) + b"\0"):
+            prefix, errors = meta_key(""), "surrogateescape"  # a damaged name must keep its place
+            if not cursor.set_range(prefix + name.encode(errors=errors) + b"\0"):
                 return None
-            return cursor.key().removeprefix(meta_key("")).decode(), cursor.value()
+            return cursor.key().removeprefix(prefix).decode(errors=errors), cursor.value()
 
     def usage(self) -> Usage:
         with View(self._file) as (txn, tables):
