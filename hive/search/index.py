@@ -187,7 +187,10 @@ class SearchIndex:
 
     def purge(self) -> None:
         """Forgotten rows are already zeroed in memory, so a snapshot replaces every trace."""
-        self.snapshot()
+        with self._lock:
+            self._require_open()
+            self._vectors.drop_empty()
+            self._save()
         if self._directory is not None:
             sync_directory(self._directory / VECTORS_DIRECTORY)
 

@@ -111,7 +111,7 @@ class VectorIndex:
 
     @property
     def namespaces(self) -> Sequence[str]:
-        """Every namespace that ever held a row, in order of arrival."""
+        """The namespaces in order of arrival. An emptied one stays until `drop_empty`."""
         return list(self._namespaces)
 
     def columns(self, namespace: str) -> Columns | None:
@@ -256,6 +256,21 @@ class VectorIndex:
                 self._save_pack(directory, small[at : at + PACK_COUNT_MAX])
         alone = [each for each in changed if each[1].saved is None]
         write_side_by_side([partial(self._save, directory, *each) for each in alone])
+
+    def drop_empty(self) -> None:
+        """Removes the namespaces without a live row, so that snapshots lack their names."""
+        before = self._numbered
+        if all(held.columns.live_count for _, held in before):
+            return
+        outdated = {held.pack for _, held in before if not held.columns.live_count} - {""}
+        self._namespaces, self._numbered = {}, []
+        for name, held in before:
+            if held.columns.live_count:
+                self._admit(name, held)
+            if held.pack in outdated:
+                held.saved = None
+        self._places = Places.of([held.columns for _, held in self._numbered])
+        self._ungraphed = dict.fromkeys(self._namespaces)
 
     def _drop_forgotten(self) -> None:
         """Gives back the room of forgotten rows where they outnumber those that live.

@@ -1,9 +1,16 @@
-"""`hive policy retire` on a real home."""
+"""Retiring a namespace and collecting trust records in a real home."""
+
+import pytest
 
 from hive import connect
+from hive.node import clocks, config
+from hive.node.home import Home
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.store import LmdbStore
+from hive.trust.records import DAY_MS
 from tests.cli.shell import Laptop
+from tests.node.node_world import Skew
+from tests.postgres.postgres_world import is_in_files, sql
 
 OLD = "acme/chat-2027"
 
@@ -44,3 +51,44 @@ def test_a_retired_namespace_leaves_the_disk_and_its_bundle_revives_nothing(tmp_
         assert store.namespaces() == ("acme/notes",)
     with LmdbStore(laptop.home / "store") as store:
         assert not check(store)
+
+
+@pytest.mark.slow
+def test_a_retired_namespace_leaves_postgres(tmp_path, postgres_server, postgres_url):
+    laptop = Laptop(tmp_path / "home")
+    laptop.ask("init", "--org", "acme")
+    laptop.ask("upgrade", "--yes")
+    home = Home(laptop.home)
+    config.write(home.config_file, home.settings(postgres_url=postgres_url))
+    with connect(laptop.home) as hive:
+        ids = [hive.remember(f"otter {n}", namespace=f"{OLD}/ann")["id"] for n in range(2)]
+        hive.call("forget", ids=ids[:1])
+        hive.remember("a heron stays", namespace="acme/notes")
+    assert len(sql(postgres_url, "SELECT id FROM hive.deltas")) == 4
+    laptop.ask("policy", "retire", OLD, "--yes")
+    assert sql(postgres_url, "SELECT namespace FROM hive.deltas") == [("acme/notes",)]
+    assert not is_in_files(postgres_server, postgres_url, b"otter 1")
+
+
+def test_compact_deletes_old_records_and_the_history_still_verifies(tmp_path, monkeypatch):
+    def record_count():
+        with LmdbStore(laptop.home / "store") as store:
+            return len(list(store.records()))
+
+    monkeypatch.setattr(clocks, "read", (skew := Skew()).read)
+    laptop, bundle = Laptop(tmp_path / "home"), str(tmp_path / "all.bundle")
+    laptop.ask("init", "--org", "acme")
+    for day in (20, 40, 60, 120):
+        skew.ms = day * DAY_MS
+        with connect(laptop.home) as hive:
+            hive.recall("otter")
+            if day in (40, 120):
+                hive.remember(f"an otter on day {day}", namespace="acme/notes")
+    before = record_count()
+    with connect(laptop.home) as hive:
+        hive.remember("a heron", namespace="acme/notes")  # waits until the clock is confirmed
+        assert "warnings" not in hive.call("compact")
+    assert record_count() < before
+    laptop.ask("export", "-n", "acme/notes", "-o", bundle)
+    assert laptop.ask("verify", bundle)["totals"] == {"valid": 3}
+    assert laptop.type("repair", "--dry-run").exit_code == 0

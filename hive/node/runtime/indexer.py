@@ -434,6 +434,6 @@ def is_made_from(projection: SearchBackend, reader: StoreReader) -> bool:
     if not last:
         return True
     held = reader.rows_after(Row(last - 1), 1)
-    if held and held[0].row == last:
+    if held and held[0].row == last and projection.last_delta:  # a purge may have dropped it
         return held[0].delta.id == projection.last_delta
     return reader.erased_rows(Row(last - 1), 1) == (last,)
