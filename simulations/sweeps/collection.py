@@ -90,8 +90,8 @@ class CollectionWorkload:
 
     def _check(self, node: Node) -> None:
         store = node.store
-        entries = (*store.rows_after(Row(0), store.last_row()), *all_cut_offs(store))
-        waiting = list(cited_records(each.delta for each in entries))
+        deltas = [held.delta for held in store.rows_after(Row(0), store.last_row())]
+        waiting = list(cited_records([*deltas, *(kept.delta for kept in all_cut_offs(store))]))
         found = dict.fromkeys(waiting)
         while waiting:
             signed = parse_stored(store.record(id := waiting.pop()))

@@ -82,6 +82,7 @@ COMMENTS: Final[dict[str, str]] = {
     "governance.backdated_writes": "Writes with a timestamp in the past, which check P10.",
     "governance.backdated_forgets": "1 adds a forget dated before its policy to the upgraded "
     "seeds, which checks P6.",
+    "governance.pruned_percent": "The share of seeds in which the log is upgraded and pruned.",
     "governance.races": "Faults that hit a writer during a policy change, which check P6. Each "
     f"seed draws one. Needs inject_s of at least {RACE_PHASE_S_MIN}. Any of: {_listed(RACES)}.",
     "governance.aggregates": "Private aggregate queries, which check P16. Needs operations = 0 and "

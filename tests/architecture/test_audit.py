@@ -22,7 +22,7 @@ DISCLOSING = {
 }
 """Operations that return content which their result's type does not tie to an id."""
 WITHOUT_CONTENT = {
-    *("policy_approve", "policy_propose", "policy_reject", "policy_withdraw"),
+    *("policy_approve", "policy_propose", "policy_reject", "policy_retire", "policy_withdraw"),
     *("policy_history", "policy_pending", "workload_add", "workload_list", "workload_remove"),
     *("resume_writes", "take_bundle"),
 }

@@ -131,8 +131,8 @@ class Collector(Component):
         ended_ms, count = _NOTE.unpack(note) if len(note) == _NOTE.size else (0, 0)
         if self._is_requested or abs(now_ms - ended_ms) >= self._config.pass_interval_ms:
             return True
-        growth = RecordArchive(self.core.reader).member_record_count() - count
-        return growth >= max(self._config.growth_count_min, count // GROWTH_DIVISOR)
+        growth: int = RecordArchive(self.core.reader).member_record_count() - count
+        return growth >= max(self._config.growth_count_min, int(count) // GROWTH_DIVISOR)
 
     def _start(self, now: Now) -> str | None:
         """Starts a pass. Otherwise returns the obstacle, or "" if no record is old enough."""
