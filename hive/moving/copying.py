@@ -15,7 +15,7 @@ import trio
 from hive.api.admin.moving import Inventory
 from hive.api.call import OPERATOR, Call, SharedState
 from hive.api.drafts import forgetting
-from hive.errors import Refused, StateError
+from hive.errors import NotPermitted, Refused, StateError
 from hive.memory.authoring import Draft
 from hive.memory.delta import ACTION_OF, PERMANENT_KINDS, Delta, Header, Kind
 from hive.memory.expiry import has_expired
@@ -26,8 +26,9 @@ from hive.moving.plan import Plan
 from hive.node import clocks, views
 from hive.node.monitoring.writes import write_refusal
 from hive.node.node import Node
+from hive.policy.decisions import ALLOW
 from hive.protocol import refusals
-from hive.wire.ids import DeltaId
+from hive.wire.ids import DeltaId, Inception
 
 BATCH_COUNT: Final = 256
 READY_WAIT_S: Final = 60
@@ -63,14 +64,54 @@ class Copier:
         self._batch: dict[DeltaId, tuple[Delta, Draft]] = {}
         self._place: tuple[Call, str] | None = None
 
-    async def wait_until_ready(self, namespace: str) -> None:
-        """Waits until the node may write, and so knows the federation's records and policies."""
+    async def wait_until_ready(self, *namespaces: str) -> None:
+        """Waits until the node knows the federation's current records and these policies.
+
+        Raises `StateError` if it does not in time, because checks on older ones prove nothing.
+        """
         agent = (await self._call(self._plan.default_agent)).agent
-        with trio.move_on_after(READY_WAIT_S):
-            while refusal := write_refusal(self._new, agent, namespace):
-                if refusal.reason.code not in _PASSING:
-                    break
+        deadline = trio.current_time() + READY_WAIT_S
+        for name in namespaces:
+            while obstacle := self._obstacle(agent, name):
+                if trio.current_time() > deadline:
+                    raise StateError(
+                        f"the new node was not ready to write within {READY_WAIT_S} s: {obstacle}",
+                        hint="check that the organisation's nodes run, and any --proxy",
+                    )
                 await trio.sleep(POLL_S)
+            await trio.lowlevel.checkpoint()
+
+    def _obstacle(self, agent: Inception, namespace: str) -> str:
+        """What the node is waiting for; empty if nothing."""
+        refusal = write_refusal(self._new, agent, namespace)
+        if refusal and refusal.reason.code in _PASSING:
+            return f"{refusal.reason.code} ({refusal.detail})"
+        # A policy refuses before the lease is checked, although it may have been replaced.
+        has_lease = self._new.access.gate.has_lease(namespace, clocks.read())
+        return "" if has_lease else "the voters have not confirmed its policies"
+
+    async def require_allowed(self) -> None:
+        """Raises `NotPermitted` if a policy would stop a copy, or hide it from its owner.
+
+        An approval covers one write, so a move cannot wait for approvals.
+        """
+        call, access = await self._call(self._plan.default_agent), self._new.access
+        writes = dict.fromkeys(
+            (self._plan.namespace(delta.header.namespace), delta.header.kind)
+            for delta in self._originals()
+            if self._is_content(delta) and not self._copy_of(delta)
+        )
+        for name, kind in writes:
+            for decision in (
+                access.decide_write(call.chain, kind, name, self._new.own.region, call.now_ms),
+                access.decide_recall(call.chain, name, call.now_ms),
+            ):
+                if decision.effect != ALLOW:
+                    raise NotPermitted(
+                        f"the organisation's rules do not allow a move into {name}: "
+                        f"{decision.reason}",
+                        hint="choose another --into, or ask the organisation to change the rule",
+                    )
 
     def require_retained(self) -> None:
         """Raises `StateError` if the organisation's retention would erase a copy at once."""
@@ -200,7 +241,9 @@ class Copier:
     async def _author(self, original: Header, kind: Kind) -> Call:
         """The agent of the same name if it may write this; otherwise the default agent."""
         call = await self._call(self._names.get(original.author, self._plan.default_agent))
-        if call.allows(ACTION_OF[kind], self._plan.namespace(original.namespace)):
+        name, region = self._plan.namespace(original.namespace), self._new.own.region
+        decision = self._new.access.decide_write(call.chain, kind, name, region, call.now_ms)
+        if call.allows(ACTION_OF[kind], name) and decision.effect == ALLOW:
             return call
         return await self._call(self._plan.default_agent)
 

@@ -100,6 +100,11 @@ class Plan:
         """The new name. A tree that is already named like the destination keeps its names."""
         return old if _root(old) == self.into else f"{self.into}/{old}"
 
+    @property
+    def destinations(self) -> tuple[str, ...]:
+        """`into`, and the namespaces that receive copies."""
+        return (self.into, *map(self.namespace, self.survey["namespaces"]))
+
     def aliases(self, default_namespace: str) -> dict[str, str]:
         """The old trees by their first segment. An unused `commons` becomes the federation's."""
         used = [*self.survey["namespaces"], default_namespace]

@@ -72,8 +72,9 @@ async def transfer(
         settings = switch.new.settings(model_directory=str(_models(old)))
         async with running(switch.new, settings, passphrase, is_online=True, log=log) as new:
             copier = Copier(old, new, plan, inventory)
-            await copier.wait_until_ready(plan.into)
+            await copier.wait_until_ready(*plan.destinations)
             _require_private(new, plan)
+            await copier.require_allowed()
             copier.require_retained()
             switch.fix_destination(plan.into)
             await _issue_agents(new, plan)
@@ -117,9 +118,10 @@ def _write_settings(old: Home, new: Home, plan: Plan, network: NodeConfig) -> No
 
 
 def _require_private(new: Node, plan: Plan) -> None:
-    """A node's invite does not say which of its prefixes other organisations hold."""
-    for name in (plan.into, *map(plan.namespace, plan.survey["namespaces"])):
-        if any(org != new.own.org for org in new.access.holders.of(name)):
+    """A node's invite does not say which of its prefixes other organisations hold or read."""
+    for name in plan.destinations:
+        readers = (org for each in new.access.policies.of(name).in_force for org in each.readers)
+        if any(org != new.own.org for org in (*new.access.holders.of(name), *readers)):
             raise shared_error(name)
 
 

@@ -273,6 +273,38 @@ def test_a_home_becomes_an_organisation_and_nothing_moves_to_what_it_shares(
     assert texts(company) == []
 
 
+def test_a_policy_that_would_stop_a_copy_refuses_the_move_before_the_first(company, laptop):
+    laptop.ask("remember", "first")
+    laptop.ask("remember", SECRET, "-n", "home/hr")
+    for source in (
+        'namespace = "acme/reviewed/home/hr"\n[approval]\napprovers = ["acme"]\nactions = ["write"]',
+        'namespace = "acme/hidden"\nrules = \'\'\'@id("none")\n'
+        "forbid (principal, action == Hive::Action::\"recall\", resource);'''",
+        'namespace = "acme/audited"\naudit_reads = true',
+    ):
+        company.call("policy_propose", source=source, approve=True)
+    command, _ = invited(company)
+    for into, reason in (("acme/reviewed", "needs approval"), ("acme/hidden", "rule none")):
+        assert reason in laptop.type(*command, "--yes", "--into", into).stderr
+    assert texts(company) == []
+    assert company.call("policy_pending")["actions"] == []
+    assert laptop.ask(*command, "--yes", "--into", "acme/audited")["entries"] == {"memory": 2}
+
+
+def test_a_move_is_refused_where_a_policy_lets_a_partner_read(company, laptop, tmp_path):
+    company.call("policy_propose", source='namespace = "acme/other"', approve=True)
+    partner = Laptop(tmp_path / "bell")
+    join = "join", company.call("org_invite", name="bell")["invite"], "--no-wait"
+    fingerprint = partner.ask(*join, "--listen", "127.0.0.1:0")["fingerprint"]
+    company.call("org_approve", name="bell", fingerprint=fingerprint)
+    command, into = invited(company)
+    source = f'namespace = "{into}/home"\nreaders = ["bell"]'
+    company.call("policy_propose", source=source, approve=True)
+    laptop.ask("remember", SECRET)
+    assert "other organisations can read" in laptop.type(*command, "--yes").stderr
+    assert texts(company) == []
+
+
 def test_a_move_is_refused_if_retention_would_erase_a_copy(request, laptop, monkeypatch):
     with monkeypatch.context() as past:
         advance_clock(past, -3 * 86_400)
