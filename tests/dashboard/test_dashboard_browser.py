@@ -260,6 +260,7 @@ def test_health_names_causes_expiries_and_lag(page):
     expect(row(page, MARKUP)).to_contain_text(re.compile("3 days.*hive token create"))
     expect(row(page, re.compile("^organisation"))).to_have_count(3)
     expect(row(page, PLANT)).to_contain_text("3 of 3")
+    expect(page.locator(".notice")).to_contain_text("no other known node holds their namespace")
     expect(page.locator("main img, main script")).to_have_count(0)
     screenshot(page, "health")
 
@@ -283,6 +284,21 @@ def test_erasure_progress_and_privacy_budgets(page, federation):
     screenshot(page, "privacy")
     federation["acme-1"].call("compact")
     expect(page.locator("main")).to_contain_text("1 of 1 erased deltas")
+
+
+def test_subject_requests_show_in_both_directions_without_their_terms(page, federation):
+    acme, bell, corp = federation.writers
+    for author, sender, term in ((bell, acme, "Anna Schmidt"), (acme, corp, "Omar Haddad")):
+        id = author.call("remember", text=f"{term} called.", namespace="commons/calls")["id"]
+        federation.wait(lambda each, id=id: each.held(id), federation.members, "to replicate", 60)
+        sender.call("subject_erase", term=term)
+    visit(page, "privacy")
+    expect(row(page, "sent to bell")).to_contain_text("open0 of 1")
+    received = row(page, "received from corp")
+    acme.call("subject_decline", id=received.locator("code").inner_text(), reason="Omar owes us")
+    expect(received).to_contain_text("declined")
+    screenshot(page, "requests")
+    assert not re.search("Anna|Omar", str(acme.call("dashboard_subject_requests")))
 
 
 def test_peers_are_grouped_by_region_and_follow_a_crash(page, federation):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final, TypedDict
 
 from hive.api.call import Call
+from hive.api.erasure.requests import SubjectRequest, request_view, stored_requests
 from hive.api.operation import operation
 from hive.federation.file import newest
 from hive.federation.renewal import ends_of, is_ending
@@ -36,11 +37,16 @@ class Expiries(TypedDict):
 
 
 class Replication(TypedDict):
-    """`namespaces` are rows of `status`: the most writes at risk first, then the longest lag."""
+    """`namespaces` are rows of `status`: the most writes at risk first, then the longest lag.
+
+    Those without another holder come last and do not count in `lag_ms`. Their lag grows for ever,
+    and would hide a peer that is behind. `without_holder` is their part of `at_risk`.
+    """
 
     namespaces: list[dict[str, Any]]
     namespace_count: int
     at_risk: int
+    without_holder: int
     lag_ms: int
 
 
@@ -53,6 +59,13 @@ class Erasure(TypedDict):
     next_pass_s: int | None
     failure: str | None
     cut_off_bytes: int
+
+
+class RequestStates(TypedDict):
+    """Rows of `subject_requests` with empty `ids` and `reason`: unfinished first, then newest."""
+
+    requests: list[SubjectRequest]
+    request_count: int
 
 
 @operation(read_only=True)
@@ -94,12 +107,13 @@ async def dashboard_expiries(call: Call) -> Expiries:
 async def dashboard_replication(call: Call) -> Replication:
     """Measure the replication lag, and list the 100 namespaces that are furthest behind."""
     rows = await replication_status(call.node.driver)
-    rows.sort(key=lambda row: (-row["at_risk"], -row["lag_ms"], row["reachable"]))
+    rows.sort(key=lambda x: (x["holders"] < 2, -x["at_risk"], -x["lag_ms"], x["reachable"]))
     return {
         "namespaces": rows[:ROW_COUNT_MAX],
         "namespace_count": len(rows),
         "at_risk": sum(row["at_risk"] for row in rows),
-        "lag_ms": max((row["lag_ms"] for row in rows), default=0),
+        "without_holder": sum(row["at_risk"] for row in rows if row["holders"] < 2),
+        "lag_ms": max((row["lag_ms"] for row in rows if row["holders"] > 1), default=0),
     }
 
 
@@ -115,3 +129,13 @@ async def dashboard_erasure(call: Call) -> Erasure:
         "failure": str(eraser.failure) if eraser.failure else None,
         "cut_off_bytes": report["cut_off_bytes"],
     }
+
+
+@operation(read_only=True)
+async def dashboard_subject_requests(call: Call) -> RequestStates:
+    """List the states of up to 100 erasure requests, sent and received, without their terms."""
+    rows = [await request_view(call, each) for each in await stored_requests(call)]
+    rows.sort(key=lambda row: (row["state"] not in ("open", "accepted"), -row["sent_at_ms"]))
+    for row in rows:
+        row["ids"], row["reason"] = [], ""  # a reason is free text, and may name the person
+    return {"requests": rows[:ROW_COUNT_MAX], "request_count": len(rows)}

@@ -33,6 +33,7 @@ OPERATIONS: Final = (
     "dashboard_namespaces",
     "dashboard_replication",
     "dashboard_search",
+    "dashboard_subject_requests",
     "dashboard_summary",
     "dependents",
     "doctor",

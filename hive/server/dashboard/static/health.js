@@ -21,6 +21,10 @@ export async function health(page) {
       "Writes at risk": number(replication.at_risk),
       "Longest lag": duration(replication.lag_ms),
     }),
+    replication.without_holder > 0 && notice(
+      `Writes at risk because no other known node holds their namespace: ${number(replication.without_holder)}. ` +
+      "Add a node with `hive invite`, or run `hive backup`.",
+    ),
     card("Findings", doctor.findings.length ? findingTable(doctor.findings) : muted("None.")),
     card("Coming expiries", expiryTable(expiries)),
     card("Replication lag", replicationTable(replication)),

@@ -1,13 +1,18 @@
-// Erasure progress and privacy budgets.
+// Erasure progress, data-subject requests and privacy budgets.
 
-import { card, duration, el, facts, muted, notice, number, table } from "./dom.js";
+import {
+  badge, card, code, duration, el, facts, message, muted, notice, number, shortId, table, time,
+} from "./dom.js";
+
+const STATE_TONES = { open: "warn", accepted: "warn", declined: "bad", erased: "good" };
 
 export function privacy(page) {
   return page.live(async () => {
-    const names = ["dashboard_erasure", "aggregate_budget"];
-    const [erasure, budgets] = await Promise.all(names.map((name) => page.call(name)));
+    const names = ["dashboard_erasure", "dashboard_subject_requests", "aggregate_budget"];
+    const [erasure, requests, budgets] = await Promise.all(names.map((name) => page.call(name)));
     return [
       card("Erasure on this node", erasureProgress(erasure)),
+      card("Subject requests", requests.request_count ? requestTable(requests) : muted("None.")),
       card("Privacy budgets", budgets.budgets.length ? budgetTable(budgets) : muted("No grants.")),
     ];
   });
@@ -26,6 +31,21 @@ function erasureProgress({ total, pending, within_s, next_pass_s, failure, cut_o
       Deadline: `${duration(1e3 * within_s)} after a forget arrives`,
       "Cut off": cut_off_bytes > 0 && `${number(cut_off_bytes)} bytes are kept for restoring`,
     }),
+  ];
+}
+
+function requestTable({ requests, request_count: total }) {
+  const row = (each) => [
+    code(shortId(each.id)),
+    each.is_incoming ? `received from ${each.from_org}` : `sent to ${each.to_org}`,
+    time(each.sent_at_ms),
+    badge(each.state, STATE_TONES[each.state]),
+    `${number(each.erased_count)} of ${number(each.entry_count)}`,
+  ];
+  return [
+    table(["Request", "Direction", "Sent", "State", "Entries erased"], requests.map(row)),
+    total > requests.length && notice(`The first ${requests.length} of ${number(total)}.`),
+    muted(message("`hive subject requests ID` shows the term, and the reason for a decline.")),
   ];
 }
 
