@@ -277,7 +277,8 @@ def test_a_policy_that_would_stop_a_copy_refuses_the_move_before_the_first(compa
     laptop.ask("remember", "first")
     laptop.ask("remember", SECRET, "-n", "home/hr")
     for source in (
-        'namespace = "acme/reviewed/home/hr"\n[approval]\napprovers = ["acme"]\nactions = ["write"]',
+        'namespace = "acme/reviewed/home/hr"\n'
+        '[approval]\napprovers = ["acme"]\nactions = ["write"]',
         'namespace = "acme/hidden"\nrules = \'\'\'@id("none")\n'
         "forbid (principal, action == Hive::Action::\"recall\", resource);'''",
         'namespace = "acme/audited"\naudit_reads = true',
