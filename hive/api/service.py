@@ -18,12 +18,21 @@ from hive.api.registry import find_operation, operations
 from hive.api.schema import ECHO_MAX
 from hive.api.strict_interest import interest_notice
 from hive.api.tokens import token_hash
-from hive.errors import ConfigError, DeltaTooLarge, HiveError, NotFound, NotPermitted, StateError
+from hive.errors import (
+    ConfigError,
+    DeltaTooLarge,
+    HiveError,
+    NotFound,
+    NotPermitted,
+    Refused,
+    StateError,
+)
 from hive.node import clocks
 from hive.node.credentials.task_scope import TaskScope
 from hive.node.credentials.task_tokens import TASK_TOKEN_PREFIX
 from hive.node.node import Node
 from hive.node.views import View
+from hive.protocol import refusals
 from hive.store.lmdb import read_only
 from hive.wire.ids import Inception
 
@@ -102,6 +111,9 @@ class Api:
         try:
             return await self._run(found, arguments, caller, calls.append)
         except HiveError as error:
+            is_revoked = isinstance(error, Refused) and error.reason == refusals.REVOKED.code
+            if is_revoked and (departure := self.node.departure.own):
+                error.hint = f"{departure}; `hive export -o all.jsonl` saves its own memories"
             if self.node.access.policies.audited and isinstance(arguments, Mapping):
                 call = calls[0] if calls else None
                 await record_failure(self.node, caller, call, found, arguments, error)
