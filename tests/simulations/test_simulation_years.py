@@ -37,14 +37,11 @@ def test_three_years_keep_the_guarantees_and_a_constant_store_of_deltas():
 
 
 @pytest.mark.slow
-def test_the_run_fails_without_collection_and_without_pruning(monkeypatch, tmp_path):
+def test_the_run_fails_without_collection_and_without_pruning(monkeypatch):
     monkeypatch.setattr(Marking, "_is_candidate", lambda self, signed: False)
     monkeypatch.setattr(Pruner, "keeps_history", True)
-    path = tmp_path / "short.toml"
-    text = simulate("template", "decade").stdout
-    path.write_text(text.replace('orgs = ["acme", "bell", "corp"]', 'orgs = ["acme"]'))
-    settings = {key: value for key, value in SHORT.items() if key != "orgs"} | {"nodes": "4"}
-    done = simulate("run", path, "--shrink", 0, *(f"--set={k}={v}" for k, v in settings.items()))
+    settings = SHORT | {"nodes": "4", "orgs": '["acme"]'}
+    done = simulate("run", "decade", "--shrink=0", *(f"--set={k}={v}" for k, v in settings.items()))
     assert done.exit_code == 1, done.output
     assert "uncited records of an earlier year" in done.stdout
     assert "keeps governance entries of an earlier year" in done.stdout
