@@ -279,8 +279,8 @@ def _years_problem(parts: Mapping[str, Any], *excluded: object) -> str:
     if governance.pruned_percent < 100:
         return "years need the upgraded formats: set governance.pruned_percent = 100"
     changes = parts["liars"].count, parts["users"].revoke_count, parts["durability"].writes
-    changes += governance.liars, governance.voter_changes, governance.races
-    if any((*excluded, *changes, governance.aggregates, governance.reads)):
+    races = governance.liars, governance.voter_changes, governance.races
+    if any((*excluded, *changes, *races, governance.aggregates, governance.reads)):
         return "years cannot be combined with faults, liars, revokes, residency or other checks"
     return ""
 

@@ -156,7 +156,7 @@ class YearsWorkload:
         last_ms = self._step * STEP_MS // interval_ms * interval_ms
         for ms in range(last_ms + interval_ms, (self._step + 1) * STEP_MS, interval_ms):
             new = renewed_identity(org, identity, FOUNDED_MS + ms)
-            found += [each.to_bytes() for each in (new.record, *new.agents)]
+            found += [new.record.to_bytes(), *(each.to_bytes() for each in new.agents)]
             self._uncited.append(new.record.id)
         return found
 
