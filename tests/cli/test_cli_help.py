@@ -137,7 +137,7 @@ def test_every_command_is_in_one_section() -> None:
         path.stem.rstrip("_").replace("_", "-")
         for path in (ROOT / "cli" / "commands").glob("[a-z]*.py")
     }
-    assert stems - set(names) == {"browse"}  # the one module not named after a command
+    assert stems - set(names) == {"browse", "org-departures"}  # not named after a command
 
 
 def command_of(words: list[str]) -> tuple[click.Command, list[str]]:

@@ -21,9 +21,7 @@ from hive.node.issuer.head_collector import WAIT_S
 from hive.node.issuer.seals import (
     NOT_COLLECTED,
     all_heads,
-    fitted,
     heads_signed_by,
-    seal_in_slices,
     seal_of,
     sized,
 )
@@ -94,10 +92,10 @@ async def revoke(
     collected = await node.head_collector.collect(subject, reason, wait_s, kept)
     subject = find_member(node, subject.inception.hex())  # it may have rotated meanwhile
     signer, held = signer_for(node, subject)
-    core = node.peer.core
-    seal = [*await seal_in_slices(core, subject, collected), *keeping(kept)]
+    collector = node.head_collector
+    seal = [*await collector.seal(subject, collected), *keeping(kept)]
     revocation, pages = await sized(
-        len(seal), lambda: fitted(core, _revocation(subject, signer.id, reason, seal))
+        len(seal), lambda: collector.fitted(_revocation(subject, signer.id, reason, seal))
     )
     shown = {
         **_shown(subject, revocation),
@@ -219,7 +217,7 @@ async def propose_after_asking(
     collected, seal = NOT_COLLECTED, list[SealEntry]()
     if not keep_nothing:
         collected = await node.head_collector.collect(subject, reason, wait_s)
-        seal = await seal_in_slices(node.peer.core, subject, collected)
+        seal = await node.head_collector.seal(subject, collected)
     write = _proposal_writer(node, name, kind, reason, by, seal, collected)
     return await sized(len(seal), write)
 
@@ -272,7 +270,8 @@ def _proposal_writer(
     report = node.head_collector.report(collected)
 
     def write() -> View:
-        revocation, pages = fitted(node.peer.core, _revocation(subject, voice.record, reason, seal))
+        draft = _revocation(subject, voice.record, reason, seal)
+        revocation, pages = node.head_collector.fitted(draft)
         proposal = propose_revocation(revocation, voice.keys, evidence, pages)
         return {
             "proposal": proposal.decode("ascii"),

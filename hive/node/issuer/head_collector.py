@@ -8,13 +8,22 @@ from typing import Final
 import trio
 
 from hive.errors import StateError
+from hive.node.issuer import seals
 from hive.node.labels import NodeLabels
 from hive.node.network.peer_cache import PeerCache
 from hive.node.runtime.driver import Driver
 from hive.node.views import View
 from hive.protocol.consensus.members import Member
 from hive.protocol.recovery.head_collection import CollectedHeads, CollectHeads
-from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord, OrgRecord
+from hive.trust.head_tree import HeadPage
+from hive.trust.records import (
+    AgentRecord,
+    IssuerRecord,
+    NodeRecord,
+    OrgRecord,
+    RevocationRecord,
+    SealEntry,
+)
 from hive.trust.revocation import RETIRED, ROTATED
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
@@ -64,6 +73,18 @@ class HeadCollector:
                 "warning", "seal_incomplete", subject=subject_id, reason=warnings
             )
         return answer
+
+    async def seal(
+        self,
+        subject: AgentRecord | NodeRecord | IssuerRecord | OrgRecord,
+        collected: CollectedHeads,
+    ) -> list[SealEntry]:
+        """The seal of the subject's logs, from this node's heads and the collected ones."""
+        return await seals.seal_in_slices(self._driver.peer.core, subject, collected)
+
+    def fitted(self, draft: RevocationRecord) -> tuple[RevocationRecord, tuple[HeadPage, ...]]:
+        """The revocation to sign, and its pages if the seal is too large for the record."""
+        return seals.fitted(self._driver.peer.core, draft)
 
     async def await_peers(self, wait_s: float) -> None:
         """Gives a node that has just started, and so knows few others, time to find them."""

@@ -58,7 +58,7 @@ async def renew(node: Living, realm: Realm) -> None:
     issuer = renewed_issuer(founded, keyring, now_ms)
     made = base64.b64encode(issuer.to_bytes()).decode()
     answer = await node.call("admit_records", records=[made])
-    assert answer == {"outcomes": ["admitted"], "new": 1}
+    assert answer == {"outcomes": ["admitted"], "new": 1, "warnings": []}
 
 
 def test_doctor_warns_of_an_expiring_issuer_and_renewing_it_takes_effect_at_once(
