@@ -1,10 +1,14 @@
 """The short form of the `decade` scenario, its growth figures and their plots."""
 
+import json
+from pathlib import Path
+
 import pytest
 
 from hive.errors import ConfigError
 from hive.protocol.consensus.history.pruning import Pruner
 from hive.protocol.persistence.garbage import Marking
+from simulations.report.document import report
 from simulations.sweeps.scenario import load, with_settings
 from simulations.sweeps.sweep import Summary, Task, work
 from simulations.years.growth import growth_percent, verdict
@@ -19,6 +23,7 @@ SHORT = {
     "memories": "10",
     "renewal_h": "480",
 }
+RECORDED = Path(__file__).parents[2] / "simulations/results/decade/decade.jsonl"
 
 
 @pytest.mark.slow
@@ -54,6 +59,15 @@ def test_growth_is_compounded_from_the_second_year_and_a_miss_is_named():
     assert verdict([{**flat, "disk": {"a": n}} for n in (1, 100, 104)]).endswith(": met.")
     missed = verdict([{**flat, "disk": {"a": 50, "b": n}} for n in (1, 50, 56)])
     assert missed.endswith("missed (disk bytes +6.0%).")
+
+
+def test_the_report_plots_the_recorded_decade(tmp_path):
+    (tmp_path / RECORDED.name).write_bytes(RECORDED.read_bytes())
+    made, years = report(tmp_path), json.loads(RECORDED.read_text())["years"]
+    assert len(years) == 10
+    assert not made.failures
+    assert "Signatures checked by a join" in made.html
+    assert verdict(years) in made.markdown
 
 
 @pytest.mark.parametrize(
