@@ -20,6 +20,7 @@ import re
 import threading
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from functools import lru_cache
 from pathlib import Path
 from typing import Protocol
 
@@ -123,9 +124,8 @@ class StaticEmbedder:
     def _load(self) -> tuple[NDArray[np.int8], Vocabulary]:
         with self._loading:
             if self._loaded is None:
-                directory = self._directory or _installed_directory()
-                vocabulary = Vocabulary(_read_vocabulary(directory / VOCABULARY_FILE))
-                self._loaded = _read_table(directory / WEIGHTS_FILE), vocabulary
+                table, ids = _read_model(self._directory or _installed_directory())
+                self._loaded = table, Vocabulary(ids)
             return self._loaded
 
 
@@ -244,6 +244,15 @@ def _installed_directory() -> Path:
     if spec is None or spec.origin is None:
         raise ConfigError("the default embedder's table is not installed", hint=_HINT)
     return Path(spec.origin).parent
+
+
+@lru_cache(maxsize=1)
+def _read_model(directory: Path) -> tuple[NDArray[np.int8], dict[str, int]]:
+    """The table and the piece ids. All homes that one process opens share them."""
+    ids = _read_vocabulary(directory / VOCABULARY_FILE)
+    table = _read_table(directory / WEIGHTS_FILE)
+    table.flags.writeable = False
+    return table, ids
 
 
 def _checked(path: Path, expected_sha256: str) -> Path:
