@@ -22,14 +22,14 @@ from hive.wire.clock import MonotonicUs, Now
 
 class Datagrams:
     """Runs one datagram machine. `transmit` sends a datagram without blocking, `post` delivers
-    events to the peer, and `read` is the clock."""
+    events to the peer, and `read` replaces the node's clock."""
 
     def __init__(
         self,
         machine: DatagramMachine,
         transmit: Callable[[Address, bytes], None],
         post: Callable[[ev.Event], None],
-        read: Callable[[], Now] = clocks.read,
+        read: Callable[[], Now] | None = None,
         *,
         on_version_mismatch: Callable[[wire.VersionsApart], None] = lambda apart: None,
         receive_buffer_bytes: int | None = None,
@@ -37,7 +37,7 @@ class Datagrams:
         self.machine = machine
         self.transmit = transmit
         self._post = post
-        self._read = read
+        self._read = read or clocks.read
         self.apart: wire.VersionsApart | None = None
         """The last peer seen that has no protocol version in common with this node."""
         self.on_version_mismatch = on_version_mismatch
