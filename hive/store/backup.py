@@ -23,6 +23,7 @@ from hive import system
 from hive.errors import StateError, StoreError
 from hive.memory.log import State
 from hive.protocol.limits.quota import NOTHING_COUNTED
+from hive.protocol.policy.retirement import PURGING, tombstone, tombstones
 from hive.protocol.ports import (
     DropBody,
     DropCutOff,
@@ -221,9 +222,9 @@ def restore(
     """Puts a verified backup into a new directory and marks it as restored.
 
     `newer` is the store that the backup is older than, where it still opens: its forgets,
-    records and fork proofs are carried over, so that nothing forgotten or revoked since comes
-    back. Raises `StateError` where the directory holds something, and where the backup is not of
-    the federation whose id this is, in hex: nothing in it could be proven beside its records.
+    records, fork proofs and tombstones are carried over, so that nothing forgotten, revoked or
+    retired since comes back. Raises `StateError` if the directory is not empty, or if the backup is
+    not of `federation`, an id in hex.
     """
     partial = _require_free(directory)
     try:
@@ -295,6 +296,8 @@ def _what_stays(newer: LmdbReader, restored: LmdbReader) -> Iterator[Write]:
         yield PutForget(forget)
     for fork in newer.forks():
         yield PutFork(fork.id, fork.chain, fork.sequence, fork.generation, fork.proof)
+    # A retirement has deleted its namespace's forgets, so only its tombstone keeps them in effect.
+    yield from (tombstone(prefix, PURGING) for prefix in tombstones(newer))
     yield from stored_withdrawals(newer)
     yield from merge_stored_regions(newer, restored)
     for chain, end in _ends_in_forgets(newer, restored).items():
