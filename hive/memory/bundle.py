@@ -169,7 +169,8 @@ def needed_records(
     Of revocations all those of the orgs concerned; of identities also what they rotated from.
     `kept` finds what the trust state has dropped since: of old leaves it holds so many only.
     """
-    wanted = {signed.id: signed for signed in trust.records_of(RootRecord)}
+    # A root that lost to a rival decides nothing. One from a wrong clock would not verify yet.
+    wanted = {x.id: x for x in trust.records_of(RootRecord) if trust.reign_ends_ms(x.id)}
     for record in cited:
         _want(trust, kept, record, wanted)
     orgs = {org_of(signed): None for signed in wanted.values()}
