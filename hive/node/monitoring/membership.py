@@ -11,7 +11,13 @@ from hive.trust.departures import Departure
 from hive.wire.clock import iso_time
 
 DEPARTED: Final = "departed"
-_CONSEQUENCES: Final = (refusals.NOT_FRESH.code, refusals.NO_LEASE.code, "alone", "org_ending")
+_CONSEQUENCES: Final = (
+    refusals.NOT_FRESH.code,
+    refusals.NO_LEASE.code,
+    refusals.SEAL_UNKNOWN.code,
+    "alone",
+    "org_ending",
+)
 """Findings that would blame the network, or suggest a renewal, after a departure."""
 _UNISSUED: Final[View] = {
     "code": "rights_not_issued",
