@@ -1,5 +1,7 @@
 """Retiring a namespace and collecting trust records in a real home."""
 
+import shutil
+
 import pytest
 
 from hive import connect
@@ -53,6 +55,29 @@ def test_a_retired_namespace_leaves_the_disk_and_its_bundle_revives_nothing(tmp_
         assert not check(store)
 
 
+def test_an_older_backup_revives_a_retired_namespace_only_in_another_home(tmp_path):
+    laptop, rescue, backup = Laptop(tmp_path / "home"), Laptop(tmp_path / "new"), tmp_path / "old"
+    laptop.ask("init", "--org", "acme")
+    laptop.ask("upgrade", "--yes")
+    secret = laptop.ask("remember", "the otter is secret", "-n", OLD)["id"]
+    laptop.ask("remember", "a heron stays", "-n", "acme/notes")
+    laptop.ask("backup", str(backup))
+    shutil.copytree(laptop.home / "keys", tmp_path / "keys")
+    laptop.ask("forget", secret, "--yes")
+    laptop.ask("policy", "retire", OLD, "--yes")  # deletes the forget too
+
+    laptop.ask("restore", str(backup))
+    assert [each["text"] for each in laptop.ask("list")["memories"]] == ["a heron stays"]
+    assert "retired" in laptop.type("remember", "an otter", "-n", OLD).output
+    assert not any(b"otter is" in each.read_bytes() for each in (laptop.home / "store").iterdir())
+
+    rescue.ask("restore", str(backup))
+    shutil.copytree(tmp_path / "keys", rescue.home / "keys")
+    rescue.ask("export", "-n", OLD, "-o", file := str(tmp_path / "old.jsonl"))
+    laptop.ask("import", file, "-n", "acme/rescued")
+    assert "the otter is secret" in laptop.type("list", "-n", "acme/rescued").output
+
+
 @pytest.mark.slow
 def test_a_retired_namespace_leaves_postgres(tmp_path, postgres_server, postgres_url):
     laptop = Laptop(tmp_path / "home")
@@ -92,3 +117,21 @@ def test_compact_deletes_old_records_and_the_history_still_verifies(tmp_path, mo
     laptop.ask("export", "-n", "acme/notes", "-o", bundle)
     assert laptop.ask("verify", bundle)["totals"] == {"valid": 3}
     assert laptop.type("repair", "--dry-run").exit_code == 0
+
+
+def test_history_verifies_after_a_collection_under_a_clock_that_was_years_ahead(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setattr(clocks, "read", (skew := Skew()).read)
+    laptop, bundle = Laptop(tmp_path / "home"), str(tmp_path / "all.bundle")
+    laptop.ask("init", "--org", "acme")
+    skew.ms = 20 * DAY_MS
+    laptop.ask("remember", "an otter", "-n", "acme/notes")
+    skew.ms = 1_200 * DAY_MS
+    with connect(laptop.home) as hive:
+        hive.remember("a heron", namespace="acme/ahead")
+        assert "warnings" not in hive.call("compact")
+    skew.ms = 21 * DAY_MS
+    laptop.ask("remember", "another otter", "-n", "acme/notes")
+    laptop.ask("export", "-n", "acme/notes", "-o", bundle)
+    assert laptop.ask("verify", bundle)["totals"] == {"valid": 2}
