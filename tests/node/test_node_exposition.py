@@ -17,8 +17,8 @@ from hive.protocol.refusals import REASONS
 NAME = r"[a-zA-Z_:][a-zA-Z0-9_:]*"
 LABEL = r'([a-zA-Z_][a-zA-Z0-9_]*)="((?:[^"\\\n]|\\\\|\\"|\\n)*)"'
 SAMPLE = re.compile(rf"({NAME})(?:\{{({LABEL}(?:,{LABEL})*)\}})? (-?[0-9]+(?:\.[0-9]+)?)")
-MACHINES = {field.name for field in fields(PeerConfig)} - {"interest"}
-"""The parts of a peer that have their own settings. `interest` is only a list of names."""
+MACHINES = {field.name for field in fields(PeerConfig)} - {"interest", "strict_interest"}
+"""The parts of a peer that have their own settings. The two about interest are plain values."""
 
 Found = dict[str, dict[tuple[tuple[str, str], ...], float]]
 

@@ -424,6 +424,8 @@ def _store(node: Node) -> Iterator[MetricFamily]:
     yield by("hive_store_bytes", "gauge", "Store file size and limit.", "what", bytes_by)
     ended = node.peer.write_queue.expiry.dropped_count
     yield one("hive_expiry_bodies_total", "counter", "Memory bodies that expired.", ended)
+    collected = node.peer.collector.dropped_count
+    yield one("hive_collection_records_total", "counter", "Trust records collected.", collected)
     yield one("hive_store_rows_total", "counter", "Total rows written.", node.store.last_row())
     spaces: Iterable[str] = node.store.namespaces()
     yield one("hive_store_namespaces", "gauge", "Namespaces held.", len(tuple(spaces)))
