@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from hive.api.admin.erasure import _holders
+from hive.api.erasure.receipts import _holders
 from hive.node.facades.governance import Governance
 from hive.policy.cedar import validate
 from hive.policy.model import PolicyError
