@@ -35,6 +35,7 @@ def test_damage_is_the_same_for_the_same_seed_and_reaches_every_depth() -> None:
 
 NOT_SENT_ALONE = {
     "statement",
+    "org-departed",
     "org-requests",
     "aggregate-query",
     "aggregate-voucher",
