@@ -59,7 +59,11 @@ class Remember(Deed):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ForgetOwn(Deed):
-    """The node's agent forgets one of the memories it was told are written."""
+    """The node's agent forgets one of its own acknowledged memories.
+
+    `Revoke` then cuts off the target together with the forget. Another agent's memory would stay,
+    forgotten only on the nodes that saw the forget, which is a documented exception to P9.
+    """
 
     number: int
     is_common: bool = True
@@ -74,6 +78,7 @@ class ForgetOwn(Deed):
             for id in answer.ids
             if (kept := node.store.delta(id)) is not None
             and kept.delta.header.kind == Kind.MEMORY
+            and kept.delta.header.author == _agent(node)
             and kept.delta.header.namespace == namespace
         ]
         if held:
