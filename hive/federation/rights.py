@@ -76,5 +76,5 @@ def _union(held: tuple[str, ...], added: Sequence[str]) -> tuple[str, ...]:
 
 
 def _more_regions(held: tuple[str, ...], added: Sequence[str]) -> tuple[str, ...]:
-    """No regions means everywhere, and stays so."""
+    """Adds regions. An empty tuple allows every region, so it stays empty."""
     return _union(held, added) if held else ()

@@ -52,7 +52,7 @@ class Read(Part):
 @record("reads-body", 1, bytes_max=BODY_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class ReadsBody(Record):
-    """The reads that were waiting when the log's previous delta became durable."""
+    """A batch of entries. Concurrent reads share one delta."""
 
     salt: Annotated[bytes, Octets(SALT_BYTES, SALT_BYTES)]
     reads: Annotated[tuple[Read, ...], Many(READ_COUNT_MAX)]
@@ -67,7 +67,7 @@ class _OfLog(Protocol):
 
 
 def is_read_log(log: _OfLog) -> bool:
-    """Whether a log's head, or a header, belongs to a read log: only there a node is the author."""
+    """Whether a head or header belongs to a read log, the only log whose author is a node."""
     return log.author == log.writer
 
 

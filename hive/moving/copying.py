@@ -42,11 +42,11 @@ _PASSING: Final = frozenset(
         refusals.REPLICATION_LAG,
     )
 )
-"""Refusals that end once the node has heard from its peers."""
+"""Temporary refusals, which stop once the node has synchronised with its peers."""
 
 
 class Copier:
-    """One run. Both nodes are open in this process, so nothing else writes to either."""
+    """Copies the deltas. Both nodes are open in this process, so nothing else writes to either."""
 
     def __init__(self, old: Node, new: Node, plan: Plan, inventory: Inventory) -> None:
         self._old, self._new, self._plan, self._inventory = old, new, plan, inventory
@@ -58,16 +58,16 @@ class Copier:
         }
         self._calls: dict[str, Call] = {}
         self._new_ids: dict[DeltaId, DeltaId] = {}
-        """By real and by blinded id."""
+        """The id of each copy, by its original's id and by its original's blinded id."""
         self._expired: dict[DeltaId, tuple[DeltaId, ...]] = {}
-        """For an expired version without a copy: its memory's first such version, and itself."""
+        """For each expired, uncopied version: the old ids that the next version's copy inherits."""
         self._batch: dict[DeltaId, tuple[Delta, Draft]] = {}
         self._place: tuple[Call, str] | None = None
 
     async def wait_until_ready(self, *namespaces: str) -> None:
         """Waits until the node knows the federation's current records and these policies.
 
-        Raises `StateError` if it does not in time, because checks on older ones prove nothing.
+        Raises `StateError` on a timeout, because the move must not be checked against old rules.
         """
         agent = (await self._call(self._plan.default_agent)).agent
         deadline = trio.current_time() + READY_WAIT_S
@@ -154,7 +154,7 @@ class Copier:
         return not is_erased and delta.header.kind not in PERMANENT_KINDS
 
     def _copy_of(self, original: Delta) -> Held | None:
-        """Only this node's copies count: any agent could claim to have written one."""
+        """The copy that this node wrote, if any. Other nodes' claims to a copy are not trusted."""
         store = self._new.store
         for held in filter(None, map(store.delta, store.copies_of(original.id))):
             header = held.delta.header
@@ -169,7 +169,10 @@ class Copier:
             self._new_ids.setdefault(origin.id, copy.id)
 
     async def _pass_over(self, erased: Delta) -> None:
-        """Lets the next version follow the one before this one, and take an expired one's id."""
+        """Skips an erased version, so that the next version supersedes the one before it.
+
+        If the version expired, its id will resolve to the next version's copy.
+        """
         held = self._old.store.delta(erased.id)
         previous = _previous(erased.header)
         if previous in self._batch:

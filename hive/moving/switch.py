@@ -41,7 +41,7 @@ class Switch:
         self.folder = path / MOVE_FOLDER
         self.old, self.new = Home(path), Home(self.folder / "new")
         self._ready = Home(self.folder / "ready")
-        """The new home's name once the old state is gone."""
+        """`new` is renamed to this once the old state has been deleted."""
         self._kept = path / KEPT_FOLDER
 
     @property

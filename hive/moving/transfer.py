@@ -118,7 +118,7 @@ def _write_settings(old: Home, new: Home, plan: Plan, network: NodeConfig) -> No
 
 
 def _require_private(new: Node, plan: Plan) -> None:
-    """A node's invite does not say which of its prefixes other organisations hold or read."""
+    """Raises if another organisation can read a destination. The invite does not reveal that."""
     for name in plan.destinations:
         readers = (org for each in new.access.policies.of(name).in_force for org in each.readers)
         if any(org != new.own.org for org in (*new.access.holders.of(name), *readers)):
@@ -149,7 +149,7 @@ def _keep_originals(old: Node, inventory: Inventory, new: Home) -> None:
 
 
 def _parts(old: Node, inventory: Inventory) -> Iterator[list[Delta]]:
-    """Each fits into a bundle once it has its bodies again. Forgets and read logs keep theirs."""
+    """The old deltas, in groups that fit a bundle. Only forgets and read logs keep their bodies."""
     part, size = list[Delta](), 0
     for delta in (held.delta for held in map(old.store.delta, inventory.ids) if held):
         if len(part) == ORIGINALS_COUNT_MAX or size > PART_BYTES_MAX:
@@ -162,7 +162,7 @@ def _parts(old: Node, inventory: Inventory) -> Iterator[list[Delta]]:
 
 
 def _keep_import_marks(old: Node, plan: Plan, agents: Mapping[str, str]) -> None:
-    """A repeated import must neither duplicate a moved memory nor revive a forgotten one."""
+    """Moves the import history, so that importing again neither duplicates nor revives memories."""
     if not (file := marks_file(old.home.path)).exists():
         return
     heads = (head for name in old.store.namespaces() for head in old.store.heads(name))

@@ -85,7 +85,7 @@ class ReadLog(Component):
         self._waiting_count = self._queued_count = 0
         self._has_work = False
         self._is_busy = False
-        """Whether the last write met other reads, so that waiting is likely to pay."""
+        """Whether reads overlapped with the last write, so that waiting will probably add some."""
         self._gather_until: MonotonicUs | None = None
 
     @property
@@ -161,7 +161,7 @@ class ReadLog(Component):
         return is_audited and core.access.may_hold(core.own.peer, namespace)
 
     def _log_of(self, namespace: str) -> str:
-        """The namespace itself if it is stored, or else that of its innermost policy.
+        """The namespace whose log takes an entry: its own if stored, else its innermost policy's.
 
         A reader could otherwise create any number of namespaces by asking for them.
         """

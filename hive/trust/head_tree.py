@@ -1,12 +1,13 @@
 """A Merkle root over sorted log heads, in pages. Seals, anchors and policy cuts sign such a root.
 
-The heads are sorted by chain digest and split into pages of `PAGE_ENTRY_COUNT`. A page's hash is
-the RFC 6962 root of its entries (`seal_root`), so that is also the root of a tree with one page.
+A *chain* is the digest that identifies a log. The heads are sorted by chain and split into pages of
+`PAGE_ENTRY_COUNT`. A page's hash is the RFC 6962 root of its entries (`seal_root`). In a tree with
+one page, that hash is the root.
 Above the pages is a Merkle search tree: each inner node commits to its two children and to its
 *split*, the first chain of its right subtree.
 
-A page carries its path and verifies alone. The splits on the path bound the chains that the page
-answers for, so a chain in that range that the page does not list is absent from the whole tree.
+A page carries its path and verifies alone. The splits on the path bound the page's range of chains.
+A chain in that range that the page does not list is absent from the whole tree.
 The ranges of two pages never overlap, even if the signer did not sort its entries. All nodes
 therefore get the same answer for a chain, whichever pages they hold.
 

@@ -1,6 +1,6 @@
 """Seals of any size: a revocation signs a root over log heads, and the pages travel separately.
 
-A `SealPage` is a trust record without signatures, which its Merkle path proves. So stores, backups,
+A `SealPage` is a trust record that has a Merkle path instead of signatures. So stores, backups,
 the Postgres copy and bundles carry pages like any other record. In a node they stay on disk:
 `SealPages` holds only their ranges and a cache.
 """

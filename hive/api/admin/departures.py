@@ -280,7 +280,7 @@ async def _named(call: Call, departure: Departure, ids: Sequence[str]) -> list[H
 
 
 async def _under(call: Call, departure: Departure, prefix: str) -> list[Held]:
-    """The organisation's live deltas under a prefix; more than `ITEM_COUNT_MAX` are not sought."""
+    """The organisation's live deltas under a prefix. Stops once it has over `ITEM_COUNT_MAX`."""
     node, found = call.node, list[Held]()
     for head in (head for name in call.namespaces(prefix) for head in node.store.heads(name)):
         if not node.records.rests_on(head, departure.org):
@@ -299,7 +299,7 @@ async def _under(call: Call, departure: Departure, prefix: str) -> list[Held]:
 
 
 def _require_may_forget(call: Call, namespace: str) -> None:
-    """Checks now what ingress checks after the approval, when nobody is there to be told."""
+    """Checks the agent's rights now, because a refusal after the approval reaches no caller."""
     node = call.node
     if not call.allows(FORGET_ANY, namespace):
         hint = f"an owner's agent with `forget_any` in {namespace} must ask: pass --agent"

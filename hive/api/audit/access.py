@@ -119,7 +119,7 @@ def _live_nodes(call: Call) -> list[Chain]:
 
 
 def _orgs(call: Call, parts: list[str]) -> list[OrgAccess]:
-    """Each member at the outermost part where it has its roles."""
+    """The member organisations' roles, omitting those inherited from a parent namespace."""
     access, departed, found = call.node.access, departures(call.node.trust), list[OrgAccess]()
     names = {org: name for org, name in org_names(call.node).items() if org not in departed}
     for name in parts:
@@ -170,7 +170,7 @@ async def _agents(call: Call, parts: list[str], nodes: list[Chain]) -> list[Agen
 def _agent(
     call: Call, chain: Chain, parts: list[str], regions: set[str], *, is_local: bool
 ) -> AgentAccess | None:
-    """An idle agent's record expires, and its next call renews it. So it is judged as if valid."""
+    """What an agent may read, or None. An expired one counts, because its next call renews it."""
     if call.node.trust.is_revoked(chain):
         return None
     at_ms, may_recall = min(call.now_ms, chain.not_after_ms), call.node.access.may_recall

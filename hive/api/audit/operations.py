@@ -228,7 +228,7 @@ def _not_audited(where: str) -> str:
 
 
 def _warn_if_partial(call: Call, prefix: str) -> None:
-    """Otherwise an empty list on the wrong node would read as "nobody read it"."""
+    """Warns if this node lacks or hides entries, so that an empty list does not mislead."""
     node, stored = call.node, call.node.store.namespaces
     for audited in filter(lambda each: overlaps(each, prefix), node.access.policies.audited):
         name = prefix if covers_namespace(audited, prefix) else audited

@@ -40,7 +40,7 @@ _NOT_WRITABLE: Final = (refusals.STORE_FULL, refusals.STORE_FAILED, refusals.OVE
 async def record_answer(
     call: Call, operation: Operation, arguments: Mapping[str, Any], result: Mapping[str, Any]
 ) -> None:
-    """Raises `ResourceError` unless the read logs have all that the result needs."""
+    """Records the audited reads and denials of a call. Raises `ResourceError` if it cannot."""
     node, is_read = call.node, operation.is_read
     found = {name: dict.fromkeys(ids) for name, ids in call.disclosed.items()}
     for namespace, id in _quoted(call, operation, result):
@@ -79,7 +79,7 @@ async def record_failure(
     arguments: Mapping[str, Any],
     error: HiveError,
 ) -> None:
-    """Records the denials behind an error. `call` is None if the caller was turned away before it.
+    """Records the denials behind an error. `call` is None if the caller was refused first.
 
     The call is refused anyway. If the denial cannot be recorded, the caller still gets the original
     error, because another one would tell it that an id exists.
@@ -102,7 +102,7 @@ async def record_failure(
 
 
 async def record_copy(call: Call, operation: str, namespaces: Sequence[str]) -> None:
-    """For an operation that writes whole namespaces to a file, and so cannot wait for its end."""
+    """Records a read of whole namespaces. Call it before writing them to a file, as in a backup."""
     of = call.node.access.policies.of
     if audited := [name for name in namespaces if of(name).audits_reads]:
         base = _entry(call.node, call.caller, call.caller.agent, operation)
@@ -111,8 +111,10 @@ async def record_copy(call: Call, operation: str, namespaces: Sequence[str]) -> 
 
 
 def _quoted(call: Call, operation: Operation, result: object) -> Iterator[tuple[str, bytes]]:
-    """The namespace and id of each delta in a result. Of other operations than reads, such as
-    a forget, only those that come with their content."""
+    """The namespace and id of each delta that a result discloses.
+
+    For an operation that is not a read, such as a forget, an id counts only with its content.
+    """
     node, is_read = call.node, operation.is_read
     waiting: list[Any] = [result]
     while waiting:

@@ -1,7 +1,7 @@
 """The cases of this node: the ids that each `subject_erase` selected, kept for its certificate.
 
-A case does not store its term. It stores a hash of the term with each matching salted body, which
-identifies a repeated request while one of those bodies exists, and nothing afterwards.
+A case does not store its term, only a hash of the term with each matching salted body. These hashes
+match a repeated request to its case, and reveal nothing once the bodies are erased.
 """
 
 from __future__ import annotations

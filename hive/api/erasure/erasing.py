@@ -26,7 +26,7 @@ _PENDING_ACTION: Final = re.compile(r"pending action ([0-9a-f]+)")
 
 
 class Erasure:
-    """One run. A failure in one namespace is recorded, and does not stop the others.
+    """Erases one selection. A failure in one namespace is recorded, and does not stop the others.
 
     `outcomes` has what happened to each entry, or in a dry run what would.
     """

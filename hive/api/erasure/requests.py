@@ -8,7 +8,7 @@ holders of the data and obey its residency. An organisation that may not write t
 - It carries the term encrypted under the salted bodies of the entries that contain it. Only a
   holder of one can decrypt the term, and erasing them destroys the keys on every node.
 
-The state `erased` is read from the store and is never a claim of the other side.
+Each side derives the state `erased` from its own store, so it need not trust the other's reply.
 """
 
 from __future__ import annotations
@@ -135,7 +135,7 @@ def is_message(delta: Delta) -> bool:
 
 
 def _parse(delta: Delta) -> RequestPart | Reply | None:
-    """Any agent may write in the namespace, so anything else there is an ordinary memory."""
+    """The request or reply in a delta; None for anything else that an agent wrote there."""
     content = views.content_in(delta) if delta.header.kind == Kind.MEMORY else None
     if content is None or content.kind not in (REQUEST_KIND, REPLY_KIND):
         return None

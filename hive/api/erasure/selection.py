@@ -44,7 +44,7 @@ TERM_LENGTH_MIN: Final = 4
 BROAD_COUNT_MIN: Final = 10
 """Fewer matches than this are never "most of a namespace": a person can review them."""
 _NARROW_SHARE: Final = 8
-"""Below one part in this many of the store, reading a prefix's logs is faster than a scan."""
+"""A prefix with less than 1/N of the store is read by its logs, which is faster than a scan."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,7 @@ from hive.wire.ids import RecordId
 def with_co_owners(
     trust: TrustState, invite: Invite, path: tuple[bytes, ...], now_ms: int
 ) -> tuple[bytes, ...]:
-    """An answer's records, with one co-owner of each prefix before the joiner's own record.
+    """Adds one co-owner of each prefix to `path`, the records that an enrolment answer carries.
 
     Returns `path` itself if they would not fit, or the joiner would refuse one of them.
     """

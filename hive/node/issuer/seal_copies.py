@@ -1,7 +1,7 @@
 """Makes sure that another node has the pages of a seal that was admitted here first.
 
-Neighbours normally fetch them. They cannot if the revocation ends this node too, as that of its
-issuer or organisation does, so the pages are then uploaded over anonymous streams.
+Neighbours normally fetch them. Revoking this node's issuer or organisation also revokes this node,
+so neighbours disconnect. It then uploads the pages over anonymous streams.
 """
 
 from __future__ import annotations

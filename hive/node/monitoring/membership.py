@@ -31,7 +31,7 @@ _UNISSUED: Final[View] = {
 
 
 def departure_view(departure: Departure | None) -> View | None:
-    """How and when an organisation went."""
+    """Whether an organisation left or was expelled, and when."""
     if departure is None:
         return None
     return {

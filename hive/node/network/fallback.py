@@ -226,7 +226,7 @@ class FallbackDatagrams(Datagrams):
     # Periodic checks.
 
     def _check_silent(self) -> list[wire.Event]:
-        """Probes the contacts that stopped answering, and calls those that ignored the probe.
+        """Probes the contacts that stopped answering, and redials those that ignored the probe.
 
         An open tunnel is not probed, because it has its own keepalives.
         """

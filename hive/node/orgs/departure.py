@@ -1,8 +1,8 @@
 """Finds out that this node's organisation has left or was expelled, and acts on it.
 
-Members stop talking to a revoked node, so one that missed the gossip sees only silence. While a
-node reaches no other organisation, it therefore asks their nodes over anonymous streams, and they
-answer with the revocation. Nothing is believed or erased until the trust state has verified that.
+Members disconnect from a revoked node, so one that missed the gossip is never told. While a node
+reaches no other organisation, it therefore asks their nodes over anonymous streams. They answer
+with the revocation, if there is one. The node erases nothing until it has verified the revocation.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ POLL_S: Final = 0.01
 
 
 class DepartureWatch:
-    """`erase_files` schedules the pass that removes erased bytes from the files."""
+    """Detects the departure and erases others' data. `erase_files` schedules an erasure pass."""
 
     def __init__(
         self,
@@ -146,7 +146,7 @@ class DepartureWatch:
             await trio.to_thread.run_sync(self._store.apply, [PutMeta(ADDRESSES_META, value)])
 
     def addresses(self) -> list[str]:
-        """TLS addresses of other organisations' nodes, then guesses at further ones."""
+        """TLS addresses of other organisations' nodes, then those of seeds and cached peers."""
         guesses = map(format_address, (*self._peers.seeds, *self._peers.remembered()))
         return list(dict.fromkeys((*self._live_addresses(), *self._remembered(), *guesses)))
 

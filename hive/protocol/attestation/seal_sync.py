@@ -40,7 +40,7 @@ class SealHeld(Record):
 
 
 class SealSync(Component):
-    """The `PageStore` of seals. `decided` is told the logs whose page has arrived."""
+    """The `PageStore` of seals. It calls `decided` with the logs of each page that arrives."""
 
     version = NEW_FORMATS
     frames = (SealHeld,)
@@ -147,6 +147,6 @@ class SealSync(Component):
     def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
         if token == self._slice:
             self._slice = None
-        if self._scans.is_scanning:  # the failed write may have held the note
+        if self._scans.is_scanning:  # the failed write may have held the list of unfinished scans
             self._write_queue.retry_later([self._scans.note()])
         return []

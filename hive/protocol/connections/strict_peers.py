@@ -1,8 +1,8 @@
 """Tells neighbours that this node's interest is strict.
 
 A super-peer normally subscribes on behalf of its neighbours in the cell, and so connects them to
-other cells. One with a strict interest does not. Elections cannot pass it over, because nodes of
-all versions must elect the same peers. Its neighbours link to other cells themselves instead; see
+other cells. One with a strict interest does not. It must stay eligible, because nodes of all
+versions must elect the same super-peers. Its neighbours link to other cells themselves instead; see
 `holder_links`.
 """
 

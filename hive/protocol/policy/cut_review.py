@@ -1,11 +1,12 @@
 """Makes the stored deltas agree with the policy cuts, whatever the order of arrival (P9).
 
-A *held* delta is void in its log, and its body is kept with the cut-off deltas. Ingress holds what
-it cannot yet prove to be within a cut. Two reviews do the rest, a page per tick:
+A delta is *held* (back) if a later policy refuses it and it is not proved to be within that
+policy's cut; see `hive.policy.cuts`. It is void in its log, and its body is kept with the cut-off
+deltas. Ingress holds arriving deltas. Two reviews correct the stored ones, a page per tick:
 
-- When a cut closes, the node holds the deltas beyond it that it had accepted or written while it
-  was out of touch. Holding a forget revives its targets, whose bodies are then fetched from peers.
-- When a proof becomes complete, the held deltas that it covers go through ingress again.
+- When a cut closes, the node holds the deltas beyond it that it had accepted or written during a
+  partition. Holding a forget revives its targets, whose bodies are then fetched from peers.
+- When the node can prove that held deltas are within the cut, they go through ingress again.
 """
 
 from __future__ import annotations

@@ -37,7 +37,7 @@ class _Range(Part):
 @dataclass(frozen=True, slots=True)
 class _State(Record):
     checkpoint: Number = 0
-    """The newest checkpoint at the last look."""
+    """The newest checkpoint when `advance` last ran."""
     was_voter: Annotated[bool, Flag()] = False
     stale: Annotated[tuple[_Range, ...], Many(RANGE_COUNT_MAX)] = ()
     """Entries that the ledger no longer holds, and that may still be in the store."""
@@ -128,7 +128,7 @@ class Pruner:
                 self._storage.send(peer, fetch)
 
     def received(self, sender: PeerId, update: Update) -> None:
-        """Ends a former voter's duty if a current voter sends the oldest prunable entry."""
+        """Lets a former voter prune, once a current voter has sent it the oldest prunable entry."""
         ledger = self._ledger
         if not ledger.is_upgraded or not self._state.was_voter or self._is_voter:
             return

@@ -1,10 +1,12 @@
 """Anchor roots: one command per node and interval, however many logs it anchors.
 
-A node's anchors are the union of its live *branches*. A branch is a Merkle tree over some heads
-under one owned prefix. The log holds only its root; the holders of that prefix fetch the heads.
-A report adds branches, and drops older ones whose heads it repeats or supersedes, as in a
-log-structured merge tree. So the live branches are always enough to know what is anchored, and a
-node that starts from a checkpoint needs no earlier entry.
+A node anchors a log by reporting its head to the governance log. It groups the heads under one
+owned prefix into a Merkle tree, called a *branch*. The governance log holds only the branch's root,
+and the holders of that prefix fetch the heads from each other.
+
+A *report* adds new branches, and drops older ones whose heads it repeats or supersedes, as in a
+log-structured merge tree. A branch is *live* until it is dropped. The live branches cover all that
+is anchored, so a node that starts from a checkpoint needs no earlier entry.
 
 table       the replicated state: which branches are live, and the frontier
 application validates and applies the commands, and feeds the index

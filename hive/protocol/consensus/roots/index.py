@@ -1,11 +1,13 @@
 """An on-disk index from each author log to the times for which its heads were anchored.
 
-A *span* says that one head counts for the as-of times in (`from_ms`, `until_ms`], the life of its
-branch. Spans can be added in any order, so a missing branch delays only the answers it affects.
+A *span* says that one head counts for the as-of times in (`from_ms`, `until_ms`], during which its
+branch was live. Spans can be added in any order, so a missing branch delays only the answers that
+it affects.
 
-When a branch is dropped, its span is merged into its successor if the deltas between the two heads
-were anchored in time. No answer changes: those deltas are stamped after every time that the merge
-adds. A log therefore has one span, plus one for each occasion on which it was late.
+When a branch is dropped, its span is merged into that of the log's next head, if the deltas between
+the two heads were anchored in time. The newer head then counts for earlier times too. That changes
+no answer, because those deltas have later timestamps and as-of queries filter them out. A log
+therefore has one span, plus one for each time that it was anchored late.
 """
 
 from __future__ import annotations
@@ -42,7 +44,7 @@ UNHELD_SPAN_COUNT_MAX: Final = 8
 MERGE_ATTEMPTS: Final = 4
 GAP_COUNT_MAX: Final = 256
 FETCH_ATTEMPTS_MAX: Final = 16
-"""Requests for a dropped branch, about 100 s, after which its life becomes a gap."""
+"""Requests for a dropped branch (about 100 s). After that, the time it was live becomes a `Gap`."""
 
 
 @part
@@ -151,7 +153,7 @@ class RootIndex(LogCatalogue):
         self._storage.put(self.NAME, self.cursor)
 
     def clear(self, rollbacks: int) -> None:
-        """Empties the index, because a reset abandoned the entries behind it."""
+        """Empties the index, because a reset discarded the entries that it was built from."""
         self.cursor, self.groups = Cursor(rollbacks), {}
         self.jobs, self.gaps, self.own_log_count = {}, (), 0
         self._branches.wanted.clear()

@@ -1,6 +1,6 @@
 """Builds this node's next report, and keeps its anchors until the log has applied it.
 
-A new branch absorbs the newest ones while they are not much larger, so a node has a logarithmic
+A new branch is merged with the newest ones that are not much larger, so a node has a logarithmic
 number of small branches. If over half of the heads in its branches are superseded, each report also
 rewrites one old branch. The work of one report is bounded.
 """
@@ -47,7 +47,7 @@ class Reports:
         self._core, self._storage, self._branches, self._index = core, storage, branches, index
 
     def pending(self, table: RootTable) -> Report | None:
-        """The last report, if it may still be applied. It is repeated, so its heads are kept."""
+        """The last report, if the log may still apply it. The caller proposes it again."""
         pending = self._storage.get(PENDING, _Pending)
         if pending and pending.report.after == table.newest(self._core.own.inception):
             return pending.report
