@@ -66,6 +66,10 @@ from hive.wire.schema import Record
 STATEMENTS_KEPT: Final = 16
 """Freshness statements cached by envelope digest, because several neighbours forward each."""
 SENT_COUNT_MAX: Final = 4_096
+REPEATED_COUNT_MAX: Final = 3
+"""A request for at most this many revocations is cheap, so it is repeated for every list."""
+REQUEST_COUNT_MAX: Final = 8
+"""Peers whose last larger request is remembered."""
 _FORWARDED = (RootRecord, OrgRecord, IssuerRecord, RevocationRecord)
 _UNSTORABLE = (Reason.FULL, Reason.QUOTA_EXCEEDED, Reason.NOT_YET_VALID)
 _OF_ANOTHER_ROOT = (Reason.SIGNER_SUPERSEDED, Reason.FRESHNESS_NOT_NAMED)
@@ -107,6 +111,14 @@ class Taken:
     """Records refused for lack of room or as not yet valid, and node records of unknown signers."""
     is_faulty: bool = False
     """Whether any record was so invalid that an honest peer would not have sent it."""
+    signers: dict[RecordId, None] = field(default_factory=dict)
+    """The unknown signers of revocations. One request fetches them, as their chains overlap."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Request:
+    id_set: frozenset[RecordId]
+    repeat_at_us: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,6 +165,7 @@ class RecordSync(Component):
         self._statements: BoundedMap[Digest, Signed[FreshnessRecord]] = BoundedMap(STATEMENTS_KEPT)
         self._sent: BoundedMap[tuple[PeerId, RecordId], None] = BoundedMap(SENT_COUNT_MAX)
         """(Peer, record) pairs: the peer was sent this signer of agent records, with its chain."""
+        self._requests: BoundedMap[PeerId, _Request] = BoundedMap(REQUEST_COUNT_MAX)
         self.agents: dict[Inception, RecordId] = {}
         self.sessions: dict[Inception, RecordId] = {}
 
@@ -273,6 +286,9 @@ class RecordSync(Component):
         for signed in fresh:
             taken.writes += self.leaves.admitted(signed, is_from_peer=sender is not None)
             taken.writes += self.truncation.after(signed)
+        if taken.signers and sender is not None:
+            wanted = WantRecords(tuple(taken.signers)[:ID_COUNT_MAX])
+            taken.effects.append(SendFrame(sender, wanted.to_body()))
         taken.effects += self._announce(fresh, sender)
         if taken.absent:
             self._mark_unstorable(taken.absent)
@@ -317,7 +333,9 @@ class RecordSync(Component):
                 if isinstance(signed.record, NodeRecord):
                     taken.absent[signed.id] = None
                 self._keep_orphan(signed.id, _Orphan(envelope, missing, sender))
-                if sender is not None:
+                if isinstance(signed.record, RevocationRecord):
+                    taken.signers |= dict.fromkeys(missing)
+                elif sender is not None:
                     taken.effects.append(SendFrame(sender, WantRecords(missing).to_body()))
             case TrustRefusal(reason, detail, step):
                 taken.outcomes.append(f"{reason.value} at {step}: {detail}")
@@ -439,6 +457,7 @@ class RecordSync(Component):
         ]
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
+        self._requests.pop(peer)  # the reply may have been lost with the old stream
         contact = self.core.contacts.get(peer)
         return [] if contact is None else self.greet(peer, contact.chain, now)
 
@@ -477,13 +496,17 @@ class RecordSync(Component):
         """The records to send for `record`: its whole trust chain, unless the peer has the rest.
 
         Many agents share one issuer, whose chain is sent only once. A peer that lost it asks again.
+        A superseded root is left out, because a peer needed it to verify the current one.
         """
-        chain = self.core.trust.chain_of(record)
-        if chain is not None and chain.kind == AgentRecord.LABEL:
+        chain, root = self.core.trust.chain_of(record), self.core.trust.root
+        if chain is None:
+            return (record,)
+        if chain.kind == AgentRecord.LABEL:
             if (peer, chain.record_ids[-2]) in self._sent:
                 return (record,)
             self._sent.put((peer, chain.record_ids[-2]), None)
-        return chain.record_ids if chain else (record,)
+        is_superseded = root is not None and chain.record_ids[0] != root.id
+        return chain.record_ids[1:] if is_superseded else chain.record_ids
 
     def revocations_wanted(self, request: WantRevocations, sender: PeerId) -> Effects:
         """Sends the sorted ids of all admitted revocations, unless the sender's root matches."""
@@ -497,10 +520,25 @@ class RecordSync(Component):
 
     def revocations_listed(self, listed: RevocationList, sender: PeerId) -> Effects:
         """Requests the listed revocations that this node lacks."""
-        unknown = self.core.freshness.cover(tuple(RecordId(i) for i in listed.ids))
-        if not unknown:
+        unknown = self.core.freshness.cover(tuple(RecordId(i) for i in listed.ids))[:ID_COUNT_MAX]
+        if not unknown or not self._may_request(unknown, sender):
             return []
-        return [SendFrame(sender, WantRecords(unknown[:ID_COUNT_MAX]).to_body())]
+        return [SendFrame(sender, WantRecords(unknown).to_body())]
+
+    def _may_request(self, ids: tuple[RecordId, ...], peer: PeerId) -> bool:
+        """False if the peer was just asked for all of these revocations. Else notes the request.
+
+        A newcomer gets the list once for each issuer's statement, before the first reply is
+        admitted. Other peers are still asked, so that none can delay a revocation.
+        """
+        now, last = self.core.now, self._requests.get(peer)
+        if now is None or len(ids) <= REPEATED_COUNT_MAX:
+            return True
+        if last and now.monotonic_us < last.repeat_at_us and last.id_set.issuperset(ids):
+            return False
+        repeat_at_us = now.monotonic_us + self.core.freshness.config.interval_us // 2
+        self._requests.put(peer, _Request(frozenset(ids), repeat_at_us))
+        return True
 
 
 def _notify_revoked(told: Sequence[SendFrame], revoked: Sequence[PeerId]) -> Effects:
