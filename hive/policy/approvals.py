@@ -14,11 +14,12 @@ from hive.errors import NotFound, NotPermitted, StateError
 from hive.policy.actions import Action, Party, Proposal, Quorum, Vote
 from hive.policy.model import ACTION_NAMES, Policy, PolicyError
 from hive.policy.regions import NOWHERE
+from hive.policy.retirements import RetirementGroup, pack, unpack, without_votes
 from hive.policy.table import PolicyTable, Version, overlaps
 from hive.trust.records import chain_digest
 from hive.wire.codec import Array, Fields, Integer, Octets, encode
-from hive.wire.ids import DIGEST_BYTES, ZERO_DIGEST, Inception, RecordId
-from hive.wire.schema import Many, Record, record
+from hive.wire.ids import DIGEST_BYTES, Inception
+from hive.wire.schema import Many, Record, label_of_untrusted, record
 from hive.wire.version import NEW_FORMATS
 
 STATE_BYTES_MAX: Final = 1024 * 1024
@@ -44,6 +45,15 @@ class _Snapshot(Record):
     approved_counts: Annotated[
         tuple[tuple[Inception, int], ...], Array(Fields((_ID, Integer())), 2**20)
     ] = ()
+
+
+@record("policy-packed-state", 1, bytes_max=_Snapshot.BODY_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class _PackedSnapshot(Record):
+    """Takes the place of `_Snapshot` once there are old retirements, which need the upgrade."""
+
+    rest: _Snapshot
+    retirements: Annotated[tuple[RetirementGroup, ...], Many(2**20)] = ()
 
 
 def policy_of(proposal: Proposal) -> Policy:
@@ -208,8 +218,7 @@ class Approvals:
             policy = versions[action.epoch].policy
             is_old = at_ms - action.changed_at_ms > RETIREMENT_VOTES_KEPT_MS
             if policy.retired and is_old and action.votes and not policy.named_orgs:
-                proposal = replace(action.proposal, record=RecordId(ZERO_DIGEST), orgs=())
-                self.actions[action.id] = replace(action, proposal=proposal, quorums=(), votes=())
+                self.actions[action.id] = without_votes(action)
 
     # Deciding.
 
@@ -299,16 +308,21 @@ class Approvals:
         """The whole state; empty for the initial one."""
         if not self.actions:
             return b""
-        counts = tuple(self._approved_counts.items())
-        return _Snapshot(tuple(self.actions.values()), tuple(self.table.approved), counts).to_body()
+        actions, retirements = pack(self.actions.values())
+        rest = _Snapshot(actions, tuple(self.table.approved), tuple(self._approved_counts.items()))
+        return (_PackedSnapshot(rest, retirements) if retirements else rest).to_body()
 
     def restore(self, state: bytes) -> None:
         """Replaces the whole state."""
-        snapshot = _Snapshot.from_body_untrusted(state) if state else _Snapshot()
-        self.actions = {each.id: each for each in snapshot.actions}
+        if label_of_untrusted(state) == _PackedSnapshot.LABEL:
+            packed = _PackedSnapshot.from_body_untrusted(state)
+        else:
+            packed = _PackedSnapshot(_Snapshot.from_body_untrusted(state) if state else _Snapshot())
+        snapshot = packed.rest
+        self.actions = {each.id: each for each in unpack(snapshot.actions, packed.retirements)}
         self._approved_counts = dict(snapshot.approved_counts)
         self.table.approved = dict.fromkeys(snapshot.approved)
-        self.table.replace(_version(each) for each in snapshot.actions if each.epoch)
+        self.table.replace(_version(each) for each in self.actions.values() if each.epoch)
 
 
 def _version(action: Action) -> Version:

@@ -135,7 +135,7 @@ class Finality:
             return False
         if not covers_namespace(log.scope, prefix) and not covers_namespace(prefix, log.scope):
             return False
-        known = (log.scope, prefix, *core.access.rules.holder_prefixes())
+        known = (log.scope, prefix, *core.access.rules.holder_prefixes(), *core.policies.retired)
         ancestors = [each for each in known if tag_of(core.federation, each) in log.path]
         return core.access.may_hold(
             core.own.peer, max(ancestors, key=len, default=""), log.residency

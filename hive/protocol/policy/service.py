@@ -123,6 +123,8 @@ class PolicyService(Component):
         core = self.core
         yield from (peer_of(t.holder) for t in self.handover.transfers.values() if t.holder)
         for prefix in core.policies.prefixes:
+            if prefix in core.policies.retired:  # resolving it would cache its policy for nothing
+                continue
             if core.policies.of(prefix).regions and core.access.may_hold(core.own.peer, prefix):
                 yield from map(peer_of, self.handover.holders(prefix, now)[:3])
 

@@ -112,8 +112,13 @@ class RuleTable:
         return self.settings.extra_holders(namespace) + self._policies.of(namespace).holders
 
     def holder_prefixes(self) -> tuple[str, ...]:
-        """Every prefix at which `extra_holders` can change."""
-        return self.settings.holder_prefixes() + self._policies.prefixes
+        """Every prefix at which `extra_holders` can change, except the policies that retired one.
+
+        Nobody holds a retired prefix, and dated namespaces add them for ever.
+        """
+        retired = self._policies.retired
+        governed = tuple(each for each in self._policies.prefixes if each not in retired)
+        return self.settings.holder_prefixes() + governed
 
     def add_header(self, header: Header) -> bool:
         """Narrows a namespace to the regions of a stored header. True if that changed them."""
