@@ -8,7 +8,7 @@ that is small enough for a full mesh is treated as one cell.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import asdict, replace
 from typing import assert_never
 
@@ -64,7 +64,7 @@ from hive.wire.clock import SECOND_US, Hlc, MonotonicUs, Now, hlc_wall_us
 from hive.wire.ids import DeltaId, Inception, PeerId, RecordId
 from hive.wire.randomness import Stream
 from hive.wire.schema import Record, label_of_untrusted
-from hive.wire.version import EXTENSIONS
+from hive.wire.version import EXTENSIONS, NEW_FORMATS
 
 LOOK_US = SECOND_US
 """The least time between two updates of the candidate neighbours."""
@@ -148,6 +148,7 @@ class Replication(Component):
             org_of=core.budgets.org_of,
             owner_of=self._owner_of,
             notices=notices,
+            view_key=self._view_key,
         )
         self._publish_interest()
 
@@ -273,6 +274,12 @@ class Replication(Component):
         """A namespace is reconciled with a peer that may hold it, if both want it."""
         may = self.core.access.may_hold(peer, namespace)
         return may and self.disseminator.shares(peer, namespace)
+
+    def _view_key(self, peer: PeerId) -> Hashable:
+        """The inputs of `_is_compared`, or None for a peer that does not know `SkipRoots`."""
+        if not self.core.contacts.speaks(peer, NEW_FORMATS):
+            return None
+        return self.core.access.holding_key(peer), self.disseminator.sharing_key(peer)
 
     def _speaks_for(self, peer: PeerId) -> bool:
         """Whether this node subscribes on behalf of a peer.

@@ -148,6 +148,11 @@ class Disseminator:
         link = self.tree.links.get(peer)
         return link is None or link.prefixes is None or link.wants(namespace)
 
+    def sharing_key(self, peer: PeerId) -> tuple[tuple[str, ...], tuple[str, ...] | None]:
+        """The inputs of `shares` for this peer."""
+        link = self.tree.links.get(peer)
+        return self._wanted, None if link is None else link.prefixes
+
     @property
     def has_narrower_neighbour(self) -> bool:
         """Whether this node wants every namespace and some neighbour does not."""

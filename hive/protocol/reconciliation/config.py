@@ -32,7 +32,8 @@ class ReconciliationConfig:
     """Random addition to each interval, so that peers do not synchronise."""
     rest_per_namespace_us: int = 4 * MILLISECOND_US
     """The pause per namespace after comparing more than `FEW_NAMESPACES` with a peer. Comparing one
-    takes 50 to 150 µs, so this limits the load to a few per cent of a core."""
+    takes 50 to 150 µs, so this limits the load to a few per cent of a core. The pause is a 32nd of
+    this when their list was cached."""
     round_peers: int = 3
     """Random connected peers probed per round. Higher values repair faster. 1–8."""
     greeting_us: int = 500 * MILLISECOND_US

@@ -19,6 +19,7 @@ from hive.protocol.reconciliation.elements import ChargeWork
 from hive.protocol.reconciliation.fetcher import Fetcher
 from hive.protocol.reconciliation.heads import HeadsStep
 from hive.protocol.reconciliation.messages import (
+    ROOT_COUNT_MAX,
     Buckets,
     CodedSymbols,
     Done,
@@ -31,13 +32,14 @@ from hive.protocol.reconciliation.messages import (
     Roots,
     Same,
     SessionMessage,
+    SkipRoots,
     Slots,
     WantIds,
     WantRoots,
     WantSymbols,
 )
 from hive.protocol.reconciliation.offers import Offers
-from hive.protocol.reconciliation.replica import FEW_NAMESPACES, Replica
+from hive.protocol.reconciliation.replica import FEW_NAMESPACES, RANGE_NAMESPACES, Replica
 from hive.protocol.reconciliation.session import Comparison, Session, session_key
 from hive.protocol.reconciliation.slices import Work
 from hive.protocol.reconciliation.turns import Turn
@@ -87,9 +89,9 @@ class Dialogue:
             replies.append(Done(session.id))
         return replies
 
-    def roots(self, session: Session, after: str) -> Roots:
+    def roots(self, session: Session, after: str, count: int = ROOT_COUNT_MAX) -> Roots:
         """The responder's page of namespaces that sort after `after`."""
-        page, is_last = self._replica.page_of_roots(session.peer, session.key, after)
+        page, is_last = self._replica.page_of_roots(session.peer, session.key, after, count)
         return Roots(session.id, session.salt, after, is_last, page)
 
     def _answer_as_responder(
@@ -103,6 +105,8 @@ class Dialogue:
             case WantRoots():
                 yield from self._replica.refresh_page(session.peer, message.after)
                 return [self.roots(session, message.after)]
+            case SkipRoots():
+                return [(yield from self._skip_roots(session, message, charge_work))]
             case Roots() | Same() | Done():
                 return []
             case _:
@@ -117,6 +121,18 @@ class Dialogue:
                 return [answer if answer is not None else Done(session.id)]
             case _:
                 return (yield from self._on_ids_message(session, message, charge_work, now_us))
+
+    def _skip_roots(
+        self, session: Session, message: SkipRoots, charge_work: ChargeWork
+    ) -> Work[Roots | Done]:
+        """A short page, from the first range that differs."""
+        replica, slice = self._replica, self._replica.digests.slice
+        spent_count = slice.spent_count
+        after = replica.skip_equal(session.peer, session.key, message.after, message.ranges)
+        if not charge_work(slice.spent_count - spent_count):
+            return Done(session.id)
+        yield from replica.refresh_page(session.peer, after, RANGE_NAMESPACES)
+        return self.roots(session, after, RANGE_NAMESPACES)
 
     def _answer_heads(
         self,
@@ -174,7 +190,7 @@ class Dialogue:
         match message:
             case Roots():
                 return (yield from self._compare_roots(session, message, now_us))
-            case Same() | WantRoots() | Slots() | Done():
+            case Same() | WantRoots() | SkipRoots() | Slots() | Done():
                 return []
             case _:
                 state = session.namespaces.get(message.namespace)
@@ -242,8 +258,13 @@ class Dialogue:
         elif (after := turn.next_page(message.after, until)) is not None:
             self._turns[session.peer] = turn
             session.awaiting += 1
-            replies.append(WantRoots(session.id, after))
+            replies.append(self._want_roots(session, turn, after))
         return replies
+
+    def _want_roots(self, session: Session, turn: Turn, after: str) -> WantRoots | SkipRoots:
+        ranges = self._replica.name_ranges(session.peer, session.key, after)
+        within = tuple(each for each in ranges if turn.may_skip_to(after, each.last))
+        return SkipRoots(session.id, after, within) if within else WantRoots(session.id, after)
 
     def _names(
         self, session: Session, after: str, until: str | None, theirs: dict[str, Root]

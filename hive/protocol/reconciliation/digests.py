@@ -299,9 +299,13 @@ class Digests:
                 self._heads[namespace] = found
         return found
 
+    def is_current(self, namespace: str) -> bool:
+        """Whether the namespace has deltas, and has not changed since its last refresh began."""
+        return namespace in self._roots
+
     def refresh_root(self, namespace: str) -> Work[None]:
         """Brings `root` up to date. Reads nothing if the namespace is unchanged."""
-        if namespace not in self._roots:
+        if not self.is_current(namespace):
             yield from self.refresh(namespace)
 
     def refresh(self, namespace: str) -> Work[TimeTree]:

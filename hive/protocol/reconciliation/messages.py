@@ -25,6 +25,7 @@ SLOT_COUNT: Final = 256
 SLOT_BYTES: Final = 4
 PREVIOUS_BYTES: Final = 16
 ROOT_COUNT_MAX: Final = 256
+NAME_RANGE_COUNT_MAX: Final = 128
 HEAD_COUNT_MAX: Final = 4_096
 BUCKET_COUNT_MAX: Final = 4_096
 BUCKET_DIGEST_BYTES: Final = 4
@@ -92,6 +93,25 @@ class WantRoots(Record):
 
     session: _Session
     after: _Name
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class NameRange(Part):
+    """The session digest of the namespaces after the previous range, up to and including `last`."""
+
+    last: _Name
+    digest: _Short
+
+
+@record("rc-skip-roots", 1, bytes_max=64 * 1_024)
+@dataclass(frozen=True, slots=True)
+class SkipRoots(Record):
+    """Like `WantRoots`, but the page starts after the leading ranges that match. Protocol 7."""
+
+    session: _Session
+    after: _Name
+    ranges: Annotated[tuple[NameRange, ...], Many(NAME_RANGE_COUNT_MAX)]
 
 
 @record("rc-slots", 1, bytes_max=2_048)
@@ -289,6 +309,7 @@ SessionMessage = (
     Same
     | Roots
     | WantRoots
+    | SkipRoots
     | Slots
     | Heads
     | Buckets
@@ -309,6 +330,7 @@ _BY_LABEL: Final[dict[str, type[Message]]] = {
         Same,
         Roots,
         WantRoots,
+        SkipRoots,
         Slots,
         Heads,
         Buckets,

@@ -3,7 +3,8 @@
 A session starts with a few peers each round, with each new peer, and after each fetch. `Probe`
 carries one SHA-256 digest over all namespaces that both sides may hold. Equal digests end the
 session, for under 100 bytes in total. Otherwise the responder lists its namespaces with two digests
-each, and the initiator compares those that differ in up to three steps:
+each. Where there are many, it skips the ranges of names whose digests match (`views`). The
+initiator compares the namespaces that differ in up to three steps:
 
 - `heads`: the last position and id of every log. Logs have no gaps, so heads determine which ids
   are held, and they reveal forks.
@@ -64,7 +65,7 @@ from hive.protocol.reconciliation.messages import (
     parse_untrusted,
 )
 from hive.protocol.reconciliation.offers import Offers
-from hive.protocol.reconciliation.replica import FEW_NAMESPACES, Admissible, Replica
+from hive.protocol.reconciliation.replica import FEW_NAMESPACES, Admissible, Replica, ViewKey
 from hive.protocol.reconciliation.server import Answer, Server
 from hive.protocol.reconciliation.session import Session, session_key
 from hive.protocol.reconciliation.settled import Settled
@@ -79,6 +80,8 @@ Charge = Callable[[PeerId, int, MonotonicUs], bool]
 
 _NO_ROOT = Digest(b"")
 PROBE_BURST = 8
+CACHED_PER_READ = 32
+"""Comparing this many namespaces of a cached view costs about as much as reading one."""
 INBOX_MAX = 24
 """Messages queued per session while a reply is being computed. Enough for the pages of one list."""
 
@@ -99,6 +102,7 @@ class Reconciler:
         org_of: Callable[[PeerId], bytes] = bytes,
         owner_of: Callable[[Header], bytes] = lambda header: header.author,
         notices: Callable[[PeerId, Sequence[Delta]], list[bytes]] = lambda peer, served: [],
+        view_key: ViewKey = lambda peer: None,
     ) -> None:
         self._config = config
         self._charge = charge
@@ -109,7 +113,9 @@ class Reconciler:
         self._stream = stream
         self._digests = Digests(reader, config.namespaces_cached_max, config.leaves_cached_max)
         self._jobs = Jobs(self._digests.slice, config.slice_lines, config.slice_pause_us)
-        self._replica = Replica(reader, admissible, self._digests, is_standing, prefixes_for)
+        self._replica = Replica(
+            reader, admissible, self._digests, is_standing, prefixes_for, view_key
+        )
         self._fetcher = Fetcher(config, reader)
         self.bodies = Bodies(config, self._replica, self._fetcher, stream, owner_of)
         self._server = Server(config, self._replica)
@@ -173,7 +179,7 @@ class Reconciler:
             case Received():
                 self._on_frame(event.sender, event.untrusted_payload, now_us)
             case Changed():
-                self._digests.changed(event.namespace, event.hlc)
+                self._replica.changed(event.namespace, event.hlc)
                 self._reset_interval(now_us)
             case Taken():
                 self._fetcher.note_taken(event.peer, event.count)
@@ -221,7 +227,7 @@ class Reconciler:
         self.uncompared.pop(peer, None)
         self._due.pop(peer, None)
         self._rests_until.pop(peer, None)
-        self._replica.shared_counts.pop(peer, None)
+        self._replica.forget(peer)
         self._settled.forget(peer)
         self._dialogue.forget(peer)
         self._fetcher.forget(peer)
@@ -484,10 +490,11 @@ class Reconciler:
             self._rest(session.peer)
 
     def _rest(self, peer: PeerId) -> None:
-        """Pauses sessions with the peer in proportion to the number of shared namespaces, if they
-        are many. This bounds the share of time spent comparing."""
-        count = self._replica.shared_counts.get(peer, 0)
-        if count > FEW_NAMESPACES and peer in self._peers:
+        """Pauses sessions with the peer in proportion to the work of the last one, if they share
+        many namespaces. This bounds the share of time spent comparing."""
+        shared_count = self._replica.shared_counts.get(peer, 0)
+        if shared_count > FEW_NAMESPACES and peer in self._peers:
+            count = self._replica.read_counts.get(peer) or shared_count // CACHED_PER_READ
             rest_us = count * self._config.rest_per_namespace_us
             self._rests_until[peer] = MonotonicUs(self._now_us + rest_us)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final
 
@@ -10,24 +10,32 @@ from hive.memory.log import Head
 from hive.protocol.ports import StoreReader
 from hive.protocol.reconciliation.digests import HEADS_COMPARED_MAX, Digests, short, slot_digests
 from hive.protocol.reconciliation.messages import (
+    NAME_RANGE_COUNT_MAX,
     ROOT_COUNT_MAX,
     SHORT_BYTES,
     SLOT_BYTES,
     SLOT_COUNT,
     HeadEntry,
+    NameRange,
     Root,
 )
 from hive.protocol.reconciliation.slices import Work
+from hive.protocol.reconciliation.views import View, Views
 from hive.protocol.state.namespace_scan import namespaces_under
+from hive.wire.clock import Hlc
 from hive.wire.ids import Digest, PeerId, digest
 
 ALL_SLOTS: Final = b"\xff" * (SLOT_COUNT // 8)
 NO_SLOTS: Final = bytes(SLOT_COUNT // 8)
 FEW_NAMESPACES: Final = 1_024
-"""Above this many shared namespaces, a comparison runs in time slices and a pause follows it."""
+"""Above this many shared namespaces, their list is cached and is compared by ranges of names."""
+RANGE_NAMESPACES: Final = 64
 _NAMESPACE_COST: Final = 16
 """The work of checking and digesting one namespace, in lines of the time index."""
 Admissible = Callable[[PeerId, str], bool]
+ViewKey = Callable[[PeerId], Hashable]
+"""Returns everything that `Admissible` depends on for a peer, apart from the namespace's own
+deltas. With None, nothing is cached and no ranges are sent; a peer before protocol 7 needs that."""
 
 
 class Replica:
@@ -40,6 +48,7 @@ class Replica:
         digests: Digests,
         is_standing: Callable[[Digest], bool] = lambda proof: True,
         prefixes_for: Callable[[PeerId], Iterable[str]] = lambda peer: ("",),
+        view_key: ViewKey = lambda peer: None,
     ) -> None:
         self.is_standing = is_standing
         """Given the id of a stored fork proof, returns whether that proof is still valid."""
@@ -50,6 +59,19 @@ class Replica:
         """Returns the prefixes that cover every namespace that a peer may hold, to narrow scans."""
         self.shared_counts: dict[PeerId, int] = {}
         """How many namespaces each peer's last refresh covered."""
+        self.read_counts: dict[PeerId, int] = {}
+        """How many of those it read from the store, and not from a cached view."""
+        self._view_key, self._views = view_key, Views()
+
+    def changed(self, namespace: str, stamp: Hlc | None) -> None:
+        """Invalidates a namespace's digests at `stamp`, or with None everywhere."""
+        self.digests.changed(namespace, stamp)
+        self._views.changed(namespace)
+
+    def forget(self, peer: PeerId) -> None:
+        """Drops the counts of a peer that disconnected."""
+        self.shared_counts.pop(peer, None)
+        self.read_counts.pop(peer, None)
 
     def namespaces(self, peer: PeerId) -> list[str]:
         """The stored namespaces that the peer may hold, sorted."""
@@ -65,16 +87,79 @@ class Replica:
 
     def refresh(self, peer: PeerId) -> Work[Digest]:
         """Updates the digests of what the peer may see, and returns one digest over all of it."""
-        parts = []
+        return self._refresh(peer, self._view_key(peer))
+
+    def _refresh(self, peer: PeerId, key: Hashable) -> Work[Digest]:
+        cached = self._views.get(key)
+        view = cached or View()
+        work = self._update(peer, view) if cached else self._scan(peer, view)
+        with self._views.tracking(view):
+            for _ in work:
+                yield
+                if key is not None and key != self._view_key(peer):
+                    work.close()  # it would mix the old and the new access
+                    return (yield from self._refresh(peer, None))
+        count = self.shared_counts[peer] = len(view.names)
+        self.read_counts[peer] = 0 if cached else count
+        if count <= FEW_NAMESPACES:
+            self._views.discard(key)
+            return self.root(peer)  # digested again, because a change may arrive between slices
+        if key is not None:
+            self._views.keep(key, view)
+        self.digests.slice.spend(count)
+        return _root_of(view.parts)
+
+    def _scan(self, peer: PeerId, view: View) -> Work[None]:
+        slice = self.digests.slice
         for name in self.between(peer, ""):
             yield from self.digests.refresh_root(name)
-            parts.append(self._part(name))
-            self.digests.slice.spend(_NAMESPACE_COST * (len(parts) > FEW_NAMESPACES))
-            if len(parts) > FEW_NAMESPACES and self.digests.slice.is_spent:
+            view.names.append(name)
+            view.parts.append(self._part(name))
+            if len(view.names) > FEW_NAMESPACES:
+                slice.spend(_NAMESPACE_COST)
+                if slice.is_spent:
+                    yield
+
+    def _update(self, peer: PeerId, view: View) -> Work[None]:
+        slice = self.digests.slice
+        for name in list(view.stale):
+            is_listed = self.admissible(peer, name) and bool(self.reader.heads(name, 1))
+            if is_listed:
+                yield from self.digests.refresh_root(name)
+            view.put(name, self._part(name) if is_listed else None)
+            if not is_listed or self.digests.is_current(name):
+                view.stale.pop(name, None)
+            slice.spend(_NAMESPACE_COST)
+            if slice.is_spent:
                 yield
-        self.shared_counts[peer] = len(parts)
-        # A change may have arrived between slices, so a short list of namespaces is digested again.
-        return self.root(peer) if len(parts) <= FEW_NAMESPACES else _root_of(parts)
+
+    def name_ranges(self, peer: PeerId, key: bytes, after: str) -> list[NameRange]:
+        """The session digests of the next ranges after `after`, as of the last refresh. There are
+        none without a cached view."""
+        view, ranges = self._views.get(self._view_key(peer)), list[NameRange]()
+        if view is None:
+            return ranges
+        for last in view.range_ends(after, RANGE_NAMESPACES, NAME_RANGE_COUNT_MAX):
+            if self.admissible(peer, last):
+                ranges.append(NameRange(last, self._range_digest(key, view, after, last)))
+                after = last
+        return ranges
+
+    def skip_equal(self, peer: PeerId, key: bytes, after: str, ranges: Sequence[NameRange]) -> str:
+        """The end of the leading ranges that match this replica, or `after` if none does."""
+        view = self._views.get(self._view_key(peer))
+        for each in ranges:
+            if view is None or each.last <= after:
+                break
+            if each.digest != self._range_digest(key, view, after, each.last):
+                break
+            after = each.last
+        return after
+
+    def _range_digest(self, key: bytes, view: View, after: str, last: str) -> bytes:
+        parts = view.parts_between(after, last)
+        self.digests.slice.spend(len(parts))
+        return short(key, b"".join(parts))
 
     def root(self, peer: PeerId) -> Digest:
         """One digest over all namespaces that the peer may hold, as of the last refresh."""
@@ -84,18 +169,20 @@ class Replica:
         digests = self.digests
         return digest("hive/name", name.encode()) + digests.heads(name) + digests.root(name)
 
-    def refresh_page(self, peer: PeerId, after: str) -> Work[None]:
+    def refresh_page(self, peer: PeerId, after: str, count: int = ROOT_COUNT_MAX) -> Work[None]:
         """Refreshes the digests for the page of namespaces after `after`. With many namespaces,
         those computed for the probe may be out of date by now."""
         if self.shared_counts.get(peer, 0) > FEW_NAMESPACES:
-            for name in list(islice(self.between(peer, after), ROOT_COUNT_MAX)):
+            for name in list(islice(self.between(peer, after), count)):
                 yield from self.digests.refresh_root(name)
 
-    def page_of_roots(self, peer: PeerId, key: bytes, after: str) -> tuple[tuple[Root, ...], bool]:
+    def page_of_roots(
+        self, peer: PeerId, key: bytes, after: str, count: int = ROOT_COUNT_MAX
+    ) -> tuple[tuple[Root, ...], bool]:
         """The session digests of the next namespaces after `after`, and whether none follow."""
-        names = list(islice(self.between(peer, after), ROOT_COUNT_MAX + 1))
-        page = tuple(self.session_root(key, name) for name in names[:ROOT_COUNT_MAX])
-        return page, len(names) <= ROOT_COUNT_MAX
+        names = list(islice(self.between(peer, after), count + 1))
+        page = tuple(self.session_root(key, name) for name in names[:count])
+        return page, len(names) <= count
 
     def session_root(self, key: bytes, namespace: str) -> Root:
         """A namespace's two digests under the session key. It need not exist in the store."""

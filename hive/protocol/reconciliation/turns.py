@@ -35,6 +35,10 @@ class Turn:
             return (self.goes_on or None) if until is None else max(until, self.begins)
         return None if until is None or until >= self.begins else until
 
+    def may_skip_to(self, after: str, name: str) -> bool:
+        """Whether the page after `name` belongs to the same pass as the page after `after`."""
+        return self._is_second(after) == self._is_second(name)
+
     def left_off(self, after: str, name: str) -> Turn:
         """The position for the next session, given that this one filled up at `name`."""
         goes_on = self.goes_on if self.goes_on and not self._is_second(after) else name

@@ -6,7 +6,7 @@ the policies from the governance log (`PolicyTable`) and this node's write lease
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 
 from hive.memory.authority import is_for_departed
 from hive.memory.delta import Delta, Header
@@ -67,6 +67,20 @@ class AccessPolicy:
         if is_governed and not self._contacts.speaks(peer, policies.protocol):
             return False  # it would enforce no policy, and store later epochs as void
         return self.may_reside(peer, namespace, residency)
+
+    def holding_key(self, peer: PeerId) -> Hashable:
+        """Every input of `may_hold` for this peer, except the regions in a namespace's headers.
+
+        A cache of its answers is valid while this key stays equal.
+        """
+        contacts, policies = self._contacts, self.policies
+        return (
+            self.holders.table(),
+            self._trust.org_count,
+            (policies.revision, policies.is_incomplete(), len(policies.retired)),
+            (contacts.org_of(peer), contacts.region_of(peer)),
+            contacts.speaks(peer, policies.protocol),
+        )
 
     def may_reside(self, peer: PeerId, namespace: str, residency: tuple[str, ...] = ()) -> bool:
         """The region check of `may_hold`."""

@@ -58,9 +58,13 @@ class Holders:
 
     def prefixes(self, org: bytes | None) -> tuple[str, ...]:
         """The prefixes named in ownership or holder rules that `org` may hold, sorted."""
+        return tuple(prefix for prefix, orgs in self.table() if org in orgs)
+
+    def table(self) -> tuple[tuple[str, tuple[Inception, ...]], ...]:
+        """Each prefix at which the holders can change, with its holders, sorted."""
         self._refresh()
-        candidates = sorted({*self._owners, *self._rules.holder_prefixes()})
-        return tuple(prefix for prefix in candidates if org in self.of(prefix))
+        prefixes = sorted({*self._owners, *self._rules.holder_prefixes()})
+        return tuple((prefix, self.of(prefix)) for prefix in prefixes)
 
     def may_cite(self, namespace: str, cited: str) -> bool:
         """Whether a delta of `namespace` may reveal an id of `cited`.

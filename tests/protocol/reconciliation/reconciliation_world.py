@@ -83,11 +83,16 @@ class Replica:
     admissible: Callable[[PeerId, str], bool] = lambda peer, namespace: True
     config: ReconciliationConfig = field(default_factory=ReconciliationConfig)
     refuses: Callable[[Delta], bool] = lambda delta: False
+    view_key: Callable[[PeerId], object] = lambda peer: None
 
     def __post_init__(self) -> None:
         self.store = MemoryStore()
         self.machine = Reconciler(
-            self.config, self.store, self.admissible, Stream(b"seed", "reconcile", self.id)
+            self.config,
+            self.store,
+            self.admissible,
+            Stream(b"seed", "reconcile", self.id),
+            view_key=self.view_key,
         )
         self.news: list[Effect] = []
         self.fork_proofs = 0
