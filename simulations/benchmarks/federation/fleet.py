@@ -1,7 +1,8 @@
 """10^5 agents of three organisations on six node processes in three regions, with governance.
 
 Each organisation has an issuer node and, in another region, a node with `issue_agent`. The agents
-are spread evenly over the six. Everything goes through the public API, with default settings:
+are spread evenly over the six. Everything goes through the public API, with default settings and
+after `hive upgrade`:
 
 1. The operator issues the agents in batches, each with a token and a namespace of its own.
 2. Each agent writes a private memory over HTTP with `quorum:2`, so the call returns only with the
@@ -226,6 +227,7 @@ def _start(federation: Federation) -> None:
     _launch(second)
     federation.wait(_is_ready, federation.members, "to connect", PATIENCE_S, 0.5)
     enable_governance(federation, PATIENCE_S)
+    federation.members[0].call("upgrade")
 
 
 def _launch(members: Sequence[Member]) -> None:
