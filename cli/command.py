@@ -47,6 +47,8 @@ class HiveCommand(click.Command):
         try:
             return super().invoke(ctx)
         except HiveError as error:
+            if isinstance(error, ConfigError) and str(error).startswith("unknown operation"):
+                error.hint = "the node still runs an earlier release: `hive down`, then `hive up`"
             raise Failure(error) from None
         except PermissionError as error:
             hint = "run hive as the user who owns it"

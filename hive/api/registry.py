@@ -36,7 +36,7 @@ TOPICS: Final = (
     "admin.tokens",
     "credentials.workloads",
     "admin.governance",
-    "admin.upgrade",
+    "policy.upgrade",
     "policy.actions",
     "policy.policies",
     "policy.retirement",

@@ -1,1 +1,1 @@
-"""Operations on policies and on the actions that wait for approval."""
+"""Operations on policies, the actions that wait for approval, and the upgrade that they need."""

@@ -138,10 +138,13 @@ class VersionSurvey(Component):
             return []
         effects: Effects = []
         for request, survey in list(self._surveys.items()):
-            for peer in [peer for peer in survey.waiting if self._is_old(peer)]:
+            # A node without a stream may have been upgraded since its last handshake.
+            is_due, connected = now.monotonic_us >= survey.ends_at_us, self.core.connected
+            settled = (peer for peer in survey.waiting if is_due or peer in connected)
+            for peer in list(filter(self._is_old, settled)):
                 del survey.waiting[peer]
                 survey.states[peer] = "old_protocol"
-            if not survey.waiting or now.monotonic_us >= survey.ends_at_us:
+            if is_due or not survey.waiting:
                 del self._surveys[request]
                 states, members = survey.states, survey.members.items()
                 found = tuple((each, states.get(peer, "no_answer")) for peer, each in members)

@@ -128,6 +128,28 @@ def _require_ready(status: UpgradeStatus, without: Sequence[str]) -> None:
     if unknown := [name for name in without if name not in known]:
         hint = "`hive upgrade --dry-run` lists them"
         raise ConfigError(f"no node or organisation is named {unknown[0][:80]!r}", hint=hint)
+    if obstacles := _obstacles(status, without):
+        raise StateError(
+            f"the upgrade could strand nodes: {obstacles}",
+            hint="upgrade and start them, or revoke them. `--without ORG/NAME` skips one that does "
+            "not answer; it is refused until it runs this release",
+        )
+
+
+async def require_ready_for_policy(call: Call, protocol: int) -> None:
+    """A policy that needs the new formats switches them on, so it gets the check of `upgrade`."""
+    if protocol < NEW_FORMATS or call.node.governance.is_upgraded:
+        return
+    if obstacles := _obstacles(await upgrade_status(call), ()):
+        raise StateError(
+            f"this policy needs protocol {protocol} throughout the federation, but {obstacles}",
+            hint="run `hive upgrade`, then propose it again",
+        )
+
+
+def _obstacles(status: UpgradeStatus, without: Sequence[str]) -> str:
+    """Names the nodes and organisations that are not ready; empty if there are none."""
+    orgs = status["orgs_without_known_nodes"]
     causes = [
         f"{each['org']}/{each['name']} {_STATES[each['state']]}"
         for each in status["nodes"]
@@ -135,14 +157,8 @@ def _require_ready(status: UpgradeStatus, without: Sequence[str]) -> None:
         or (each["state"] == "no_answer" and not set(without) & set(_names_of(each)))
     ]
     causes += [f"no node of {org} is known" for org in orgs if org not in without]
-    if causes:
-        more = len(causes) - NAMED_COUNT_MAX
-        named = ", ".join(causes[:NAMED_COUNT_MAX]) + (f" and {more} more" if more > 0 else "")
-        raise StateError(
-            f"the upgrade could strand nodes: {named}",
-            hint="upgrade and start them, or revoke them. `--without ORG/NAME` skips one that does "
-            "not answer; it is refused until it runs this release",
-        )
+    more = len(causes) - NAMED_COUNT_MAX
+    return ", ".join(causes[:NAMED_COUNT_MAX]) + (f" and {more} more" if more > 0 else "")
 
 
 async def _signed_charter(node: Node, text: str) -> bytes:
