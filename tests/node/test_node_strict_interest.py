@@ -48,6 +48,15 @@ def test_reads_and_writes_outside_it_say_so_and_do_not_widen_it(tmp_path):
 
             with pytest.raises(StateError, match="outside this node's strict interest"):
                 await write(small, OUTSIDE)
+            bundle = (await full.call("bundle", namespace=OUTSIDE))["bundle"]
+            with pytest.raises(StateError, match="nothing was imported"):
+                await small.call("take_bundle", bundle=bundle)
+            with pytest.raises(NotFound) as missing:
+                await small.call("forget", ids=[outside])
+            assert "strict interest" in missing.value.hint
+            unmatched = await small.call("forget_matching", prefix=OUTSIDE)
+            for partial in (unmatched, await small.call("subject_find", term="otter")):
+                assert "strict interest" in str(partial["warnings"])
             own = await write(small, f"{INSIDE}/more")
             await until(lambda: full.holds(own), "a write inside it is replicated")
             assert small.node.peer.replication.disseminator.interest == (INSIDE,)

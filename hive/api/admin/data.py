@@ -16,7 +16,7 @@ from hive.api.call import Call
 from hive.api.drafts import refused
 from hive.api.operation import operation
 from hive.api.pacing import from_base64, paced_map
-from hive.errors import ConfigError
+from hive.errors import ConfigError, StateError
 from hive.memory.delta import parse_delta_untrusted
 from hive.node.views import View, absent_count
 from hive.protocol.commands import Import, Imported
@@ -54,6 +54,8 @@ async def take_bundle(call: Call, bundle: Annotated[str, "The bundle in base64."
         raise ConfigError("the bundle is not base64", hint="see `hive --help`") from None
     records, deltas = await trio.to_thread.run_sync(exports.opened, untrusted)
     envelopes = tuple(deltas.values())
+    if call.node.settings.strict_interest:
+        await trio.to_thread.run_sync(_require_interest, call, envelopes)
     outcomes = await call.node.admit(records)
     count_absent = partial(absent_count, call.node.store, deltas)
     before = await trio.to_thread.run_sync(count_absent)
@@ -72,8 +74,22 @@ async def take_bundle(call: Call, bundle: Annotated[str, "The bundle in base64."
     }
 
 
+def _namespaces_of(envelopes: Sequence[bytes]) -> list[str]:
+    return list(dict.fromkeys(parse_delta_untrusted(each).header.namespace for each in envelopes))
+
+
+def _require_interest(call: Call, envelopes: Sequence[bytes]) -> None:
+    """No later forget would reach a copy outside a strict interest."""
+    for name in filter(call.node.settings.is_outside_strict_interest, _namespaces_of(envelopes)):
+        raise StateError(
+            f"{name!r} is outside this node's strict interest, so nothing was imported",
+            hint="import it on a node that replicates it, or add it to `interest` in config.toml "
+            "and restart this node",
+        )
+
+
 def _retired_in(call: Call, envelopes: Sequence[bytes]) -> list[str]:
-    names = dict.fromkeys(parse_delta_untrusted(each).header.namespace for each in envelopes)
+    names = _namespaces_of(envelopes)
     return [f"{each} is retired" for each in names if call.node.access.policies.is_retired(each)]
 
 

@@ -35,6 +35,7 @@ from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.results import SubjectEntry, Warned
 from hive.api.schema import Range
+from hive.api.strict_interest import notice_for
 from hive.errors import ConfigError, HiveError, NotFound, StateError
 from hive.memory.bodies import NAME_TEXT_BYTES_MAX
 from hive.memory.metadata import parse_metadata
@@ -315,6 +316,8 @@ async def _select(
     excluded = {group[0].id for group in await paced_map(group_of, exclude)}
     selection.groups = [group for group in selection.groups if group[0].id not in excluded]
     call.warnings += await unerasable_places(call, term, prefix)
+    if call.node.settings.strict_interest:
+        call.warnings += filter(None, [notice_for(call, prefix)])
     if prefix and not call.namespaces(prefix, 1):
         call.warnings.append(f"this node stores nothing in {prefix}: see `hive namespaces`")
     return selection, {"aliases": selection.aliases, "broad": await why_broad(call, selection)}
