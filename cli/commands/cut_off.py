@@ -35,7 +35,7 @@ def _selection(function: Callable[..., None]) -> Callable[..., None]:
 
 @group("cut-off", example="hive cut-off list")
 def cut_off() -> None:
-    """List, restore or drop what a revocation or a fork cut off.
+    """List, restore or drop what a revocation, a fork or a new policy cut off.
 
     Such entries are hidden from every answer. Each node that held them keeps them for
     `cut_off_keep_s` (30 days by default). These commands see only your organisation's.
@@ -129,12 +129,17 @@ def _table(entries: Sequence[Mapping[str, Any]]) -> str:
             each["cause"],
             moment(each["kept_until_ms"]),
             (each["restored_as"] or "-")[:12],
-            line(each["text"], TEXT_WIDTH),
+            line(each["text"] or _targets(each["body"]), TEXT_WIDTH),
         )
         for each in entries
     ]
     heading = ("id", "kind", "namespace", "author", "cause", "kept until", "restored as", "text")
     return table([heading, *rows]) if rows else ""
+
+
+def _targets(body: Mapping[str, Any]) -> str:
+    """What a forget, which has no text, would erase."""
+    return " ".join(id[:12] for id in body.get("targets", ()))
 
 
 for _subcommand in (list_, restore, drop):

@@ -24,6 +24,12 @@ FEDERATION_BYTES_MAX = 65_536
 ACKNOWLEDGEMENT_BYTES_MAX = 16 * 1_024 * 1_024
 _REFUSED_SHOWN = 5
 _AUTHORS_SHOWN = 20
+_REVOKED = (
+    "Entries refused as `revoked` are not in a revocation's seal: they were unknown at the time, "
+    "or their namespace had been retired. `hive policy show NAMESPACE` shows a retirement. In "
+    "that case verify without --revocation, and trust only a copy of the bundle that you had "
+    "before the revocation."
+)
 
 
 @command(
@@ -98,6 +104,8 @@ def verify(
     if trusted is None:
         session.say("No trusted root was given: the bundle was checked only against its own root.")
     if not data["is_valid"] or (trusted is not None and not report.is_root_trusted):
+        if revocations and any(each["reason"] == "revoked" for each in data["deltas"]):
+            session.say(_REVOKED)
         session.say("The bundle does not verify.")
         click.get_current_context().exit(FAILED)
 

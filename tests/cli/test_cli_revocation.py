@@ -85,6 +85,7 @@ def test_a_bundle_that_lacks_a_revocation_is_judged_by_its_file(kept_by_three: P
     told = typed(f"{line} --revocation ends.revocation --json")
     verdicts = [(each["verdict"], each["reason"]) for each in json.loads(told.stdout)["deltas"]]
     assert (told.exit_code, verdicts) == (1, [("valid", ""), ("refused", "revoked")])
+    assert "had been retired" in told.stderr
     done(f"init --home other {PLACE}")
     done("remember seals --home other")
     done("export --home other --namespace home -o other.bundle")

@@ -2,6 +2,7 @@
 
 import pytest
 
+from cli.commands import cut_off
 from hive import StateError, connect
 from hive.protocol.policy.cut_proofs import CutProofs
 from hive.protocol.state.cut_check import Coverage
@@ -39,6 +40,22 @@ def test_an_upgrade_charter_cannot_bypass_the_survey(org):
             hive.call("governance_apply", charter=charter)
 
 
+def test_a_policy_that_needs_the_new_formats_cannot_bypass_the_survey(org, monkeypatch):
+    async def one_is_stopped(call, wait_s=0):
+        node = {"org": "bell", "name": "spare", "node": "00", "state": "no_answer"}
+        return {"nodes": [node], "orgs_without_known_nodes": []}
+
+    audited = 'namespace = "acme/x"\naudit_reads = true'
+    with connect(org.home) as hive:
+        with monkeypatch.context() as patch:
+            patch.setattr("hive.api.policy.upgrade.upgrade_status", one_is_stopped)
+            with pytest.raises(StateError, match="bell/spare did not answer"):
+                hive.call("policy_propose", source=audited)
+        assert not hive.call("upgrade_status")["upgraded"]
+        hive.call("policy_propose", source=audited)
+        assert hive.call("upgrade_status")["upgraded"]
+
+
 def test_held_writes_and_forgets_are_listed_and_submitted_for_approval(org, monkeypatch):
     def texts():
         return {each["text"] for each in hive.call("list", prefix="acme/x")["memories"]}
@@ -60,6 +77,7 @@ def test_held_writes_and_forgets_are_listed_and_submitted_for_approval(org, monk
             ("memory", "policy"),
             ("forget", "policy"),
         ]
+        assert cut_off._table(held).endswith(otter["id"][:12])
         assert not texts()
         assert not hive.recall("heron")["hits"]
         assert hive.call("show", id=otter["id"])["state"] != "forgotten"

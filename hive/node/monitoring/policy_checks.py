@@ -27,8 +27,9 @@ def held_findings(peer: Peer) -> list[View]:
                 "Their node was cut off at the time, or backdated them. They have no effect."
             ),
             "remedy": (
-                "Read them with `hive cut-off list`. `hive cut-off restore` submits them under "
-                "the current policy, and `hive cut-off drop --local` discards them."
+                "Read them with `hive cut-off list`. `hive cut-off restore ID` submits one under "
+                "the current policy, and `hive cut-off drop --local ID` discards it. Both take "
+                "--all."
             ),
             "detail": ", ".join(f"{count} in {name}" for name, count in names.most_common(8)),
         }
