@@ -630,6 +630,8 @@ STEPS: Final[tuple[Step, ...]] = (
     Step(13, "durability", durability_is_met),
     Step(13, "7 and 8 again", policy_still_holds),
 )
+_JUDGED_AT_ADMISSION: Final = (leaf_covers, leaf_was_valid, writer_was_valid, stamp_fits_admission)
+"""The checks of steps 5–9 that peers evaluate at the time in the receipt."""
 
 
 class Ingress:
@@ -645,6 +647,7 @@ class Ingress:
         self._concluding = tuple(s.run for s in steps if s.number >= FIRST_CONCLUDING_STEP)
         self._acknowledging = tuple(s.run for s in steps if s.number == LAST_STEP)
         self._repeated = tuple(s.run for s in steps if 5 <= s.number < FIRST_CONCLUDING_STEP)
+        self._timed = tuple(s.run for s in steps if s.run in _JUDGED_AT_ADMISSION)
         self._sifts = any(step.run is is_new for step in steps)
 
     def sift(self, arrivals: Sequence[Arrival], now: Now) -> tuple[Sequence[Arrival], int]:
@@ -673,13 +676,17 @@ class Ingress:
         return judgement, verdict
 
     def conclude(self, judgement: Judgement, now: Now) -> Verdict:
-        """Runs steps 10–13, after repeating 5–9 if trust, quarantine or policy has changed."""
+        """Runs steps 10–13, after repeating 5–9 if trust, quarantine or policy has changed.
+
+        The receipt of a local write will be dated `now`, so its records must still be valid.
+        Otherwise this node would acknowledge a delta that every peer refuses.
+        """
         judgement.now = now
+        repeated = self._timed if judgement.is_own else ()
         if judgement.snapshot != self.view.snapshot:
-            judgement.void = None
-            verdict = self._run(self._repeated, judgement)
-            if not isinstance(verdict, Passed | Voided):
-                return verdict
+            judgement.void, repeated = None, self._repeated
+        if repeated and not isinstance(verdict := self._run(repeated, judgement), Passed | Voided):
+            return verdict
         return self._run(self._concluding, judgement)
 
     def acknowledge(self, judgement: Judgement) -> Verdict:

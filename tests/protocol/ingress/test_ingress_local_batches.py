@@ -159,3 +159,18 @@ def test_a_batch_holds_up_to_64_single_deltas_with_equal_residency_epochs_and_le
     assert boarded(delta, delta, joined, joined, delta) == [2, 1, 1, 1]
     assert boarded(delta, fresh(pen, residency=("eu",)), delta) == [1, 1, 1]
     assert boarded(delta, delta, fresh(pen, epochs=(2,)), fresh(pen, lease=3)) == [2, 1, 1]
+
+
+def test_a_write_is_refused_if_its_record_expires_before_the_receipt_is_dated() -> None:
+    """Every peer would refuse that receipt, and penalise this node for sending it."""
+    gate = BusyGate()
+    gate.state_fresh()
+    expiring = gate.pen(gate.acme.agent("ann", MS - 1_000, 1_000), gate.node)
+    assert expiring.agent.record.not_after_ms == MS
+    gate.writes(fresh(expiring), 0)
+    gate.writes(fresh(authors(gate, 1)[0]), 1)
+    gate.now_us += 1_000
+    gate.go_on()
+    assert [each.reason.code for each in of(gate, 0).refused] == ["leaf_not_valid"]
+    assert not of(gate, 0).admitted
+    assert of(gate, 1).admitted
