@@ -231,6 +231,7 @@ class LocalBatches:
             judgement.is_receipt_signed, judgement.now = True, now
             verdict = _ABANDONED if submission.refused else self._acknowledge(judgement)
             if isinstance(verdict, Passed):
+                judgement.receipt = proof  # peers judge a forget's rights at the receipt's time
                 run = judgement.run.received(proof)
                 writes += self._committer.admit(judgement, State.LIVE, run)
                 runs.append(run)

@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
+
+import pytest
 
 from hive.memory.delta import Delta
 from hive.memory.fork import fork_proof
+from hive.memory.log import State
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.run import alone
 from hive.protocol.ingress.local_batches import BATCHES_MAX, LocalQueue
 from hive.protocol.ingress.outcomes import Output, OwnConcluded, SignReceipt
 from hive.protocol.machine import Token, Verify
+from hive.trust.capability import FOREVER_MS, FORGET_ANY, FORGET_OWN, REMEMBER, Capability
+from hive.wire.clock import MILLISECOND_US
 from tests.protocol.ingress.ingress_gate import START_MS, Gate, Pen
 from tests.protocol.ingress.ingress_scripts import Script, run_of
+from tests.protocol.peer.peer_federation import EU
 
 MS = START_MS
 
@@ -174,3 +180,37 @@ def test_a_write_is_refused_if_its_record_expires_before_the_receipt_is_dated() 
     assert [each.reason.code for each in of(gate, 0).refused] == ["leaf_not_valid"]
     assert not of(gate, 0).admitted
     assert of(gate, 1).admitted
+
+
+@pytest.mark.parametrize(
+    ("node_left_ms", "capability_left_ms", "step_ms", "code"),
+    [(0, 9, 1, "writer_not_valid"), (9, 0, 1, "not_covered"), (9, 9, -6_000, "stamp_ahead")],
+)
+def test_the_other_timed_checks_also_use_the_receipts_time(
+    node_left_ms: int, capability_left_ms: int, step_ms: int, code: str
+) -> None:
+    gate = BusyGate()
+    gate.state_fresh()
+    life_ms = gate.node.record.not_after_ms - gate.node.record.not_before_ms
+    gate.node = gate.acme.node("gate", EU, MS + node_left_ms - life_ms)
+    capability = Capability("acme", REMEMBER, (), (), MS + capability_left_ms)
+    gate.writes(fresh(gate.pen(gate.acme.agent("ann", capabilities=(capability,)), gate.node)), 0)
+    assert gate.refused == []
+    gate.skew_us = step_ms * MILLISECOND_US
+    assert gate.go_on() == []
+    assert gate.refused == [code]
+
+
+def test_a_forget_keeps_a_right_that_expires_while_its_receipt_is_signed() -> None:
+    gate, peer = Gate(delay_receipt_us=MILLISECOND_US), Gate()
+    gate.state_fresh()
+    lasting = Capability("acme", FORGET_OWN, (), (), FOREVER_MS)
+    rights = lasting, replace(lasting, actions=FORGET_ANY, not_after_ms=MS)
+    pen = gate.pen(gate.acme.agent("eraser", capabilities=rights), gate.node)
+    peer.knows(pen.agent)
+    for each in (gate, peer):
+        each.send(target := each.pen().write())
+    forget = pen.forget(target.id, has_receipt=False, admitted_at_ms=MS)
+    gate.submit(forget)
+    peer.send(gate.store.delta(forget.id).delta)
+    assert [each.store.delta(target.id).state for each in (gate, peer)] == [State.FORGOTTEN] * 2
