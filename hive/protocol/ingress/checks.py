@@ -647,7 +647,8 @@ class Ingress:
         self._concluding = tuple(s.run for s in steps if s.number >= FIRST_CONCLUDING_STEP)
         self._acknowledging = tuple(s.run for s in steps if s.number == LAST_STEP)
         self._repeated = tuple(s.run for s in steps if 5 <= s.number < FIRST_CONCLUDING_STEP)
-        self._timed = tuple(s.run for s in steps if s.run in _JUDGED_AT_ADMISSION)
+        timed = [step for step in steps if step.run in _JUDGED_AT_ADMISSION]
+        self._timed = tuple(s.run for s in timed)
         self._sifts = any(step.run is is_new for step in steps)
 
     def sift(self, arrivals: Sequence[Arrival], now: Now) -> tuple[Sequence[Arrival], int]:
