@@ -7,6 +7,7 @@ from consensus_world import Governed
 
 from hive.errors import ProtocolViolation
 from hive.protocol.commands import AdmitRecords
+from hive.protocol.consensus import finality
 from hive.protocol.consensus.charter import RESET, VOTERS
 from hive.protocol.consensus.finality import Past
 from hive.protocol.consensus.history import transfer
@@ -108,6 +109,28 @@ def test_a_returning_node_needs_an_archive_for_its_absence_until_it_becomes_a_vo
     assert hive.log(absent).ledger.position.first == 1
     grow(hive)
     assert hive.log(voter).ledger.position.first > 1
+
+
+def test_a_new_archive_corrects_the_end_of_a_branch_that_it_is_still_fetching(monkeypatch):
+    monkeypatch.setattr(finality, "PATIENT_ATTEMPTS", 99)  # only the writer anchors its log
+    hive = upgraded(Governed(voters=1))
+    voter, writer, absent = hive.nodes
+    with monkeypatch.context() as patch:
+        patch.setattr(hive.anchoring(absent).roots.branches, "receive", lambda *message: None)
+        hive.write(writer, "seen")
+        close(hive)
+        hive.world.stop(absent)
+        during_ms = close(hive)
+        hive.write(writer, "replaces the branch")
+        close(hive)
+        grow(hive)
+        hive.start(absent)
+        roots = hive.anchoring(absent).roots
+        patch.setattr(roots.branches, "receive", lambda *message: None)
+        hive.until(lambda: roots.index.gaps)
+        assert hive.submit(voter, VOTERS, [absent]).ok
+        hive.until(lambda: not roots.index.gaps)
+    assert final(hive, absent, during_ms) == final(hive, voter, during_ms) == set()
 
 
 @pytest.mark.parametrize("is_forged", [False, True])

@@ -165,7 +165,8 @@ class RootIndex(LogCatalogue):
         """Queues added and dropped branches. `was_open`: the dropped ones were noted when added."""
         changes = [each for each in changes if self.concerns(each[0].scope)]
         for branch, until_ms in changes:
-            is_open = was_open and until_ms != OPEN and branch.number not in self.jobs
+            queued = self.jobs.get(branch.number)
+            is_open = until_ms != OPEN and (queued.is_open if queued else was_open)
             self.jobs[branch.number] = _Job(branch, until_ms, is_open)
         if changes:
             self._save()

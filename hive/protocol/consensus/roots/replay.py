@@ -51,11 +51,16 @@ class Replay:
             self._start_ms = max(self._start_ms, Close.from_body_untrusted(command.payload).at_ms)
             return
         changes = self._table.apply(command, at_ms, self._start_ms) or []
-        missed = [each for each in changes if each[1] != OPEN and self._is_in_gap(*each)]
+        missed = [each for each in changes if each[1] != OPEN and self._is_missed(*each)]
         self._index.note(missed, was_open=False)
 
-    def _is_in_gap(self, branch: Branch, until_ms: int) -> bool:
-        return branch.number not in self._index.jobs and any(
+    def _is_missed(self, branch: Branch, until_ms: int) -> bool:
+        """Whether a dropped branch counted during a gap, and is not yet queued with this end.
+
+        A snapshot does not say when a branch was dropped, so a queued one may end too early.
+        """
+        queued = self._index.jobs.get(branch.number)
+        return (queued is None or queued.until_ms < until_ms) and any(
             max(gap.from_ms, branch.from_ms) < min(gap.until_ms, until_ms)
             for gap in self._gaps
             if overlaps(gap.scope, branch.scope)
