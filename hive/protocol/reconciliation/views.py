@@ -10,6 +10,8 @@ from collections.abc import Hashable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
+from hive.protocol.limits.bounded import BoundedMap
+
 VIEW_COUNT_MAX: Final = 8
 """A view takes about 220 B per namespace. Peers with the same access and interest share one."""
 
@@ -46,20 +48,18 @@ class Views:
     """The most recently used views, by a key that changes whenever access or interest does."""
 
     def __init__(self) -> None:
-        self._cached: dict[Hashable, View] = {}
+        self._cached = BoundedMap[Hashable, View](VIEW_COUNT_MAX)
         self._in_use: list[View] = []
 
     def get(self, key: Hashable) -> View | None:
         return self._cached.get(key)
 
     def keep(self, key: Hashable, view: View) -> None:
-        self._cached.pop(key, None)
-        self._cached[key] = view
-        if len(self._cached) > VIEW_COUNT_MAX:
-            del self._cached[next(iter(self._cached))]
+        self._cached.pop(key)  # so that it becomes the newest
+        self._cached.put(key, view)
 
     def discard(self, key: Hashable) -> None:
-        self._cached.pop(key, None)
+        self._cached.pop(key)
 
     @contextmanager
     def tracking(self, view: View) -> Iterator[None]:
@@ -71,5 +71,7 @@ class Views:
             self._in_use.remove(view)
 
     def changed(self, namespace: str) -> None:
-        for view in (*self._cached.values(), *self._in_use):
+        for _, view in self._cached.items():
+            view.stale[namespace] = None
+        for view in self._in_use:
             view.stale[namespace] = None
