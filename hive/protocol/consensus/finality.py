@@ -28,6 +28,7 @@ from hive.protocol.consensus.anchors import (
 from hive.protocol.consensus.members import Members
 from hive.protocol.consensus.roots.application import AnchorRoots
 from hive.protocol.consensus.roots.table import OPEN
+from hive.protocol.consensus.stored_names import StoredNames
 from hive.protocol.core import Core
 from hive.protocol.state.revivals import revived_at_ms
 from hive.trust.capability import covers_namespace
@@ -63,9 +64,7 @@ class Finality:
         self, core: Core, index: AnchorIndex, members: Members, roots: AnchorRoots | None = None
     ) -> None:
         self._core, self._index, self._members, self._roots = core, index, members, roots
-        self._names: dict[tuple[bytes, ...], str] = {}
-        self._named: dict[str, None] = {}
-        self._named_row = -1
+        self._names = StoredNames(core)
         self.wanted: dict[RecordId, None] = {}
         """Trust records whose absence kept an answer from being final."""
 
@@ -169,21 +168,12 @@ class Finality:
 
     def stored_chain(self, log: AuthorLog, head: AnchoredHead) -> Digest | None:
         """The id of an anchored log, if this node stores it."""
-        reader = self._core.reader
-        if log.path not in self._names and self._named_row != reader.last_row():
-            self._named_row = reader.last_row()
-            for name in reader.namespaces():
-                if name not in self._named:
-                    self._named[name], self._names[path_of(self._core.federation, name)] = (
-                        None,
-                        name,
-                    )
-        namespace = self._names.get(log.path)
+        namespace = self._names.find(log.path)
         signers = self._signers(log, head, namespace) if namespace is not None else None
         if namespace is None or signers is None:
             return None
         chain = chain_digest(signers[0].identity, signers[1].identity, namespace)
-        return chain if reader.head(chain) else None
+        return chain if self._core.reader.head(chain) else None
 
     def _anchored(self, head: Head, at_ms: int) -> tuple[int, bool]:
         index = self._index_at(at_ms)
