@@ -71,5 +71,7 @@ class CapabilityRules:
 
     def life_ms(self, namespace: str) -> int:
         """How long after its signed time a delta of the namespace expires; 0: never."""
+        if not self._lives_ms:
+            return 0
         lives = (ms for prefix, ms in self._lives_ms.items() if covers_namespace(prefix, namespace))
         return min(lives, default=0)

@@ -240,16 +240,19 @@ class PolicyTable:
         """The policy of a namespace; falsy if it has none. Cheap enough to call per delta."""
         if not self.versions:
             return UNGOVERNED
-        found = self._by_namespace.get(namespace)
+        # A worker thread can race with `replace`. Its result then lands in the discarded cache.
+        cache = self._by_namespace
+        found = cache.get(namespace)
         if found is None:
-            if len(self._by_namespace) >= CACHED_COUNT_MAX:
-                self._by_namespace.clear()
-            found = self._by_namespace[namespace] = self._resolve(namespace)
+            if len(cache) >= CACHED_COUNT_MAX:
+                cache.clear()
+            found = cache[namespace] = self._resolve(namespace)
         return found
 
     def _resolve(self, namespace: str) -> NamespacePolicy:
+        cache = self._by_prefix
         prefix = max((p for p in self.prefixes if covers_namespace(p, namespace)), default="")
-        if prefix not in self._by_prefix:
+        if prefix not in cache:
             above = (v for v in self.versions if covers_namespace(v.policy.namespace, prefix))
-            self._by_prefix[prefix] = NamespacePolicy(tuple(above))
-        return self._by_prefix[prefix]
+            cache[prefix] = NamespacePolicy(tuple(above))
+        return cache[prefix]

@@ -71,7 +71,7 @@ class RuleTable:
 
     def _compile(self, namespace: str) -> Rule:
         policy = self._policies.of(namespace)
-        retention_ms = policy.active.retention_ms or self.settings.life_ms(namespace)
+        retention_ms = self._retention_ms(namespace)
         if policy.sets_residency:
             return Rule(policy.regions, policy.regions, True, retention_ms)
         declared = self.settings.regions(namespace)
@@ -79,6 +79,9 @@ class RuleTable:
             declared = intersect((declared, policy.regions))
         signed = self.signed_regions.get(namespace)
         return Rule(narrow(signed, declared) if signed else declared, declared, False, retention_ms)
+
+    def _retention_ms(self, namespace: str) -> int:
+        return self._policies.of(namespace).active.retention_ms or self.settings.life_ms(namespace)
 
     def regions(self, namespace: str) -> tuple[str, ...]:
         """The regions that may hold a namespace."""
@@ -93,7 +96,7 @@ class RuleTable:
 
         It is 0 while policies are missing, because one of them may extend the retention.
         """
-        retention_ms = self.of(namespace).retention_ms
+        retention_ms = self._retention_ms(namespace)  # a sweep of all names would thrash the cache
         return 0 if retention_ms and self._policies.is_incomplete() else retention_ms
 
     def region_sets(self, prefix: str) -> tuple[tuple[str, ...], ...]:
