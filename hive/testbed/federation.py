@@ -23,12 +23,21 @@ from hive.testbed.loopback import free_addresses
 from hive.testbed.member import POLL_S, DemoFailed, Member
 
 ORGS: Final = ("acme", "bell", "corp")
-FIRST: Final = (("acme", "eu-west"), ("bell", "us-east"), ("corp", "ap-south"))
-SECOND: Final = (("acme", "us-east"), ("bell", "ap-south"), ("corp", "eu-west"))
+REGIONS: Final = ("eu-west", "us-east", "ap-south")
 COMMONS: Final = "commons"
 GOVERNANCE_WAIT_S: Final = 60.0
 GOVERNANCE_POLL_S: Final = 0.2
 THRESHOLD: Final = 2
+VOTER_COUNT: Final = 3
+
+
+def placement(orgs: Sequence[str], number: int) -> tuple[tuple[str, str], ...]:
+    """Each organisation with the region of its first (1) or second (2) node."""
+    return tuple((org, REGIONS[(at + number - 1) % len(REGIONS)]) for at, org in enumerate(orgs))
+
+
+FIRST: Final = placement(ORGS, 1)
+SECOND: Final = placement(ORGS, 2)
 
 
 @dataclass(slots=True)
@@ -39,15 +48,16 @@ class Federation:
     members: list[Member] = field(default_factory=list)
     file: bytes = b""
     bootstrap: str = ""
+    orgs: tuple[str, ...] = ORGS
 
     # Founding.
 
     def found(self) -> Founded:
-        """A 2-of-3 root: each founder makes keys and a card, and all three sign."""
-        rings = [self._founder(org) for org in ORGS]
+        """Each founder makes keys and a card, and all sign. Any two can act as the root."""
+        rings = [self._founder(org) for org in self.orgs]
         cards = [
             make_card(ring, name=org, namespaces=(org, COMMONS))
-            for org, ring in zip(ORGS, rings, strict=True)
+            for org, ring in zip(self.orgs, rings, strict=True)
         ]
         now_ms = clocks.read().wall_us // 1_000
         proposal = propose_founding(
@@ -78,10 +88,10 @@ class Federation:
 
     def enrol_first_nodes(self) -> list[Member]:
         """The first node of each organisation; all but one know one address."""
-        addresses = free_addresses(len(FIRST))
+        addresses = free_addresses(len(self.orgs))
         self.bootstrap = addresses[0]
         added = []
-        for number, (org, region) in enumerate(FIRST):
+        for number, (org, region) in enumerate(placement(self.orgs, 1)):
             member = self._member(org, f"{org}-1", region)
             initialise_member(
                 member.home,
@@ -101,8 +111,8 @@ class Federation:
         An invite names the node that made it; here that is struck out, so that all start with the
         one address. `rights` gives the capabilities of an organisation's invite.
         """
-        added = []
-        for (org, region), address in zip(SECOND, free_addresses(len(SECOND)), strict=True):
+        added, nodes = [], placement(self.orgs, 2)
+        for (org, region), address in zip(nodes, free_addresses(len(nodes)), strict=True):
             member = self._member(org, f"{org}-2", region)
             wanted = {"name": member.name, "region": region, "capabilities": rights(org)}
             invite = self[f"{org}-1"].call("invite", **wanted)["invite"]
@@ -126,7 +136,7 @@ class Federation:
     @property
     def writers(self) -> list[Member]:
         """The nodes through which an agent of each organisation writes."""
-        return [self[f"{org}-1"] for org in ORGS]
+        return [self[f"{org}-1"] for org in self.orgs]
 
     def others(self, member: Member) -> list[Member]:
         """Everybody else."""
@@ -186,11 +196,11 @@ class Federation:
 
 
 def enable_governance(federation: Federation, within_s: float = GOVERNANCE_WAIT_S) -> None:
-    """Makes each organisation's first node a voter, and waits until every node has the log."""
-    first, voters = federation.writers[0], [each.name for each in federation.writers]
+    """Makes three organisations' first nodes voters, and waits until every node has the log."""
+    first, voters = federation.writers[0], [each.name for each in federation.writers[:VOTER_COUNT]]
     drafted = first.call("governance_draft", action="enable", voters=voters)
     file = CharterFile.read(drafted["charter"].encode())
-    for org in ORGS[:THRESHOLD]:
+    for org in federation.orgs[:THRESHOLD]:
         keyring = open_founder(federation.founder(org), None)
         file = file.signed_by(keyring, clocks.read().wall_us // 1_000) or file
     first.call("governance_apply", charter=file.to_text().decode())

@@ -19,6 +19,8 @@ def test_two_thousand_agents_of_three_organisations_write_survive_a_kill_and_rec
 
     with pytest.raises(ConfigError, match="a fleet of 2,000 agents"):
         fleet.measure(agent_count=30, keep=tmp_path / "f")
+    with pytest.raises(ConfigError, match="of 3 organisations"):
+        fleet.measure(agent_count=2_000, keep=tmp_path / "f", org_count=13)
     with pytest.raises(ConfigError, match="holds no fleet"):
         fleet.measure(agent_count=2_000, keep=tmp_path)
     resumed = fleet.measure(agent_count=2_000, keep=tmp_path / "f")

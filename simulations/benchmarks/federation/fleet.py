@@ -1,8 +1,8 @@
 """10^5 agents of three organisations on six node processes in three regions, with governance.
 
 Each organisation has an issuer node and, in another region, a node with `issue_agent`. The agents
-are spread evenly over the six. Everything goes through the public API, with default settings and
-after `hive upgrade`:
+are spread evenly over the nodes, and `org_count` adds organisations. Everything goes through the
+public API, with default settings and after `hive upgrade`:
 
 1. The operator issues the agents in batches, each with a token and a namespace of its own.
 2. Each agent writes a private memory over HTTP with `quorum:2`, so the call returns only with the
@@ -11,7 +11,7 @@ after `hive upgrade`:
    writing, and then it is started again.
 4. Each agent recalls its memory.
 5. One agent in a thousand is revoked, and its next write must be refused.
-6. The two nodes of each organisation must hold the same, and all six the same `commons`.
+6. The two nodes of each organisation must hold the same, and all nodes the same `commons`.
 
 With `keep`, a later run starts the same nodes again and goes on after the last finished stage.
 """
@@ -31,7 +31,7 @@ from tempfile import TemporaryDirectory
 from typing import Any, Final
 
 from hive.errors import ConfigError, StateError
-from hive.testbed.federation import COMMONS, FIRST, ORGS, SECOND, Federation, enable_governance
+from hive.testbed.federation import COMMONS, ORGS, Federation, enable_governance, placement
 from hive.testbed.member import Member
 
 from ..fixtures import agent_load as load
@@ -45,6 +45,8 @@ SHARING_STEP: Final = 100
 REVOKED_STEP: Final = 1_000
 CONNECTION_COUNT: Final = 4
 """Calls at once on each node."""
+PEER_COUNT_MIN: Final = 5
+"""A node is ready with this many connections. In the smallest fleet, that is all other nodes."""
 COMPARE_PAUSE_S: Final = 2
 ROWS_WAIT_S: Final = 120
 """The longest wait for equal row counts before the digests are compared anyway."""
@@ -62,7 +64,7 @@ class _Progress:
     restart: Restart | None = None
 
     @classmethod
-    def load(cls, folder: Path, agent_count: int) -> _Progress:
+    def load(cls, folder: Path, agent_count: int, org_count: int) -> _Progress:
         file = folder / PROGRESS_FILE
         if not any(folder.iterdir()):
             return cls()
@@ -74,10 +76,11 @@ class _Progress:
         except (OSError, ValueError, KeyError, TypeError) as error:
             message = f"{folder} is not empty, and holds no fleet that can be resumed"
             raise ConfigError(message, hint="keep an empty directory") from error
-        if len(found.agents) != agent_count:
+        agents, orgs = len(found.agents), sum(1 for _ in folder.glob("*-founder"))
+        if (agents, orgs) != (agent_count, org_count):
             raise ConfigError(
-                f"{folder} holds a fleet of {len(found.agents):,} agents",
-                hint=f"resume it with --set agent_count={len(found.agents)}",
+                f"{folder} holds a fleet of {agents:,} agents of {orgs} organisations",
+                hint=f"resume it with --set agent_count={agents} --set org_count={orgs}",
             )
         return found
 
@@ -126,12 +129,15 @@ def measure(
     agent_count: int = FULL_COUNT,
     connection_count: int = CONNECTION_COUNT,
     keep: Path | None = None,
+    org_count: int = len(ORGS),
 ) -> FleetReport:
     """Runs the six steps above. If it fails or is interrupted, it prints what it has measured."""
+    orgs = (*ORGS, *(f"org{number}" for number in range(len(ORGS) + 1, org_count + 1)))
     with ExitStack() as stack:
         folder = keep or Path(stack.enter_context(TemporaryDirectory(prefix="hive-bench-")))
         folder.mkdir(parents=True, exist_ok=True)
-        federation, progress = Federation(folder), _Progress.load(folder, agent_count)
+        federation = Federation(folder, orgs=orgs)
+        progress = _Progress.load(folder, agent_count, len(orgs))
         stack.callback(federation.stop)
         try:
             return _run(federation, progress, agent_count, connection_count)
@@ -210,8 +216,8 @@ def _run(
 
 
 def _resume(federation: Federation) -> None:
-    for number, nodes in enumerate((FIRST, SECOND), start=1):
-        for org, region in nodes:
+    for number in (1, 2):
+        for org, region in placement(federation.orgs, number):
             name = f"{org}-{number}"
             federation.members.append(Member(org, name, region, federation.folder / name))
     _launch(federation.members)  # calls are retried until the nodes have connected
@@ -241,7 +247,7 @@ def _launch(members: Sequence[Member]) -> None:
 
 def _is_ready(member: Member) -> bool:
     status = member.call("status")
-    return bool(status["peers"]["connected"] == 5 and status["freshness"]["is_fresh"])
+    return bool(status["peers"]["connected"] >= PEER_COUNT_MIN and status["freshness"]["is_fresh"])
 
 
 def _issue(members: Sequence[Member], count: int) -> list[Agent]:
@@ -283,9 +289,10 @@ def _row_count(member: Member) -> int:
 def _await_equal_rows(members: Sequence[Member]) -> None:
     """Equal row counts are a much cheaper hint than a status, but replicas can agree without."""
     give_up_at, shown = time.perf_counter() + ROWS_WAIT_S, dict[str, int]()
+    org_count = len({each.org for each in members})
     while time.perf_counter() < give_up_at:
         counts = {each.name: _row_count(each) for each in members}
-        if len({(each.org, counts[each.name]) for each in members}) == len(ORGS):
+        if len({(each.org, counts[each.name]) for each in members}) == org_count:
             return
         if counts != shown:
             say(f"converge: rows {counts}")
@@ -309,7 +316,7 @@ def _converge(
             found = list(pool.map(status, members))
         digests = {(m.org, each["replica_digest"]) for m, each in zip(members, found, strict=True)}
         shared = {(each["shared_digest"], each["federation"]["revocations"]) for each in found}
-        if len(digests) == len(ORGS) and len(shared) == 1:
+        if len(digests) == len(federation.orgs) and len(shared) == 1:
             break
         if time.perf_counter() > give_up_at:
             raise StateError(f"the replicas still differ after {PATIENCE_S} s")
