@@ -74,7 +74,7 @@ class Columns:
     @property
     def new_term_count(self) -> int:
         """How many terms the next use of `postings` has to index."""
-        return self._terms_count - self._postings.term_count
+        return self.term_count - self._postings.term_count
 
     @property
     def ids(self) -> NDArray[np.bytes_]:
@@ -104,7 +104,7 @@ class Columns:
     @property
     def terms(self) -> NDArray[np.uint32]:
         """The terms of all slots, one after another."""
-        return self._terms[: self._terms_count]
+        return self._terms[: self.term_count]
 
     @property
     def lengths(self) -> NDArray[np.int64]:
@@ -117,8 +117,14 @@ class Columns:
         return int(self._rows[self.count - 1]) if self.count else 0
 
     @property
-    def _terms_count(self) -> int:
+    def term_count(self) -> int:
+        """The length of `terms`."""
         return int(self._ends[self.count - 1]) if self.count else 0
+
+    @property
+    def fields_bytes(self) -> int:
+        """An estimate of the memory that keys and metadata take."""
+        return self.catalogue.fields_bytes
 
     def append(
         self,
@@ -129,7 +135,7 @@ class Columns:
         attributes: Attributes = NO_ATTRIBUTES,
     ) -> int:
         """Adds a row newer than all others; returns its slot."""
-        slot, start = self.count, self._terms_count
+        slot, start = self.count, self.term_count
         end = start + len(terms)
         self._reserve(slot + 1, end)
         target = self._slot_of(attributes.target) if attributes.target else None
@@ -225,7 +231,7 @@ class Columns:
 
     def chunks(self) -> Iterator[Chunk]:
         """What `from_bytes` reads back."""
-        header = json.dumps([self.dimensions, self.count, self._terms_count]).encode()
+        header = json.dumps([self.dimensions, self.count, self.term_count]).encode()
         yield len(header).to_bytes(4, "little") + header
         ids = self._ids[: self.count]
         for column in (self.rows, ids, self.vectors, self.live, self.ends, self.terms):
@@ -235,10 +241,7 @@ class Columns:
     @classmethod
     def from_bytes(cls, content: memoryview, dimensions: int) -> Columns:
         """Reads our own checksummed snapshot; raises `SnapshotBroken` for another shape."""
-        header_end = 4 + int.from_bytes(content[:4], "little")
-        saved_dimensions, count, terms_count = json.loads(bytes(content[4:header_end]))
-        if saved_dimensions != dimensions:
-            raise SnapshotBroken("the snapshot's vectors have a different dimension")
+        header_end, count, terms_count = _read_header(content, dimensions)
         columns = cls(dimensions)
         columns.count = count
         reader = _Reader(content, header_end)
@@ -267,6 +270,48 @@ class Columns:
             self._ends = _grown(self._ends, capacity)
         if terms_count > len(self._terms):
             self._terms = _grown(self._terms, terms_count + terms_count // 2)
+
+
+class EncodedColumns:
+    """`Columns` in their saved form, with the totals that are needed without decoding them.
+
+    A small namespace takes a fraction of the memory and loading time in this form.
+    """
+
+    __slots__ = ("_content", "_dimensions", "_start", "count", "live_count", "term_count")
+
+    def __init__(self, content: bytes, dimensions: int) -> None:
+        self._content, self._dimensions = content, dimensions
+        self._start, self.count, self.term_count = _read_header(content, dimensions)
+        live_at = self._start + self.count * (8 + DELTA_ID_BYTES + dimensions)
+        self.live_count = content.count(1, live_at, live_at + self.count)
+
+    @property
+    def rows(self) -> NDArray[np.int64]:
+        """Row ids, ascending."""
+        return np.frombuffer(self._content, np.int64, self.count, self._start)
+
+    @property
+    def fields_bytes(self) -> int:
+        """An upper bound on the memory that keys and metadata take in this form."""
+        return len(self._content) - self.count * self._dimensions
+
+    def chunks(self) -> Iterator[Chunk]:
+        """The same bytes as `Columns.chunks`."""
+        yield self._content
+
+    def decode(self) -> Columns:
+        """Columns that share no memory with this object."""
+        return Columns.from_bytes(memoryview(self._content), self._dimensions)
+
+
+def _read_header(content: bytes | memoryview, dimensions: int) -> tuple[int, int, int]:
+    """The header's length, and the counts of rows and terms."""
+    end = 4 + int.from_bytes(content[:4], "little")
+    saved_dimensions, count, term_count = json.loads(bytes(content[4:end]))
+    if saved_dimensions != dimensions:
+        raise SnapshotBroken("the snapshot's vectors have a different dimension")
+    return end, count, term_count
 
 
 @dataclass(frozen=True, slots=True)
@@ -312,7 +357,7 @@ class Places:
             yield int(self._rows[at]), int(self._numbers[at]), int(self._slots[at])
 
     @classmethod
-    def of(cls, columns: Sequence[Columns]) -> Places:
+    def of(cls, columns: Sequence[Columns | EncodedColumns]) -> Places:
         """The places of rows that lie in several columns."""
         places = cls()
         if not columns:

@@ -216,7 +216,8 @@ class SearchIndex:
             and not (query.filter.where or query.filter.hidden)
         ):
             return False
-        scope = list(filter(None, map(self._vectors.columns, query.namespaces)))
+        with self._lock:
+            scope = list(filter(None, map(self._vectors.columns, query.namespaces)))
         return (
             sum(each.count for each in scope) <= QUICK_ROWS_MAX
             and sum(len(each.terms) for each in scope) <= QUICK_TERMS_MAX
@@ -410,10 +411,9 @@ class SearchIndex:
         if needed > self._headroom_bytes:
             graph_min = self._config.vectors.exact_items_max
             self._headroom_bytes = (self._config.memory_mib_max << 20) - sum(
-                self._estimate(each.count, len(each.terms), has_graph=each.count > graph_min)
-                + each.catalogue.fields_bytes
-                for each in map(self._vectors.columns, self._vectors.namespaces)
-                if each is not None
+                self._estimate(each.count, each.term_count, has_graph=each.count > graph_min)
+                + each.fields_bytes
+                for each in self._vectors.stored()
             )
         if needed > self._headroom_bytes:
             raise IndexFull(

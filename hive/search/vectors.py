@@ -6,7 +6,8 @@ row 0. Graphs grow in the background (about 0.5 ms a row), and rows not yet adde
 
 A namespace has a file of its own, unless many small ones are saved at once. Those share *packs*,
 because creating and syncing a file costs far more than their few rows. When one namespace of a pack
-changes, all of them are saved again, so that the old pack and its forgotten rows can be deleted.
+changes, all of them are saved again, so that the old pack and its forgotten rows can be deleted. A
+packed namespace stays encoded in memory until its next use.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.search.backend import NO_ATTRIBUTES, Attributes
-from hive.search.columns import Candidates, Columns, Places
+from hive.search.columns import Candidates, Columns, EncodedColumns, Places
 from hive.search.hnsw import HnswGraph, VectorsConfig
 from hive.search.snapshots import (
     SnapshotBroken,
@@ -63,8 +64,9 @@ class Near:
 class _Namespace:
     """Columns, perhaps a graph over them, and the name of their saved files."""
 
-    def __init__(self, columns: Columns) -> None:
-        self.columns = columns
+    def __init__(self, stored: Columns | EncodedColumns) -> None:
+        self.stored = stored
+        """Whatever goes through all namespaces reads this, because `columns` would decode them."""
         self.number = 0
         self.graph: HnswGraph | None = None
         self.graphed_count = 0
@@ -73,17 +75,23 @@ class _Namespace:
         """The pack that has the last saved state, even if that is out of date."""
 
     @property
+    def columns(self) -> Columns:
+        if isinstance(self.stored, EncodedColumns):
+            self.stored = self.stored.decode()
+        return self.stored
+
+    @property
     def is_small(self) -> bool:
-        return self.graph is None and self.columns.count <= PACKED_ROWS_MAX
+        return self.graph is None and self.stored.count <= PACKED_ROWS_MAX
 
     @property
     def is_graphed(self) -> bool:
         """Whether the graph holds all that lives."""
-        return self.graph is not None and self.graphed_count == self.columns.count
+        return self.graph is not None and self.graphed_count == self.stored.count
 
     def lacks_graph(self, exact_items_max: int) -> bool:
         """Whether a graph is due, or behind its columns."""
-        is_due = self.graph is not None or self.columns.live_count > exact_items_max
+        is_due = self.graph is not None or self.stored.live_count > exact_items_max
         return is_due and not self.is_graphed
 
 
@@ -119,10 +127,14 @@ class VectorIndex:
         held = self._namespaces.get(namespace)
         return held.columns if held else None
 
+    def stored(self) -> Iterator[Columns | EncodedColumns]:
+        """The columns of every namespace, without decoding any."""
+        return (held.stored for held in self._namespaces.values())
+
     def live_count(self, namespaces: Iterable[str]) -> int:
         """Rows that may be found in these namespaces."""
         return sum(
-            self._namespaces[name].columns.live_count
+            self._namespaces[name].stored.live_count
             for name in namespaces
             if name in self._namespaces
         )
@@ -260,34 +272,35 @@ class VectorIndex:
     def drop_empty(self) -> None:
         """Removes the namespaces without a live row, so that snapshots lack their names."""
         before = self._numbered
-        if all(held.columns.live_count for _, held in before):
+        if all(held.stored.live_count for _, held in before):
             return
-        outdated = {held.pack for _, held in before if not held.columns.live_count} - {""}
+        outdated = {held.pack for _, held in before if not held.stored.live_count} - {""}
         self._namespaces, self._numbered = {}, []
         for name, held in before:
-            if held.columns.live_count:
+            if held.stored.live_count:
                 self._admit(name, held)
             if held.pack in outdated:
                 held.saved = None
-        self._places = Places.of([held.columns for _, held in self._numbered])
-        self._ungraphed = dict.fromkeys(self._namespaces)
+        self._reindex()
+
+    def _reindex(self) -> None:
+        """Finds the place of every row again, and the namespaces that lack a graph."""
+        self._places = Places.of([held.stored for _, held in self._numbered])
+        count_max = self._config.exact_items_max
+        self._ungraphed = {x: None for x, held in self._numbered if held.lacks_graph(count_max)}
 
     def _drop_forgotten(self) -> None:
-        """Gives back the room of forgotten rows where they outnumber those that live.
-
-        Else who forgets as much as it learns would scan, and keep in memory, all that ever was.
-        """
+        """Compacts the namespaces that have more forgotten rows than live ones."""
         crowded = [
             held
             for held in self._namespaces.values()
-            if held.columns.count - held.columns.live_count
-            > max(FORGOTTEN_MIN, held.columns.live_count)
+            if held.stored.count - held.stored.live_count
+            > max(FORGOTTEN_MIN, held.stored.live_count)
         ]
         for held in crowded:
-            held.columns, held.graph, held.saved = held.columns.without_forgotten(), None, None
+            held.stored, held.graph, held.saved = held.columns.without_forgotten(), None, None
         if crowded:
-            self._places = Places.of([held.columns for _, held in self._numbered])
-            self._ungraphed = dict.fromkeys(self._namespaces)
+            self._reindex()
 
     @classmethod
     def load(
@@ -312,18 +325,21 @@ class VectorIndex:
             raise SnapshotBroken(f"unsupported format {saved_format}")
         if saved_stamp != stamp:
             raise SnapshotBroken(f"made by {saved_stamp}, not {stamp}")
-        read_pack = cache(read_checked)
+        read_pack = cache(lambda file, digest: read_checked(directory / file, digest))
         for name, *files in entries:
             saved = _Saved(*files)
-            read = read_checked if saved.end is None else read_pack
-            whole = read(directory / saved.columns_file, saved.columns_digest)
-            content = whole[saved.start : saved.end]
-            held = self._admit(name, _Namespace(Columns.from_bytes(content, self._dimensions)))
-            held.saved, held.pack = saved, "" if saved.end is None else saved.columns_file
+            if saved.end is None:
+                content = read_checked(directory / saved.columns_file, saved.columns_digest)
+                held = _Namespace(Columns.from_bytes(content, self._dimensions))
+            else:
+                # A copy: a view of the pack would keep forgotten rows in memory.
+                part = read_pack(saved.columns_file, saved.columns_digest)[saved.start : saved.end]
+                held = _Namespace(EncodedColumns(bytes(part), self._dimensions))
+                held.pack = saved.columns_file
+            self._admit(name, held).saved = saved
             if saved.graph_file:
                 self._load_graph(directory, held, saved, notice)
-        self._places = Places.of([held.columns for _, held in self._numbered])
-        self._ungraphed = dict.fromkeys(self._namespaces)
+        self._reindex()
         self.last_row = last_row
 
     def _admit(self, name: str, held: _Namespace) -> _Namespace:
@@ -359,13 +375,14 @@ class VectorIndex:
             raise
 
     def _save_pack(self, directory: Path, members: Sequence[tuple[str, _Namespace]]) -> None:
-        parts = [b"".join(held.columns.chunks()) for _, held in members]
+        parts = [b"".join(held.stored.chunks()) for _, held in members]
         with self._new_stem(directory, members[0][0]) as stem:
             pack = f"{stem}.columns"
             digest = write_checked(directory / pack, [b"".join(parts)], syncs_name=False)
         start = 0
         for (_, held), part in zip(members, parts, strict=True):
             held.saved, held.pack = _Saved(pack, digest, "", "", start, start + len(part)), pack
+            held.stored = EncodedColumns(part, self._dimensions)
             start += len(part)
 
     def _save(self, directory: Path, name: str, held: _Namespace) -> None:
@@ -375,7 +392,7 @@ class VectorIndex:
                 graph_file = f"{stem}.graph"
                 held.graph.save(directory / graph_file)
                 graph_digest = file_digest(directory / graph_file)
-            chunks = held.columns.chunks()
+            chunks = held.stored.chunks()
             digest = write_checked(directory / f"{stem}.columns", chunks, syncs_name=False)
         held.saved = _Saved(f"{stem}.columns", digest, graph_file, graph_digest)
 

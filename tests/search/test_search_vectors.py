@@ -437,3 +437,28 @@ def test_many_small_namespaces_share_files_that_keep_no_forgotten_row(tmp_path: 
     min(after).write_bytes(min(after).read_bytes()[1:])
     damaged, notices = load(tmp_path, SCANNED)
     assert (damaged.last_row, len(notices)) == (0, 1)
+
+
+def test_a_packed_namespace_is_decoded_only_when_it_is_used(tmp_path: Path) -> None:
+    names = [f"users/{number}" for number in range(40)]
+    index = index_of(SCANNED, names, 120)
+    index.forget(2)
+    expected = [(each.count, each.live_count, each.term_count) for each in index.stored()]
+    answer = rows(index, vectors(1)[0], names, 120)
+    index.snapshot(tmp_path, "s")
+    loaded, _ = load(tmp_path, SCANNED)
+    for each in (index, loaded):
+        assert [(x.count, x.live_count, x.term_count) for x in each.stored()] == expected
+        assert (each.live_count(names), each.grow_graphs(1)) == (119, 0)
+        assert each.forget(1)
+        assert sum(isinstance(x, Columns) for x in each.stored()) == 1
+    loaded.drop_empty()
+    loaded.snapshot(tmp_path, "s")
+    assert not any(isinstance(each, Columns) for each in loaded.stored())
+    for each in (index, loaded, load(tmp_path, SCANNED)[0]):
+        assert rows(each, vectors(1)[0], names, 120) == [row for row in answer if row != 1]
+
+
+def test_a_packed_namespace_gets_a_graph_when_a_lower_limit_makes_one_due(tmp_path: Path) -> None:
+    index_of(SCANNED, [f"users/{number}" for number in range(16)], 16 * 60).snapshot(tmp_path, "s")
+    assert load(tmp_path, GRAPHED)[0].grow_graphs(100) == 60
