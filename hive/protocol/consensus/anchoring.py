@@ -15,20 +15,15 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Annotated, Final
 
-from hive.memory.log import Head
-from hive.memory.receipt import parse_receipt_untrusted
 from hive.protocol.consensus.anchors import (
     ANCHOR,
     CLOSE,
-    Anchor,
     AnchoredHead,
     AnchorIndex,
     Anchors,
     AuthorLog,
     Close,
-    blinded,
     owned_prefixes,
-    path_of,
 )
 from hive.protocol.consensus.application import Application, Applied, Outcome, Validation
 from hive.protocol.consensus.entries import Command, Number
@@ -257,7 +252,7 @@ class Anchoring(Application):
             count_max=NEW_HEAD_COUNT_MAX if roots.is_enabled else 0,
             is_awaited=awaited.__contains__,
         )
-        described = (self._describe(head, logs.scope_of(head.namespace) or "") for head in due)
+        described = (self.finality.describe(x, logs.scope_of(x.namespace) or "") for x in due)
         anchors = tuple(filter(None, described))
         if not due and not is_complete:
             self.deadline = self._due_us = now.monotonic_us + MILLISECOND_US
@@ -282,18 +277,6 @@ class Anchoring(Application):
         self._unanchored.recheck(roots.index.uncovered)
         roots.index.uncovered.clear()
         return self._unanchored
-
-    def _describe(self, head: Head, scope: str) -> Anchor | None:
-        held = self._core.reader.delta(head.delta)
-        if held is None:
-            return None
-        header, receipt = held.delta.header, parse_receipt_untrusted(held.delta.receipt).receipt
-        path = path_of(self._core.federation, head.namespace)
-        signers = header.leaf, receipt.node_record
-        return Anchor(
-            AuthorLog(blinded(head.chain), scope, path, header.residency),
-            AnchoredHead(head.sequence, blinded(head.delta), *signers),
-        )
 
     def _fetch_records(self) -> None:
         wanted, self.finality.wanted = tuple(self.finality.wanted), {}

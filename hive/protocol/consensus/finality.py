@@ -14,7 +14,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from hive.memory.log import Head
+from hive.memory.receipt import parse_receipt_untrusted
 from hive.protocol.consensus.anchors import (
+    Anchor,
     AnchoredHead,
     AnchorIndex,
     AuthorLog,
@@ -156,15 +158,33 @@ class Finality:
         if roots is None or not roots.is_enabled:
             return self.anchored(head, INTEGER_MAX)
         path = path_of(self._core.federation, head.namespace)
-        reached = [
-            self._reached(listing.log, span.head, head.namespace)
+        anchors = [
+            (listing.log, span.head)
             for listing, span in roots.index.spans_of(path, blinded(head.chain))
             if span.until_ms == OPEN and covers_namespace(listing.log.scope, head.namespace)
             if span.node == own or (head.writer != own and span.node not in roots.departed)
         ]
+        # Anchoring the same head again would add nothing, so its records need not be verified.
+        latest = [each for _, each in anchors if each.sequence == head.sequence]
+        if latest and (current := self.describe(head, "")) and current.head in latest:
+            return head.sequence, True
+        reached = [self._reached(log, each, head.namespace) for log, each in anchors]
         missing = roots.index.missing(head.namespace, OPEN)
         is_fetching = any(roots.branches.attempts(each) < PATIENT_ATTEMPTS for each in missing)
         return max(filter(None, reached), default=0), None not in reached and not is_fetching
+
+    def describe(self, head: Head, scope: str) -> Anchor | None:
+        """The anchor for a stored head, or None if its delta is missing."""
+        held = self._core.reader.delta(head.delta)
+        if held is None:
+            return None
+        header, receipt = held.delta.header, parse_receipt_untrusted(held.delta.receipt).receipt
+        path = path_of(self._core.federation, head.namespace)
+        signers = header.leaf, receipt.node_record
+        return Anchor(
+            AuthorLog(blinded(head.chain), scope, path, header.residency),
+            AnchoredHead(head.sequence, blinded(head.delta), *signers),
+        )
 
     def stored_chain(self, log: AuthorLog, head: AnchoredHead) -> Digest | None:
         """The id of an anchored log, if this node stores it."""

@@ -231,3 +231,37 @@ def test_a_node_on_an_abandoned_branch_follows_a_reset_that_its_peers_have_prune
     hive.start(follower)
     assert final(hive, follower, close(hive)) == set()
     assert hive.count(follower) == hive.count(successor) == 12
+
+
+def test_a_restart_does_not_verify_the_signers_of_anchored_logs_again(monkeypatch):
+    hive = upgraded(Governed(nodes=2, voters=1))
+    for node in hive.nodes:
+        hive.write(node, "anchored before the restart")
+    close(hive)
+    writer = hive.nodes[1]
+    hive.world.stop(writer)
+    verified, signers = [], finality.Finality._signers
+    with monkeypatch.context() as patch:
+        patch.setattr(finality.Finality, "_signers", lambda *x: verified.append(x) or signers(*x))
+        hive.start(writer)
+        before = hive.anchoring(writer).roots.table.live()
+        hive.run(12)
+    assert not verified
+    assert hive.anchoring(writer).roots.table.live() == before
+
+
+def test_an_anchor_with_the_wrong_signer_does_not_cover_its_log():
+    hive = upgraded(Governed(nodes=2, voters=1))
+    reader, writer = hive.nodes
+    lying = hive.anchoring(writer).finality
+    describe = lying.describe
+
+    def misattributed(head, scope):
+        anchor = describe(head, scope)
+        return replace(anchor, head=replace(anchor.head, leaf=reader.identity.agents[0].id))
+
+    lying.describe = misattributed
+    hive.write(writer, "anchored under another author", "commons/notes")
+    (head,) = hive.until(lambda: reader.store.heads("commons/notes"))
+    close(hive)
+    assert hive.anchoring(reader).finality.covered(head) == (0, False)
