@@ -99,7 +99,7 @@ def test_a_node_that_reaches_only_a_proxy_joins_replicates_and_renews(hosts, req
         host = hosts.invited("acme", "acme-2", proxy=url, listen=f"127.0.0.1:{PORT}")
         hosts.start(host)
         eventually(lambda: list(paths(host).values()) == ["proxy"] * 3, "it links to all")
-        assert paths(hosts["corp-1"])["acme-2"] == "tcp"
+        eventually(lambda: paths(hosts["corp-1"]).get("acme-2") == "tcp", "the far end sees TCP")
         assert "acme-1 by proxy" in findings(host)["tcp_fallback"]["detail"]
 
         rights = [{"prefix": "commons", "actions": ["remember", "recall"]}]
