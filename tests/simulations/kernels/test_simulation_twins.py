@@ -91,8 +91,9 @@ def real(config: SettledConfig, seconds: int, seed: bytes = b"twin") -> SettledW
 
 
 @cache
-def small_digest() -> str:
-    return real(SMALL, 24).engine.digest()
+def small_digests() -> dict[int, str]:
+    """By virtual seconds. The short run comes first, because it shows most changes."""
+    return {seconds: real(SMALL, seconds).engine.digest() for seconds in (4, 24)}
 
 
 @pytest.mark.parametrize("name", CASES)
@@ -174,23 +175,29 @@ CHANGES = (
         f"{KERNELS}/machine.py", "known < c.m[i, t.INCARNATION]", "known <= c.m[i, t.INCARNATION]"
     ),
 )
-PROGRAM = f"""
+PROGRAM = """
 from hive.protocol.membership.config import SwimConfig
 from simulations.kernels.membership import Twin
 from simulations.components.membership_trace import SettledConfig
-print(Twin({SMALL!r}, b"twin").run(24_000_000).digest())
+twin = Twin({config!r}, b"twin")
+is_equal = all(twin.run(s * 1_000_000).digest() == digest for s, digest in {digests!r}.items())
+print("equal" if is_equal else "different")
 """
+
+
+def compare_as_plain_python(folder: Path, change: Change | None = None) -> str:
+    return interpreted(folder, PROGRAM.format(config=SMALL, digests=small_digests()), change)
 
 
 def test_the_kernel_as_plain_python_checks_its_bounds_and_has_the_same_history(
     tmp_path: Path,
 ) -> None:
-    assert interpreted(tmp_path, PROGRAM) == small_digest()
+    assert compare_as_plain_python(tmp_path) == "equal"
 
 
 @pytest.mark.parametrize("change", CHANGES, ids=str)
 def test_one_changed_line_of_a_kernel_is_caught(change: Change, tmp_path: Path) -> None:
-    assert interpreted(tmp_path, PROGRAM, change) != small_digest()
+    assert compare_as_plain_python(tmp_path, change) == "different"
 
 
 # A table that is full ends the run.
