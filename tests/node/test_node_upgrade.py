@@ -150,7 +150,7 @@ def test_a_node_below_the_minimum_version_is_refused_and_both_sides_log_it(start
         assert refused.call("peers")["peers"] == []
         assert not refused.call("status")["freshness"]["is_fresh"]
         eventually(lambda: spoken(one) == {"bell-1": OLD.newest}, "the others go on")
-        assert spoken(other) == {"acme-1": OLD.newest}
+        eventually(lambda: spoken(other) == {"acme-1": OLD.newest}, "at both ends")
         eventually(lambda: one.call("status")["freshness"]["is_fresh"], "fresh without it")
         id = one.remember("without the third", namespace="commons/notes")["id"]
         eventually(lambda: is_held(other, id), "deltas cross between the other two")
