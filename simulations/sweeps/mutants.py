@@ -541,6 +541,7 @@ MUTANTS: Final = (
 def seeds_to_catch(mutant: Mutant, seeds: Iterable[int]) -> int | None:
     """How many seeds it took; None where none caught it."""
     for count, seed in enumerate(seeds, 1):
-        if mutant.is_caught(mutant.run(seed)):
+        case, make, alter = mutant.case(seed), mutant.make(), mutant.alter()
+        if mutant.is_caught(Trial(case, make=make, alter=alter, stop_at=mutant.promises).run()):
             return count
     return None

@@ -253,8 +253,11 @@ class Trial:
         make: Make = Peer,
         alter: Alter | None = None,
         journal: Journal | None = None,
+        stop_at: tuple[str, ...] = (),
     ) -> None:
+        """The run ends early once one of the guarantees in `stop_at` is violated."""
         self.case = case
+        self._stop_at = stop_at
         scenario = case.scenario
         self.world = _build(case, make, journal)
         self.liars = _choose_liars(case, self.world)
@@ -309,6 +312,8 @@ class Trial:
         self._start()
         for at_us, action in self._timeline():
             world.run(at_us)
+            if self._should_stop():
+                return None
             action()
         world.run((phases.warm_s + phases.inject_s) * SECOND_US)
         if self.durability is not None:
@@ -318,6 +323,8 @@ class Trial:
         left = self._is_unsettled()
         while left and world.now_us < healed_us + phases.converge_s * SECOND_US:
             world.run(world.now_us + SECOND_US)
+            if self._should_stop():
+                return None
             on_second(world.now_us)
             if world.now_us == healed_us + REVOKED_WITHIN_US:
                 self.promises.expect_revocations()
@@ -336,6 +343,9 @@ class Trial:
         for workload in self._workloads():
             workload.conclude()
         return converged_us
+
+    def _should_stop(self) -> bool:
+        return any(each.promise in self._stop_at for each in self.promises.violations)
 
     def _workloads(self) -> list[GovernanceWorkload | DurabilityWorkload]:
         return [each for each in (self.governance, self.durability) if each is not None]
