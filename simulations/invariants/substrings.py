@@ -8,7 +8,7 @@ from typing import Final, Generic, TypeVar
 import numpy as np
 
 SCANNED_COUNT: Final = 32
-"""The first strings are searched for one by one, which is faster while they are few."""
+"""Up to this many strings are searched for one by one, which is faster than the index."""
 _WINDOW_BYTES: Final = 8
 _FILTER_SIZE: Final = 16_777_213
 
@@ -29,13 +29,19 @@ class Substrings(Generic[V]):
         if string in self._values:
             return
         self._values[string] = value
-        if len(self._scanned) >= SCANNED_COUNT:
-            for at in range(len(string) - _WINDOW_BYTES + 1):
-                window = int.from_bytes(string[at : at + _WINDOW_BYTES], "little")
-                if self._by_window.setdefault(window, string) is string:
-                    self._filter[window % _FILTER_SIZE] = True
-                    return
-        self._scanned.append(string)
+        if len(self._values) == SCANNED_COUNT + 1:
+            self._scanned = [each for each in self._scanned if not self._index(each)]
+        if len(self._values) <= SCANNED_COUNT or not self._index(string):
+            self._scanned.append(string)
+
+    def _index(self, string: bytes) -> bool:
+        """Files a string under one of its windows. False if it has none that is free."""
+        for at in range(len(string) - _WINDOW_BYTES + 1):
+            window = int.from_bytes(string[at : at + _WINDOW_BYTES], "little")
+            if self._by_window.setdefault(window, string) is string:
+                self._filter[window % _FILTER_SIZE] = True
+                return True
+        return False
 
     def found_in(self, message: bytes) -> Iterator[V]:
         """The values of the strings that occur in a message."""
