@@ -53,12 +53,14 @@ def wheel(repository, tmp_path_factory):
 def install(tmp_path_factory):
     """Installs hive from a source in place of the previous one, and returns its command."""
     venv = tmp_path_factory.mktemp("venv")
-    run(sys.executable, "-m", "venv", venv)
+    run(sys.executable, "-m", "venv", "--without-pip", venv)
+    # The pinned pip resolves the dependencies three times as fast as Python 3.11's own.
+    pip = (sys.executable, "-m", "pip", "--python", venv / "bin/python")
 
     def install_from(source):
-        run(venv / "bin/pip", "uninstall", "--yes", "hive")
+        run(*pip, "uninstall", "--yes", "hive")
         assert not (venv / "bin/hive").exists()
-        run(venv / "bin/pip", "install", "--no-compile", source)
+        run(*pip, "install", "--no-compile", source)
         return venv / "bin/hive"
 
     return install_from
