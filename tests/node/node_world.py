@@ -53,11 +53,15 @@ def seconds() -> float:
 
 
 def eventually(check: Callable[[], T], what: str, within_s: float = PATIENCE_S) -> T:
-    """Polls `check` and returns its first true value. Fails with `what` on timeout."""
-    until, never = seconds() + within_s, threading.Event()
+    """Polls `check` and returns its first true value. Fails with `what` on timeout.
+
+    Pauses grow with the wait, because a check often costs a node more than its other work.
+    """
+    began, never = seconds(), threading.Event()
     while not (found := check()):
-        assert seconds() < until, f"not within {within_s} s: {what}"
-        never.wait(0.02)
+        waited_s = seconds() - began
+        assert waited_s < within_s, f"not within {within_s} s: {what}"
+        never.wait(min(max(waited_s / 10, 0.02), 0.3))
     return found
 
 
