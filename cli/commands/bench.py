@@ -164,9 +164,12 @@ def _arguments(
     found = {}
     for setting in settings:
         name, _, value = setting.partition("=")
-        if name not in known or not (value.isascii() and value.isdigit()):
+        if name not in known:
             allowed = ", ".join(f"{each}=NUMBER" for each in known)
             raise click.BadParameter(f"{setting!r} is not one of {allowed}", param_hint="--set")
+        if not (value.isascii() and value.isdigit()):
+            message = f"{name} must be a whole number of at least {least.get(name, 0)}"
+            raise click.BadParameter(f"{message}, not {value!r}", param_hint="--set")
         if len(value) > len(str(MOST)) or int(value) > MOST:
             raise click.BadParameter(f"{name} must be at most {MOST}", param_hint="--set")
         if int(value) < least.get(name, 0):

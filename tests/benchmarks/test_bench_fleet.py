@@ -1,9 +1,12 @@
 """The benchmarks of many agents on real node processes. Each raises if one of its checks fails."""
 
+from dataclasses import replace
+
 import pytest
 
 from hive.errors import ConfigError
 from simulations.benchmarks.federation import fleet
+from simulations.benchmarks.federation.fleet_report import Phase
 from simulations.benchmarks.single_node import scale
 
 pytestmark = pytest.mark.slow
@@ -16,6 +19,9 @@ def test_two_thousand_agents_of_three_organisations_write_survive_a_kill_and_rec
     assert report.sharing_count > 20
     assert report.governance_entry_count > 1
     assert "2,000 agents" in report.text()
+    an_hour = replace(report, phases={"write": Phase(3_600, 7_200)})
+    assert not an_hour.goal_met
+    assert replace(an_hour, agent_count=10**6).goal_met
 
     with pytest.raises(ConfigError, match="a fleet of 2,000 agents"):
         fleet.measure(agent_count=30, keep=tmp_path / "f")
@@ -26,6 +32,12 @@ def test_two_thousand_agents_of_three_organisations_write_survive_a_kill_and_rec
     resumed = fleet.measure(agent_count=2_000, keep=tmp_path / "f")
     assert resumed.phases["write"] == report.phases["write"]
     assert resumed.largest_namespace_count == report.largest_namespace_count
+
+
+def test_more_nodes_than_fit_in_memory_are_refused_before_anything_is_written(tmp_path):
+    with pytest.raises(ConfigError, match="2,000,000 nodes need over"):
+        fleet.measure(keep=tmp_path / "f", org_count=10**6)
+    assert not (tmp_path / "f").exists()
 
 
 def test_the_scale_benchmark_measures_each_call_on_both_nodes():

@@ -19,6 +19,7 @@ With `keep`, a later run starts the same nodes again and goes on after the last 
 from __future__ import annotations
 
 import json
+import os
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
@@ -47,6 +48,8 @@ CONNECTION_COUNT: Final = 4
 """Calls at once on each node."""
 PEER_COUNT_MIN: Final = 5
 """A node is ready with this many connections. In the smallest fleet, that is all other nodes."""
+NODE_BYTES_MIN: Final = 100 * 10**6
+"""Less than the memory of a node without agents."""
 COMPARE_PAUSE_S: Final = 2
 ROWS_WAIT_S: Final = 120
 """The longest wait for equal row counts before the digests are compared anyway."""
@@ -132,6 +135,7 @@ def measure(
     org_count: int = len(ORGS),
 ) -> FleetReport:
     """Runs the six steps above. If it fails or is interrupted, it prints what it has measured."""
+    _check_memory(2 * org_count)
     orgs = (*ORGS, *(f"org{number}" for number in range(len(ORGS) + 1, org_count + 1)))
     with ExitStack() as stack:
         folder = keep or Path(stack.enter_context(TemporaryDirectory(prefix="hive-bench-")))
@@ -146,6 +150,17 @@ def measure(
             raise
 
 
+def _check_memory(node_count: int) -> None:
+    needed = node_count * NODE_BYTES_MIN
+    installed = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
+    if needed > installed:
+        raise ConfigError(
+            f"{node_count:,} nodes need over {needed / 1e9:,.1f} GB of memory, "
+            f"and this machine has {installed / 1e9:,.1f} GB",
+            hint="lower org_count; each organisation runs two nodes",
+        )
+
+
 def _run(
     federation: Federation, progress: _Progress, agent_count: int, connection_count: int
 ) -> FleetReport:
@@ -157,9 +172,11 @@ def _run(
         used_cpu_s=meter.cpu_s,
     )
     if progress.agents:
+        say(f"resume: finished stages: {', '.join(progress.stages) or 'none'}")
         with meter.phase("resume"):
             _resume(federation)
     else:
+        say(f"found: starting {2 * len(federation.orgs)} nodes")
         with meter.phase("found"):
             _start(federation)
         with meter.phase("issue"):

@@ -9,6 +9,8 @@ from ..fixtures.agent_load import Restart
 
 FULL_COUNT: Final = 100_000
 WALL_GOAL_S: Final = 20 * 60
+LARGE_COUNT: Final = 1_000_000
+LARGE_WALL_GOAL_S: Final = 2 * 3_600
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,8 +42,14 @@ class FleetReport:
         return _total(self.phases)
 
     @property
+    def goal(self) -> tuple[int, int]:
+        """The number of agents and the seconds that this run is compared with."""
+        is_large = self.agent_count >= LARGE_COUNT
+        return (LARGE_COUNT, LARGE_WALL_GOAL_S) if is_large else (FULL_COUNT, WALL_GOAL_S)
+
+    @property
     def goal_met(self) -> bool:
-        return self.total.wall_s <= WALL_GOAL_S
+        return self.total.wall_s <= self.goal[1]
 
     def as_dict(self) -> dict[str, object]:
         """Plain values for `--json`."""
@@ -49,10 +57,11 @@ class FleetReport:
 
     def text(self) -> str:
         """The figures beside their goals."""
+        goal_count, goal_s = self.goal
         return "\n".join(
             [
                 f"{self.agent_count:,} agents; {self.sharing_count:,} wrote to commons, "
-                f"{self.revoked_count:,} were revoked (goal: {FULL_COUNT:,} in {WALL_GOAL_S} s)",
+                f"{self.revoked_count:,} were revoked (goal: {goal_count:,} in {goal_s} s)",
                 *table(self.phases, self.agent_count),
                 f"largest node: {self.largest_agent_count:,} agents, "
                 f"{self.largest_namespace_count:,} namespaces, {self.store_mb} MB store, "
@@ -71,8 +80,8 @@ def _total(phases: dict[str, Phase]) -> Phase:
 
 def table(phases: dict[str, Phase], agent_count: int) -> list[str]:
     return [
-        f"{name:10}{each.wall_s:8.1f} s{each.cpu_s:8.1f} s CPU"
-        f"{1_000 * each.cpu_s / agent_count:8.2f} ms per agent"
+        f"{name:10}{each.wall_s:8.1f} s{each.cpu_s:8.1f} s CPU "
+        f"{1_000 * each.cpu_s / agent_count:7.2f} ms per agent"
         for name, each in {**phases, "total": _total(phases)}.items()
     ]
 
