@@ -49,7 +49,7 @@ CONNECTION_COUNT: Final = 4
 PEER_COUNT_MIN: Final = 5
 """A node is ready with this many connections. In the smallest fleet, that is all other nodes."""
 NODE_BYTES_MIN: Final = 100 * 10**6
-"""Less than the memory of a node without agents."""
+"""A low estimate of the memory that one node needs."""
 COMPARE_PAUSE_S: Final = 2
 ROWS_WAIT_S: Final = 120
 """The longest wait for equal row counts before the digests are compared anyway."""
