@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import secrets  # noqa: TID251 (the one place that draws them)
 import time
-from typing import Final
+from contextvars import ContextVar
+from typing import Final, Protocol
 
 from hive.wire.clock import SECOND_US, MonotonicUs, Now, WallUs
 
@@ -14,15 +15,29 @@ JUMP_US: Final = 30 * SECOND_US
 """A gap between two checks that is too long to be a scheduling delay on a busy machine."""
 
 
+class Source(Protocol):
+    """A replacement for the system's clocks and randomness."""
+
+    def read(self) -> Now: ...
+
+    def entropy(self, count: int) -> bytes: ...
+
+
+SIMULATED: Final = ContextVar[Source | None]("simulated", default=None)
+"""Set only by the simulator, for its own tasks. Secrets are then predictable."""
+
+
 def read() -> Now:
     """The monotonic clock (counting suspend where the system can) and the wall clock."""
+    if source := SIMULATED.get():
+        return source.read()
     monotonic_us = time.clock_gettime_ns(_SUSPEND_CLOCK) // 1_000
     return Now(MonotonicUs(monotonic_us), WallUs(time.time_ns() // 1_000))  # noqa: TID251 (the one place)
 
 
 def thread_cpu_us() -> int:
-    """The CPU time that the calling thread has used."""
-    return time.thread_time_ns() // 1_000
+    """The CPU time that the calling thread has used. Simulated work takes none."""
+    return 0 if SIMULATED.get() else time.thread_time_ns() // 1_000
 
 
 class Watch:
@@ -39,4 +54,6 @@ class Watch:
 
 def entropy(count: int) -> bytes:
     """Secret random bytes."""
+    if source := SIMULATED.get():
+        return source.entropy(count)
     return secrets.token_bytes(count)

@@ -19,6 +19,7 @@ from hive.node.issuer.server import IssuerServer
 from hive.node.network.fallback import FallbackDatagrams
 from hive.node.network.links import Links, free_port_like
 from hive.node.network.peer_cache import OrgPeers, PeerCache
+from hive.node.network.sockets import SOCKETS, BoundCarrier
 from hive.node.network.trust_lookup import TrustLookup
 from hive.node.orgs.exchange import RequestExchange
 from hive.node.presets import datagram_config, link_config, stream_config
@@ -34,8 +35,6 @@ from hive.transport.datagram import DatagramMachine
 from hive.transport.events import IdentityRenewed, OwnIdentity
 from hive.transport.frames import FrameStream, StreamPeer
 from hive.transport.interfaces import Interfaces
-from hive.transport.streams import TlsStreams
-from hive.transport.udp import UdpCarrier
 from hive.trust.tls import leaf_pem
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
@@ -67,7 +66,9 @@ class Listener:
         self.contexts = TlsContexts(None, ())
         lookup = TrustLookup(node.trust)
         config, proxy = stream_config(node.settings), node.settings.outbound_proxy
-        self.streams = TlsStreams(config, self.contexts, lookup, proxy, self._accept_tunnel)
+        self.streams = SOCKETS.get().streams(
+            config, self.contexts, lookup, proxy, self._accept_tunnel
+        )
         self.datagrams: FallbackDatagrams | None = None
         self._maintenance_due = trio.Event()
 
@@ -82,7 +83,7 @@ class Listener:
             task_status.started()
             await await_new_identity(node)
             return
-        carriers: list[UdpCarrier] = []
+        carriers: list[BoundCarrier] = []
         try:
             bind(carriers, node.settings, node.log)
             interfaces = Interfaces(carriers)
@@ -166,7 +167,7 @@ class Listener:
         return datagrams.path_of(peer) if datagrams else ""
 
     def _make_datagrams(
-        self, interfaces: Interfaces, carriers: list[UdpCarrier]
+        self, interfaces: Interfaces, carriers: list[BoundCarrier]
     ) -> FallbackDatagrams:
         node = self._node
         stream = Stream(clocks.entropy(SEED_BYTES), "datagrams", node.own.peer)

@@ -24,12 +24,13 @@ from hive.node.config import NodeConfig
 from hive.node.identity.records import peer_record
 from hive.node.logs import Log
 from hive.node.network.peer_cache import RESOLVE_TIMEOUT_S
+from hive.node.network.sockets import SOCKETS, BoundCarrier
 from hive.protocol.commands import Announce, Answer, Command
 from hive.protocol.core import OwnNode
 from hive.protocol.discovery.contact import ADDRESSES_MAX, Address
 from hive.transport.addresses import format_address, is_numeric, parse_advertised
 from hive.transport.interfaces import source_towards
-from hive.transport.udp import AddressAbsent, UdpCarrier
+from hive.transport.udp import AddressAbsent
 from hive.trust.invite import ADDRESS_COUNT_MAX
 from hive.trust.keys import PublicKey
 
@@ -51,12 +52,12 @@ class Bound:
     tls_port: int
 
 
-def bind(carriers: list[UdpCarrier], settings: NodeConfig, log: Log) -> None:
+def bind(carriers: list[BoundCarrier], settings: NodeConfig, log: Log) -> None:
     """Adds a socket for each interface that is up. Raises `TransportError` if none is."""
     absent: list[AddressAbsent] = []
     for host in settings.hosts:
         try:
-            carriers.append(UdpCarrier((host, settings.udp_port)))
+            carriers.append(SOCKETS.get().datagrams((host, settings.udp_port)))
         except AddressAbsent as error:
             absent.append(error)
             hint = "restart the node once this machine has that address"

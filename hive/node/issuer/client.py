@@ -23,12 +23,12 @@ from hive.node.issuer.messages import (
     RenewalWithChain,
     RotationLetter,
 )
+from hive.node.network.sockets import SOCKETS
 from hive.protocol.policy.vouching import UPGRADE_REQUIRED
 from hive.transport.addresses import parse_seed
 from hive.transport.contexts import TlsContexts
 from hive.transport.proxy import Proxy, ProxyError
 from hive.transport.stream_config import StreamConfig
-from hive.transport.streams import TlsStreams
 from hive.trust.envelope import parse_untrusted
 from hive.trust.head_tree import HeadPage
 
@@ -52,7 +52,7 @@ async def exchange(
     address: str, payload: bytes, deadline_s: float = DEADLINE_S, *, proxy: Proxy | None = None
 ) -> bytes:
     """Sends one frame to an unauthenticated server and returns its untrusted answer."""
-    streams = TlsStreams(StreamConfig(), TlsContexts(None, ()), _EmptyTrust(), proxy)
+    streams = SOCKETS.get().streams(StreamConfig(), TlsContexts(None, ()), _EmptyTrust(), proxy)
     try:
         with trio.fail_after(deadline_s):
             stream = await streams.dial_unsafe_for_enrolment(parse_seed(address))

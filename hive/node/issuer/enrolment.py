@@ -8,7 +8,7 @@ count as a second use.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Final, cast
@@ -85,12 +85,14 @@ def join(
     agent_name: str = "",
     custody: str = "",
     proxy: str = "",
+    run: Callable[..., tuple[tuple[bytes, ...], FederationId, bytes]] = trio.run,
 ) -> Made:
     """Creates a home and enrols its node with the invite.
 
     The invite's name overrides `name`. If neither the invite nor `cell` names a cell, the inviter
     chooses one that has room. With an invite made by `--writer`, or an `agent_name`, the node
     issues its first agent. `proxy` is used for the request and saved as the node's setting.
+    `run` performs the request; in a worker thread of trio, pass `trio.from_thread.run`.
     """
     invite = read_node_invite(invite_text)
     name, meta = invite.name or name, start_from(checkpoint_of(invite_text))
@@ -108,7 +110,7 @@ def join(
     if agent_name:
         keyring.ensure(AGENT_PREFIX + agent_name, custody)
     request = _node_request(invite, keyring, name, zone, cell)
-    records, federation, leaf = trio.run(enrol, path / LETTER_FILE, invite, request, via)
+    records, federation, leaf = run(enrol, path / LETTER_FILE, invite, request, via)
     node = cast("Signed[NodeRecord]", parse_untrusted(records[-1]))
     made, prefixes = node.record, tuple[str, ...]()
     if agent_name:

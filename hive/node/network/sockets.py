@@ -1,0 +1,30 @@
+"""Where a node gets its carriers: from the operating system, or from a simulated network."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextvars import ContextVar
+from typing import Final, NamedTuple, Protocol
+
+from hive.transport.addresses import Address
+from hive.transport.ports import DatagramCarrier
+from hive.transport.streams import TlsStreams
+from hive.transport.udp import UdpCarrier
+
+
+class BoundCarrier(DatagramCarrier, Protocol):
+    """A datagram carrier that reports the size of its receive buffer."""
+
+    receive_buffer_bytes: int
+
+
+class Sockets(NamedTuple):
+    """The constructors of the two carriers. `streams` takes the arguments of `TlsStreams`."""
+
+    datagrams: Callable[[Address], BoundCarrier]
+    streams: Callable[..., TlsStreams]
+
+
+_SYSTEM: Final = Sockets(UdpCarrier, TlsStreams)
+SOCKETS: Final = ContextVar("sockets", default=_SYSTEM)
+"""The simulator sets this in the task that runs a node, and the node's other tasks inherit it."""
