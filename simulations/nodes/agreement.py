@@ -1,0 +1,51 @@
+"""Decides whether a set of running nodes has converged."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+
+from hive.node import clocks
+from hive.node.node import Node
+from hive.protocol.reconciliation.digests import replica_digest
+
+
+def disagreements(nodes: Sequence[Node]) -> Iterator[str]:
+    """What the nodes still wait for or differ in. The cheapest checks come first."""
+    for node in nodes:
+        yield from (f"{node.own.name} {each}" for each in _missing(node, nodes))
+    yield from _differing("revocations", nodes, lambda node: node.trust.revocation_index)
+    yield from _differing("the governance log", nodes, _log_head)
+    for name in sorted({name for node in nodes for name in node.store.namespaces()}):
+        holders = [node for node in nodes if node.access.may_hold(node.own.peer, name)]
+        if len(holders) > 1:
+            yield from _differing(f"namespace {name}", holders, partial(_digest, name))
+
+
+def _missing(node: Node, nodes: Sequence[Node]) -> Iterator[str]:
+    if node.records.live_chain(node.own.record) is None:
+        yield "has no valid record"
+    for other in nodes:
+        if not node.network.is_connected(other.own.peer):
+            yield f"is not connected to {other.own.name}"
+    if not node.network.is_fresh():
+        yield "has no recent freshness statement"
+    for prefix in node.access.policies.prefixes:
+        is_held = node.access.may_hold(node.own.peer, prefix)
+        if is_held and not node.access.gate.has_lease(prefix, clocks.read()):
+            yield f"has no lease for {prefix}"
+
+
+def _log_head(node: Node) -> str:
+    status = node.governance.status()
+    return f"{status.index}:{status.head.hex()[:16]}"
+
+
+def _digest(namespace: str, node: Node) -> str:
+    return replica_digest(node.store, [namespace]).hex()[:16]
+
+
+def _differing(what: str, nodes: Sequence[Node], read: Callable[[Node], object]) -> Iterator[str]:
+    values = {node.own.name: read(node) for node in nodes}
+    if len(set(values.values())) > 1:
+        yield f"the nodes differ in {what}: {values}"

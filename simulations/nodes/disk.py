@@ -1,0 +1,88 @@
+"""A real home whose commits take virtual time, and images of it for crashes and snapshots."""
+
+from __future__ import annotations
+
+import shutil
+from collections import deque
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final, TypeAlias
+
+from hive.errors import HiveError
+from hive.node.config import NodeConfig
+from hive.node.home import Home
+from hive.protocol.ports import Write
+from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
+from hive.store.memory_store import Done
+
+from .determinism import Environment
+
+TICK_US: Final = 50
+"""A commit takes one to three of these, far less than a delivery."""
+
+Image: TypeAlias = Mapping[str, bytes | None]
+"""The contents of a home by relative path, parents first. A folder has None."""
+
+
+@dataclass(frozen=True, slots=True)
+class SimulatedHome(Home):
+    environment: Environment
+
+    def open_store(self, settings: NodeConfig, may_be_read_only: bool = False) -> LmdbStore:
+        config = LmdbStoreConfig(map_bytes_max=settings.map_bytes_max)
+        return _Store(self.store, config, self.environment)
+
+    def place(self, data: Path | None = None) -> bytes:
+        """A constant, because a disk image keeps the inodes by which a node detects a copy."""
+        return self.path.name.encode()
+
+    def image(self) -> Image:
+        """The files as they are now, which is what `kill -9` would leave."""
+        return {
+            str(each.relative_to(self.path)): None if each.is_dir() else each.read_bytes()
+            for each in sorted(self.path.rglob("*"))
+        }
+
+    def restore(self, image: Image) -> None:
+        if self.path.exists():
+            shutil.rmtree(self.path)
+        self.path.mkdir(mode=0o700)
+        for name, content in image.items():
+            if content is None:
+                (self.path / name).mkdir(mode=0o700)
+            else:
+                (self.path / name).touch(mode=0o600)
+                (self.path / name).write_bytes(content)
+
+
+class _Store(LmdbStore):
+    """The LMDB store, with a timed event in place of its writer thread."""
+
+    def __init__(self, directory: Path, config: LmdbStoreConfig, environment: Environment) -> None:
+        super().__init__(directory, config)
+        self._environment = environment
+        self._queued: deque[tuple[Sequence[Write], Done]] = deque()
+
+    def submit(self, writes: Sequence[Write], done: Done) -> None:
+        if not self._queued:
+            self._environment.schedule(self._commit_queued, TICK_US)
+        self._queued.append((writes, done))
+
+    def apply(self, writes: Sequence[Write]) -> None:
+        self._commit_queued()
+        self._commit([writes])
+
+    def close(self) -> None:
+        self._commit_queued()
+        super().close()
+
+    def _commit_queued(self) -> None:
+        while self._queued:
+            writes, done = self._queued.popleft()
+            try:
+                self._commit([writes])
+            except HiveError as error:
+                done(error)
+            else:
+                done(None)

@@ -1,0 +1,122 @@
+"""One simulated machine: a home, an address, and the shipped node as a process to start or kill."""
+
+from __future__ import annotations
+
+import io
+import json
+from collections.abc import Mapping
+from typing import Any, Final
+
+import trio
+
+from hive.api.service import Api
+from hive.errors import TransportError
+from hive.node import config
+from hive.node.logs import Log
+from hive.node.network.sockets import SOCKETS
+from hive.node.node import Node, running
+
+from .disk import SimulatedHome
+from .network import Host, Network
+
+PORT: Final = 7440
+CALL_S_MAX: Final = 900
+
+
+class NodeDown(TransportError):
+    """The node is not running, or stopped during the call. A write may have been stored."""
+
+
+class Machine:
+    def __init__(
+        self, home: SimulatedHome, network: Network, ip: str, nursery: trio.Nursery
+    ) -> None:
+        self.name, self.home, self.ip, self.listen = home.path.name, home, ip, f"{ip}:{PORT}"
+        self.log = io.StringIO()
+        """The log lines of all of its runs."""
+        self._nursery, self._host = nursery, Host(network, ip)
+        self._api: Api | None = None
+        self._calls: dict[trio.CancelScope, trio.Event] = {}
+        self._process, self._exited = trio.CancelScope(), trio.Event()
+
+    @property
+    def is_running(self) -> bool:
+        return self._api is not None
+
+    @property
+    def api(self) -> Api:
+        if self._api is None:
+            raise NodeDown(f"{self.name} is not running", hint="restart it")
+        return self._api
+
+    async def start(self) -> None:
+        if not self.is_running:
+            self._host = Host(self._host.network, self.ip)
+            self._process, self._exited = trio.CancelScope(), trio.Event()
+            await self._nursery.start(self._run)
+
+    async def _run(self, *, task_status: trio.TaskStatus[None]) -> None:
+        SOCKETS.set(self._host.sockets)
+        settings = config.load(self.home.config_file, environment={})
+        with self._process:
+            async with running(
+                self.home, settings, None, is_online=True, log=Log(self.log)
+            ) as node:
+                self._api = Api(node)
+                task_status.started()
+                await node.stop.wait()
+                self._api = None
+        self._exited.set()
+
+    async def stop(self) -> None:
+        """Shuts the node down cleanly."""
+        if self.is_running:
+            node: Node = self.api.node
+            await self._end_calls()
+            node.stop.set()
+            await self._exited.wait()
+
+    async def crash(self) -> None:
+        """Kills the node. Its tasks still unwind, but what they send or write is discarded."""
+        if self.is_running:
+            image = self.home.image()
+            self._host.kill()
+            await self._end_calls()
+            self._process.cancel()
+            await self._exited.wait()
+            self.home.restore(image)
+
+    def power_off(self) -> None:
+        """Starts to end the node, at the end of a run."""
+        self._host.kill()
+        self._process.cancel()
+
+    async def _end_calls(self) -> None:
+        self._api, calls = None, dict(self._calls)
+        for scope in calls:
+            scope.cancel()
+        for ended in calls.values():
+            await ended.wait()
+
+    async def call(
+        self, operation: str, agent: str | None, arguments: Mapping[str, Any]
+    ) -> dict[str, Any]:
+        """Calls an operation as the control socket does, with JSON in both directions."""
+        api, scope = self.api, trio.move_on_after(CALL_S_MAX)
+        self._calls[scope], token = trio.Event(), SOCKETS.set(self._host.sockets)
+        try:
+            with scope:
+                result = await api.call(operation, _as_json(arguments), api.identify(None, agent))
+        finally:
+            SOCKETS.reset(token)
+            self._calls.pop(scope).set()
+        if self._api is not api:
+            raise NodeDown(f"{self.name} stopped during {operation}", hint="restart it")
+        if scope.cancelled_caught:
+            raise AssertionError(f"{self.name} did not answer {operation} in {CALL_S_MAX} s")
+        return _as_json(result)
+
+
+def _as_json(value: Mapping[str, Any]) -> dict[str, Any]:
+    copy: dict[str, Any] = json.loads(json.dumps(value))
+    return copy

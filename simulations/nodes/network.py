@@ -1,0 +1,229 @@
+"""An in-memory network with seeded delays and partitions, behind the node's carriers.
+
+Datagrams can overtake each other, and a partition drops them. Streams behave like TCP: they keep
+their order, stall during a partition and break if it lasts. The TLS handshake and the checks of
+certificates are the shipped ones; the frames after it are not encrypted, to save time.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import itertools
+import ssl
+from collections import deque
+from collections.abc import Callable, Iterable
+from contextvars import copy_context
+from functools import partial
+from typing import Any, Final
+
+import trio
+
+from hive.errors import TransportError
+from hive.node.network.sockets import Sockets
+from hive.transport.addresses import Address, format_address
+from hive.transport.frames import seconds
+from hive.transport.loopback import LoopbackCarrier, LoopbackNetwork
+from hive.transport.ports import StreamHandler
+from hive.transport.stream_config import StreamConfig
+from hive.transport.streams import TlsStreams
+from hive.transport.udp import UdpConfig
+
+from .determinism import Environment
+
+TICK_US: Final = 1_000
+"""A delivery takes one to three of these."""
+STALL_S_MAX: Final = seconds(StreamConfig().frame_deadline_us)
+"""The `TCP_USER_TIMEOUT` of a real stream."""
+SYN_RETRY_S: Final = 1
+_NO_CHECK_TIME: Final = 0x200000
+"""OpenSSL's `X509_V_FLAG_NO_CHECK_TIME`, because OpenSSL reads the real clock. `TlsStreams` still
+requires a certificate's dates to be those of a node record that is valid in virtual time."""
+
+
+class Network(LoopbackNetwork):
+    """The hosts of one run, and the partitions between them."""
+
+    def __init__(self, environment: Environment) -> None:
+        super().__init__()
+        self.later = partial(environment.schedule, tick_us=TICK_US)
+        self.acceptors: dict[Address, tuple[Host, Callable[[_StreamEnd, Address], None]]] = {}
+        self.stalled: dict[_StreamEnd, float] = {}
+        """The streams that wait for the end of a partition, and since when."""
+        self.traffic = hashlib.sha256()
+        """A running digest of every datagram and frame that was sent, and of its time."""
+        self._sides: dict[str, int] = {}
+        self._side_numbers = itertools.count()
+
+    def partition(self, addresses: Iterable[str]) -> None:
+        """Lets these hosts reach only each other."""
+        self._sides |= dict.fromkeys(addresses, next(self._side_numbers))
+        self._resume()
+
+    def heal(self) -> None:
+        self._sides.clear()
+        self._resume()
+
+    def connects(self, one: str, other: str) -> bool:
+        return self._sides.get(one) == self._sides.get(other)
+
+    def record(self, payload: bytes) -> None:
+        self.traffic.update(b"%f" % trio.current_time() + payload)
+
+    def _resume(self) -> None:
+        for end in self.stalled:
+            self.later(end.deliver)
+
+
+class Host:
+    """The sockets of one process. Once it is killed, nothing that it sends arrives."""
+
+    def __init__(self, network: Network, ip: str) -> None:
+        self.network, self.ip = network, ip
+        self.is_killed = False
+        self.streams: dict[_StreamEnd, None] = {}
+        self.sockets = Sockets(partial(_Datagrams, self), partial(_Streams, self))
+
+    def kill(self) -> None:
+        self.is_killed = True
+        for end in list(self.streams):
+            end.close()
+
+
+class _Datagrams(LoopbackCarrier):
+    receive_buffer_bytes = UdpConfig().buffer_bytes
+
+    def __init__(self, host: Host, address: Address) -> None:
+        super().__init__(host.network, address)
+        self._host = host
+
+    def transmit(self, address: Address, datagram: bytes) -> None:
+        host, network = self._host, self._host.network
+        if not host.is_killed and network.connects(host.ip, address[0]):
+            network.record(datagram)
+            network.later(partial(super().transmit, address, datagram))
+
+
+class _StreamEnd(trio.abc.Stream):
+    """One end of a connection. Sending never blocks, and an empty chunk ends the stream."""
+
+    other: _StreamEnd
+    getpeercert: Callable[..., object]
+    selected_alpn_protocol: Callable[[], str | None]
+
+    def __init__(self, host: Host) -> None:
+        self._host, self._network = host, host.network
+        self._sent: list[bytes] = []
+        self._received: deque[bytes] = deque()
+        self._reader = trio.lowlevel.ParkingLot()
+        self._is_closed = self._is_established = False
+        host.streams[self] = None
+
+    def establish(self, tls: trio.SSLStream[Any]) -> None:
+        """Takes the place of a TLS stream whose handshake is complete."""
+        self.getpeercert, self.selected_alpn_protocol = tls.getpeercert, tls.selected_alpn_protocol
+        self._is_established = True
+
+    async def send_all(self, data: bytes | bytearray | memoryview) -> None:
+        await trio.lowlevel.checkpoint_if_cancelled()
+        if self._is_closed:
+            raise trio.BrokenResourceError
+        if self._is_established:  # the handshake has OpenSSL's own randomness
+            self._network.record(bytes(data))
+        self._send(bytes(data))
+
+    def _send(self, chunk: bytes) -> None:
+        if not self._sent or self in self._network.stalled:
+            self._network.later(self.deliver)
+        self._sent.append(chunk)
+
+    def deliver(self) -> None:
+        stalled, now_s = self._network.stalled, trio.current_time()
+        since_s = stalled.pop(self, now_s)
+        if now_s - since_s > STALL_S_MAX:
+            self.close()
+            self._sent = [b""]
+        if not self._network.connects(self._host.ip, self.other._host.ip):
+            stalled[self] = since_s
+            return
+        self.other._received += self._sent
+        self.other._reader.unpark()
+        self._sent = []
+
+    async def wait_send_all_might_not_block(self) -> None:
+        await trio.lowlevel.checkpoint()
+
+    async def receive_some(self, max_bytes: int | None = None) -> bytes:
+        await trio.lowlevel.checkpoint_if_cancelled()
+        while not self._received and not self._is_closed:
+            await self._reader.park()
+        if self._is_closed:
+            raise trio.BrokenResourceError
+        chunk = self._received[0][:max_bytes]
+        if rest := self._received[0][len(chunk) :]:
+            self._received[0] = rest
+        elif chunk:
+            self._received.popleft()
+        return chunk
+
+    def close(self) -> None:
+        if not self._is_closed:
+            self._is_closed = True
+            del self._host.streams[self]
+            self._reader.unpark()
+            self._send(b"")
+
+    async def aclose(self) -> None:
+        self.close()
+        await trio.lowlevel.checkpoint()
+
+
+class _Streams(TlsStreams):
+    """`TlsStreams` with the methods that touch a socket replaced."""
+
+    def __init__(self, host: Host, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self._host, self._network = host, host.network
+
+    async def serve(
+        self,
+        address: Address,
+        handler: StreamHandler,
+        nursery: trio.Nursery,
+        *,
+        task_status: trio.TaskStatus[Address] = trio.TASK_STATUS_IGNORED,
+    ) -> None:
+        async def accept(end: Any, source: Address) -> None:
+            async with end:
+                await self._accept(end, source, handler)
+
+        context = copy_context()  # the new task belongs to this node, not to the one that dials
+        start = partial(context.run, nursery.start_soon, accept)
+        self._network.acceptors[address] = self._host, start
+        try:
+            task_status.started(address)
+            await trio.sleep_forever()
+        finally:
+            del self._network.acceptors[address]
+
+    async def _open(self, address: Address, source: str | None) -> Any:
+        own, network = self._host, self._network
+        with trio.move_on_after(seconds(self._config.dial_deadline_us)):
+            await trio.sleep(seconds(2 * TICK_US))
+            while not network.connects(own.ip, address[0]):  # noqa: ASYNC110
+                await trio.sleep(SYN_RETRY_S)
+            if address in network.acceptors:
+                host, accept = network.acceptors[address]
+                if not (own.is_killed or host.is_killed):
+                    here, there = _StreamEnd(own), _StreamEnd(host)
+                    here.other, there.other = there, here
+                    accept(there, (own.ip, network.free_port()))
+                    return here
+        raise TransportError(f"nothing is listening at {format_address(address)}")
+
+    async def _handshake(self, transport: Any, context: ssl.SSLContext, *, is_server: bool) -> Any:
+        context.verify_flags |= _NO_CHECK_TIME
+        transport.establish(await super()._handshake(transport, context, is_server=is_server))
+        return transport
+
+    def _limit_silence(self, transport: object) -> None:
+        """`_StreamEnd.deliver` applies the limit."""

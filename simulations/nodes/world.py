@@ -1,0 +1,283 @@
+"""A federation of shipped nodes in virtual time, and the faults that a scenario can cause.
+
+    async def scenario(world):
+        world.partition("bell-1")
+        await world.call("acme-1", "remember", text="Pump seven leaks", namespace="commons")
+        await world.settle()
+        assert (await world.call("bell-1", "recall", text="pump"))["hits"]
+
+    run_world(7, scenario)
+
+A process enrols the federation once and keeps images of its homes. Each run starts from a copy.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import tempfile
+from collections.abc import Awaitable, Callable, Mapping
+from functools import lru_cache
+from pathlib import Path
+from typing import Any, Final, TypeAlias, TypeVar
+
+import trio
+
+from hive.node.identity.addresses import WATCH_INTERVAL_S
+from hive.node.network.sockets import SOCKETS
+from hive.node.node import Node
+from hive.wire.clock import SECOND_US
+
+from . import operators
+from .agreement import disagreements
+from .determinism import Environment
+from .disk import Image, SimulatedHome
+from .machine import Machine
+from .network import Host, Network
+
+NAMES: Final = ("acme-1", "acme-2", "bell-1", "cora-1")
+"""`ORG-1` is its organisation's issuer. The first node also holds the root and is the voter."""
+FOUNDED_AT_US: Final = 1_798_761_600 * SECOND_US
+"""2027-01-01T00:00:00Z."""
+SETTLE_S_MAX: Final = 400
+MEMORY_FOLDER: Final = "/dev/shm"
+
+T = TypeVar("T")
+Scenario: TypeAlias = Callable[["World"], Awaitable[T]]
+
+
+class NotSettled(AssertionError):
+    """The nodes did not converge although no fault was left."""
+
+
+class World:
+    """The nodes of one run, by name. Each has a default agent with all of its organisation's
+    rights: the namespace named after the organisation, and `commons`."""
+
+    def __init__(
+        self,
+        names: tuple[str, ...],
+        folder: Path,
+        environment: Environment,
+        network: Network,
+        nursery: trio.Nursery,
+    ) -> None:
+        self.names = names
+        self.machines = {
+            name: Machine(
+                SimulatedHome(folder / name, environment), network, f"127.{number}.0.1", nursery
+            )
+            for number, name in enumerate(names, 1)
+        }
+        self._environment, self._network = environment, network
+        self._snapshots: dict[str, Image] = {}
+
+    # Clients and inspection.
+
+    async def call(
+        self, node: str, operation: str, /, agent: str | None = None, **arguments: Any
+    ) -> dict[str, Any]:
+        """Calls an operation as `agent`, or else as the operator. Raises `HiveError`."""
+        return await self.machines[node].call(operation, agent, arguments)
+
+    @property
+    def now_ms(self) -> int:
+        return self._environment.read().wall_us // 1_000
+
+    @property
+    def running(self) -> tuple[str, ...]:
+        return tuple(name for name in self.names if self.machines[name].is_running)
+
+    @property
+    def members(self) -> tuple[str, ...]:
+        """The running nodes that no running node knows to be revoked."""
+        nodes = [self.node(name) for name in self.running]
+        return tuple(
+            node.own.name
+            for node in nodes
+            if (chain := node.trust.chain_of(node.own.record)) is None
+            or not any(other.trust.is_revoked(chain) for other in nodes)
+        )
+
+    @property
+    def fingerprint(self) -> str:
+        """A digest of all traffic so far. A replay has the same."""
+        return self._network.traffic.hexdigest()
+
+    @staticmethod
+    def org_of(node: str) -> str:
+        return node.rpartition("-")[0]
+
+    def issuer_of(self, node: str) -> str:
+        return f"{self.org_of(node)}-1"
+
+    def node(self, name: str) -> Node:
+        """The running node, to inspect. Raises `NodeDown`."""
+        return self.machines[name].api.node
+
+    def log(self, node: str) -> list[dict[str, Any]]:
+        """Everything that the node has logged in this run."""
+        return [json.loads(line) for line in self.machines[node].log.getvalue().splitlines()]
+
+    def files_containing(self, node: str, text: str) -> list[str]:
+        """The files of the node's home with these bytes in them, free pages included."""
+        image, sought = self.machines[node].home.image(), text.encode()
+        return [name for name, content in image.items() if content and sought in content]
+
+    # Faults.
+
+    async def crash(self, node: str) -> None:
+        """`kill -9`: uncommitted writes are lost, no index is saved and no peer is told."""
+        await self.machines[node].crash()
+
+    async def stop(self, node: str) -> None:
+        """`hive down`."""
+        await self.machines[node].stop()
+
+    async def restart(self, node: str) -> None:
+        """Starts the node unless it is running."""
+        await self.machines[node].start()
+
+    def partition(self, *nodes: str) -> None:
+        """Lets these nodes reach only each other, until `heal`."""
+        self._network.partition(self.machines[name].ip for name in nodes)
+
+    def heal(self) -> None:
+        self._network.heal()
+
+    async def snapshot(self, node: str) -> None:
+        """Takes an image of the node's disk for `revert`. The node keeps running."""
+        self._snapshots[node] = self.machines[node].home.image()
+
+    async def revert(self, node: str) -> None:
+        """Kills the node, and starts it from its last snapshot or else its disk at the start."""
+        await self.crash(node)
+        self.machines[node].home.restore(self._snapshots[node])
+        await self.restart(node)
+
+    async def revoke_agent(self, node: str, agent: str) -> dict[str, Any]:
+        """Revokes an agent of `node` at its issuer. Writes that the issuer cannot find, such as
+        those behind a partition, are cut off."""
+        return await self.call(self.issuer_of(node), "revoke", name=agent, wait_s=1)
+
+    async def revoke_node(self, node: str) -> dict[str, Any]:
+        """Like `revoke_agent`. The node keeps running, but is no longer one of the `members`."""
+        return await self.call(self.issuer_of(node), "revoke", name=node, wait_s=1)
+
+    # Time.
+
+    async def advance(self, seconds: float) -> None:
+        """Lets time pass, with every timer firing."""
+        await trio.sleep(seconds)
+
+    async def jump(self, days: float) -> None:
+        """Moves all clocks at once, as if every machine had been suspended. Records may expire,
+        so calls can be refused until `settle`."""
+        self._environment.clock.jump(days * 86_400)
+        await trio.sleep(WATCH_INTERVAL_S)
+        await self._renew_organisations()
+
+    async def _renew_organisations(self) -> None:
+        if self.names[0] in self.members:
+            founder, *others = (self.machines[name] for name in self.members)
+            await operators.renew_organisations(founder, others)
+
+    async def settle(self) -> None:
+        """Ends all partitions and outages, and waits until the `members` can write and have equal
+        replicas. Raises `NotSettled`."""
+        self.heal()
+        for name in self.names:
+            await self.restart(name)
+        await self._renew_organisations()
+        began_s = trio.current_time()
+        while True:
+            waited_s = trio.current_time() - began_s
+            await trio.sleep(0.02 + waited_s / 4 if waited_s < 4 else 1)
+            found = disagreements([self.node(name) for name in self.members])
+            if (first := next(found, None)) is None:
+                return
+            if waited_s > SETTLE_S_MAX:
+                raise NotSettled(f"after {SETTLE_S_MAX} s, " + "; ".join((first, *found)))
+
+
+def run_world(
+    seed: int,
+    scenario: Scenario[T],
+    *,
+    setup: Scenario[object] | None = None,
+    names: tuple[str, ...] = NAMES,
+    is_upgraded: bool = True,
+) -> T:
+    """Runs `scenario` on a settled federation and returns its result.
+
+    `setup` runs once per process, and every run starts from the homes that it left. Without
+    `is_upgraded`, the federation has had neither `hive governance enable` nor `hive upgrade`.
+    """
+    images, wall_us = _template(names, is_upgraded, setup)
+
+    async def resume(world: World) -> T:
+        for name, image in images.items():
+            world.machines[name].home.restore(image)
+        world._snapshots.update(images)
+        await world.settle()
+        return await scenario(world)
+
+    return _run(Environment(seed, wall_us), names, resume)
+
+
+@lru_cache(maxsize=8)
+def _template(
+    names: tuple[str, ...], is_upgraded: bool, setup: Scenario[object] | None
+) -> tuple[Mapping[str, Image], int]:
+    """The homes of a stopped federation, and the wall time at which it had stopped."""
+
+    async def build(world: World) -> tuple[Mapping[str, Image], int]:
+        founder, *others = world.machines.values()
+        await operators.found(founder, world.org_of(founder.name))
+        for machine in others:
+            if (issuer := world.machines[world.issuer_of(machine.name)]) is machine:
+                await operators.enrol_org(founder, machine, world.org_of(machine.name))
+            else:
+                await operators.enrol_node(issuer, machine)
+        await world.settle()
+        if is_upgraded:
+            await operators.enable_governance(founder)
+            await world.settle()
+            await world.call(founder.name, "upgrade")
+            await world.settle()
+        if setup:
+            await setup(world)
+            await world.settle()
+        async with trio.open_nursery() as nursery:
+            for name in names:
+                nursery.start_soon(world.stop, name)
+        images = {name: machine.home.image() for name, machine in world.machines.items()}
+        return images, (world.now_ms // 1_000 + 1) * SECOND_US
+
+    return _run(Environment("template", FOUNDED_AT_US), names, build)
+
+
+def _run(environment: Environment, names: tuple[str, ...], scenario: Scenario[T]) -> T:
+    network = Network(environment)
+
+    async def main() -> T:
+        async with trio.open_nursery() as nursery:
+            world = World(names, Path(folder), environment, network, nursery)
+            try:
+                return await scenario(world)
+            finally:
+                for machine in world.machines.values():
+                    machine.power_off()
+
+    token = SOCKETS.set(Host(network, "127.0.0.1").sockets)  # for `hive join`, which has no node
+    parent = MEMORY_FOLDER if os.access(MEMORY_FOLDER, os.W_OK) else None
+    try:
+        with tempfile.TemporaryDirectory(prefix="hive-world-", dir=parent) as folder:
+            return environment.run(main)
+    except BaseExceptionGroup as group:
+        error: BaseException = group
+    finally:
+        SOCKETS.reset(token)
+    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
+        error = error.exceptions[0]
+    raise error
