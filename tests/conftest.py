@@ -148,3 +148,14 @@ def postgres_url(postgres_server):
     """The URL of a database without hive's schema."""
     sql(postgres_server.url(), "DROP SCHEMA IF EXISTS hive CASCADE")
     return postgres_server.url()
+
+
+@pytest.fixture
+def in_world():
+    """Runs `async def scenario(world)` on four whole nodes in virtual time; also as a decorator.
+
+    It takes the options of `run_world`.
+    """
+    from simulations.nodes.world import run_world
+
+    return lambda scenario, seed=0, **options: run_world(seed, scenario, **options)
