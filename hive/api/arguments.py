@@ -105,7 +105,7 @@ class Filters(TypedDict, total=False):
     where: Annotated[
         Mapping[str, Any] | None,
         'Only with this metadata, as in {"user": "ann", "row": {"$gte": 3}}. '
-        "Operators: $eq $ne $gt $gte $lt $lte $in $nin $contains.",
+        "Operators: $eq $ne $gt $gte $lt $lte $in $nin $contains $or $and.",
     ]
     key_prefix: Annotated[str, "Only memories whose key starts with this."]
     since: Annotated[Time | None, "Only memories created at or after this time."]

@@ -10,6 +10,7 @@ from hive.api.arguments import HistoryFilters
 from hive.api.call import Call
 from hive.api.drafts import checked_key, normalised
 from hive.api.graph.arguments import time_of
+from hive.api.mistakes import where_warnings
 from hive.api.schema import ECHO_MAX
 from hive.errors import ConfigError, NotFound
 from hive.memory.filters import NO_FILTER, RecallFilter
@@ -45,6 +46,8 @@ def parse_filter(call: Call, given: HistoryFilters, *, is_read: bool = False) ->
             )
         since_ms = period[0] if since_ms is None else max(since_ms, period[0])
         until_ms = period[1] if until_ms is None else min(until_ms, period[1])
+    where = compile_where(given.get("where") or {})
+    call.warnings += dict.fromkeys(where_warnings(given.get("where") or {}))
     org, author = given.get("org"), given.get("author")
     return RecallFilter(
         orgs=orgs_named(call, org) if org else (),
@@ -52,7 +55,7 @@ def parse_filter(call: Call, given: HistoryFilters, *, is_read: bool = False) ->
         tags=tuple(map(normalised, given.get("tags", ()))),
         kinds=tuple(map(normalised, given.get("kinds", ()))),
         source=normalised(given.get("source", "")) or None,
-        where=compile_where(given.get("where") or {}),
+        where=where,
         key_prefix=checked_key(given.get("key_prefix", "")),
         since_ms=since_ms,
         until_ms=until_ms,

@@ -1,4 +1,4 @@
-"""Finds likely mistakes in a valid request: a time in the wrong unit, an incomplete namespace.
+"""Finds likely mistakes in a valid request: in a time's unit, a namespace or a filter's syntax.
 
 Times are ISO 8601 or Unix milliseconds. Unix seconds, read as milliseconds, fall in January 1970,
 so `since` in seconds selects everything. An operation that erases refuses such a number; the others
@@ -16,6 +16,7 @@ from hive.api.schema import ECHO_MAX
 from hive.errors import ConfigError
 from hive.graph.model import format_time, is_ambiguous_ms
 from hive.memory.namespaces import is_namespace
+from hive.memory.where import GROUP_OPERATORS, OPERATORS
 from hive.trust.records import OrgRecord
 
 FILTER_TIMES: Final = ("since", "until", "valid_at", "as_of")
@@ -28,6 +29,18 @@ _TIMED: Final = frozenset({*FILTER_TIMES, *FIELD_TIMES, "items"})
 _NUMBER: Final = re.compile(r"\s*\+?\d{1,10}(\.\d*)?\s*")
 _BASIC_DATE: Final = re.compile(r"\s*(19[7-9]|20\d)\d(0[1-9]|1[0-2])[0-3]\d\s*")
 """ISO 8601 without hyphens, such as 20260517."""
+_COMPARISONS: Final = {
+    **{each[1:]: each for each in OPERATORS},
+    "==": "$eq", "=": "$eq", "!=": "$ne", ">": "$gt", ">=": "$gte", "<": "$lt", "<=": "$lte",
+    "equals": "$eq", "neq": "$ne", "not": "$ne", "ge": "$gte", "le": "$lte",
+    "not_in": "$nin", "notin": "$nin", "not in": "$nin", "icontains": "$contains",
+}
+_CONNECTIVES: Final = {
+    **dict.fromkeys(("and", "must"), "$and"),
+    **dict.fromkeys(("or", "should"), "$or"),
+    **dict.fromkeys(("not", "nor", "must_not"), "$ne or $nin"),
+    **dict.fromkeys(("conditions", "operands", "filters"), "$and or $or"),
+}
 
 
 def require_unambiguous(arguments: Mapping[str, Any]) -> None:
@@ -79,6 +92,41 @@ def _likely_unit(number: float) -> str:
 
 def _likely_time(number: float) -> str | None:
     return f"{int(number)}-01-01" if _is_year(number) else format_time(int(number) * 1_000)
+
+
+def where_warnings(where: Mapping[str, Any], *, is_nested: bool = False) -> Iterator[str]:
+    """Warnings for other products' syntax in a filter that `compile_where` has accepted.
+
+    Such a filter is also a valid test of fields with those names, so its meaning does not change.
+    """
+    has_operator = where.keys() & {"operator", "op"} or {"key", "type", "value"} <= where.keys()
+    if has_operator and where.keys() & {"field", "key", "path"}:
+        yield (
+            f"`where` read {', '.join(where)[:ECHO_MAX]} as field names. "
+            'Write a comparison as {"row": {"$gte": 3}}.'
+        )
+    for name, wanted in where.items():
+        if name in GROUP_OPERATORS:
+            for each in wanted:
+                yield from where_warnings(each, is_nested=is_nested)
+        elif not name.startswith("$"):
+            if advice := _where_advice(name.lower(), wanted, is_nested):
+                yield f"`where` read {name[:ECHO_MAX]!r} as a field name. {advice}"
+            if wanted == "*":
+                yield '`where` read "*" as text. For any value, write {"$ne": null}.'
+            if isinstance(wanted, Mapping):
+                yield from where_warnings(wanted, is_nested=True)
+
+
+def _where_advice(name: str, wanted: object, is_nested: bool) -> str:
+    if name in _CONNECTIVES and isinstance(wanted, Mapping | list | tuple):
+        return f"To combine or negate filters, use {_CONNECTIVES[name]}."
+    field, _, suffix = name.rpartition("__")
+    if (is_nested or field) and suffix in _COMPARISONS:
+        return f'For the operator, write {{FIELD: {{"{_COMPARISONS[suffix]}": VALUE}}}}.'
+    if not is_nested and name.partition(".")[0] == "metadata":
+        return "Names start inside the metadata, so leave `metadata` out."
+    return ""
 
 
 def namespace_warnings(call: Call, prefix: object, result: Mapping[str, Any]) -> list[str]:

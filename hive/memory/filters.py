@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from hive.memory.where import Condition
+from hive.memory.where import Clause
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -22,7 +22,7 @@ class RecallFilter:
     """Has any of these kinds."""
     source: str | None = None
     """Has this source; `notes.md` also matches `notes.md:12`."""
-    where: tuple[Condition, ...] = ()
+    where: tuple[Clause, ...] = ()
     """Its metadata meets all of these."""
     key_prefix: str = ""
     """Has a key that starts with this."""

@@ -8,21 +8,26 @@ evaluates alike.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
-from decimal import Decimal
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from hive.errors import ConfigError
+from hive.memory.metadata import METADATA_BYTES_MAX
 
 PATH_BYTES: Final = 8
 ORDERED_BYTES_MAX: Final = 256
 """A longer string is stored as its start and a hash: enough for equality, not for order."""
 CONDITION_COUNT_MAX: Final = 32
+VALUE_COUNT_MAX: Final = 131_072
+"""Values in the operands of one filter, including those inside lists and objects."""
 OPERATORS: Final = ("$eq", "$ne", "$gt", "$gte", "$lt", "$lte", "$in", "$nin", "$contains")
+GROUP_OPERATORS: Final = ("$and", "$or")
 
 _EXPONENT_BIAS: Final = 1_000
 _COMPLEMENT: Final = bytes(range(255, -1, -1))
+_NULL: Final = b"0"
 _END: Final = b"\xff"
 """Sorts after the second byte of every encoded value."""
 
@@ -34,7 +39,7 @@ class Field(NamedTuple):
     value: bytes
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Condition:
     """Holds if a value at `path` is one of `values`, or lies in `low <= value < high`."""
 
@@ -45,45 +50,117 @@ class Condition:
     or_missing: bool = False
     """It also holds if the path has no value."""
     is_negated: bool = False
+    elements_path: bytes = field(default=b"", repr=False)  # stored cursors depend on the repr
+    """If set, it also holds if an element of the list at `path` is one of `values`."""
+
+    @cached_property
+    def options(self) -> frozenset[bytes]:
+        """`values` as a set, built once for all the namespaces of a query."""
+        return frozenset(self.values)
+
+    @cached_property
+    def on_elements(self) -> Condition:
+        """The test of a list's elements. A null in a list does not make the list null."""
+        return Condition(self.elements_path, tuple(each for each in self.values if each != _NULL))
+
+
+@dataclass(frozen=True, slots=True)
+class Group:
+    """Holds if any of its two or more parts does, or else if all do."""
+
+    is_any: bool
+    parts: tuple[Clause, ...]
+
+
+Clause = Condition | Group
 
 
 def flatten(metadata: Mapping[str, Any], above: str = "") -> Iterator[Field]:
     """A field for each value at any depth of objects, and for each element of a list."""
+    return _fields(metadata, _hasher(above), _hasher(above, of_elements=True))
+
+
+def _fields(
+    metadata: Mapping[str, Any], above: hashlib.blake2b, elements_above: hashlib.blake2b
+) -> Iterator[Field]:
+    """Continues the parent's hashes, so that a long name is not hashed again for each child."""
     for name, value in metadata.items():
-        path = above + name
         if value is not None:
-            yield Field(_path(path), _encoded(value))
+            yield Field(_extended(above, name).digest(), _encoded(value))
         if isinstance(value, dict):
-            yield from flatten(value, f"{path}.")
+            step = f"{name}."
+            yield from _fields(value, _extended(above, step), _extended(elements_above, step))
         elif isinstance(value, list):
-            elements = _path(path, of_elements=True)
+            elements = _extended(elements_above, name).digest()
             yield from (Field(elements, each) for each in dict.fromkeys(map(_encoded, value)))
 
 
-def compile_where(where: Mapping[str, Any]) -> tuple[Condition, ...]:
-    """The conditions that must all hold; raises `ConfigError`."""
-    conditions = tuple(_conditions(where, ""))
-    if len(conditions) > CONDITION_COUNT_MAX:
-        raise ConfigError(
-            f"`where` has {len(conditions)} conditions",
-            hint=f"use at most {CONDITION_COUNT_MAX}; $in takes many values as one condition",
-        )
-    return conditions
+def compile_where(where: Mapping[str, Any]) -> tuple[Clause, ...]:
+    """The clauses that must all hold; raises `ConfigError`."""
+    return tuple(_Compiler().clauses(where, ""))
 
 
-def _conditions(where: Mapping[str, Any], above: str) -> Iterator[Condition]:
-    for name, wanted in where.items():
-        if name.startswith("$") and above:
-            yield _condition(above[:-1], name, wanted)
-        elif name.startswith("$"):
+class _Compiler:
+    """Compiles one filter, and checks each limit before it does the work that the limit bounds."""
+
+    def __init__(self) -> None:
+        self._condition_count = self._value_count = 0
+
+    def clauses(self, where: Mapping[str, Any], above: str) -> Iterator[Clause]:
+        for name, wanted in where.items():
+            if len(above) + len(name) > METADATA_BYTES_MAX:
+                raise ConfigError(
+                    f"`where` has a field name of more than {METADATA_BYTES_MAX} characters",
+                    hint="no memory's metadata is that large; shorten the name",
+                )
+            if name in GROUP_OPERATORS:
+                yield from self._group(name, wanted, above)
+            elif name.startswith("$") and above:
+                yield self._counted(above[:-1], name, wanted)
+            elif name.startswith("$"):
+                raise ConfigError(
+                    f"`where` starts with the operator {name[:64]!r} instead of a field",
+                    hint='write {"row": {"$gte": 3}}; only $and and $or combine filters',
+                )
+            elif isinstance(wanted, Mapping) and wanted:
+                yield from self.clauses(wanted, f"{above}{name}.")
+            else:
+                yield self._counted(above + name, "$eq", wanted)
+
+    def _group(self, operator: str, filters: Any, above: str) -> Iterable[Clause]:
+        """An empty part is refused: it would match every memory, and so widen a forget."""
+        is_list = isinstance(filters, list | tuple) and filters
+        if not (is_list and all(each and isinstance(each, Mapping) for each in filters)):
             raise ConfigError(
-                f"`where` starts with the operator {name[:64]!r} instead of a field",
-                hint='write {"row": {"$gte": 3}}; all fields must match, and $in gives a choice',
+                f"`where`: {operator} needs a list of one or more filters, none of them empty",
+                hint=f'write {{"{operator}": [{{"user": "ann"}}, {{"row": 3}}]}}',
             )
-        elif isinstance(wanted, Mapping) and wanted:
-            yield from _conditions(wanted, f"{above}{name}.")
-        else:
-            yield _condition(above + name, "$eq", wanted)
+        parts = [tuple(self.clauses(each, above)) for each in filters]
+        if operator == "$and" or len(parts) == 1:
+            return [clause for each in parts for clause in each]
+        return [Group(True, tuple(Group(False, each) if each[1:] else each[0] for each in parts))]
+
+    def _counted(self, name: str, operator: str, operand: Any) -> Condition:
+        self._condition_count += 1
+        if self._condition_count > CONDITION_COUNT_MAX:
+            raise ConfigError(
+                f"`where` has {self._condition_count} conditions or more",
+                hint=f"use at most {CONDITION_COUNT_MAX}; $in takes many values as one condition",
+            )
+        self._count_values(operand)
+        return _condition(name, operator, operand)
+
+    def _count_values(self, operand: Any) -> None:
+        if not isinstance(operand, (dict, list, tuple)):
+            return
+        self._value_count += len(operand)
+        if self._value_count > VALUE_COUNT_MAX:
+            raise ConfigError(
+                f"`where` has more than {VALUE_COUNT_MAX} values",
+                hint="split the list over several calls",
+            )
+        for each in operand.values() if isinstance(operand, dict) else operand:
+            self._count_values(each)
 
 
 def _condition(name: str, operator: str, operand: Any) -> Condition:
@@ -101,6 +178,7 @@ def _condition(name: str, operator: str, operand: Any) -> Condition:
             tuple(sorted(map(_encoded, options))),
             or_missing=None in options,
             is_negated=operator in ("$ne", "$nin"),
+            elements_path=b"" if operator == "$eq" else _path(name, of_elements=True),
         )
     is_short_text = isinstance(operand, str) and len(operand.encode()) < ORDERED_BYTES_MAX
     if not is_short_text and type(operand) not in (int, float):
@@ -117,8 +195,18 @@ def _condition(name: str, operator: str, operand: Any) -> Condition:
 
 
 def _path(name: str, *, of_elements: bool = False) -> bytes:
+    return _hasher(name, of_elements=of_elements).digest()
+
+
+def _hasher(name: str, *, of_elements: bool = False) -> hashlib.blake2b:
     person = b"elements" if of_elements else b""
-    return hashlib.blake2b(name.encode(), digest_size=PATH_BYTES, person=person).digest()
+    return hashlib.blake2b(name.encode(), digest_size=PATH_BYTES, person=person)
+
+
+def _extended(hasher: hashlib.blake2b, text: str) -> hashlib.blake2b:
+    longer = hasher.copy()
+    longer.update(text.encode())
+    return longer
 
 
 def _encoded(value: Any) -> bytes:
@@ -128,9 +216,9 @@ def _encoded(value: Any) -> bytes:
         is_long = len(text) > ORDERED_BYTES_MAX
         return b"s" + (text[:ORDERED_BYTES_MAX] + _hash([text]) if is_long else text)
     if value is None or isinstance(value, bool):
-        return {None: b"0", False: b"f", True: b"t"}[value]
+        return {None: _NULL, False: b"f", True: b"t"}[value]
     if isinstance(value, int | float):
-        return b"n" + _number(Decimal(str(value)))
+        return b"n" + _number(value)
     if isinstance(value, Mapping):
         return b"o" + _hash(
             [_encoded(each) for name in sorted(value) for each in (name, value[name])]
@@ -138,13 +226,16 @@ def _encoded(value: Any) -> bytes:
     return b"l" + _hash([_encoded(each) for each in value])
 
 
-def _number(number: Decimal) -> bytes:
+def _number(number: float) -> bytes:
     """Sign, exponent and digits, so that large integers compare exactly."""
     if not number:
         return b"\2"
+    mantissa, _, power = str(abs(number)).partition("e")
+    whole, _, fraction = mantissa.partition(".")
+    digits = (whole + fraction).lstrip("0")
+    exponent = len(digits) - len(fraction) - 1 + int(power or 0)
     # In ASCII, so that no complemented digit equals the `_END` of a shorter negative number.
-    digits = "".join(map(str, number.as_tuple().digits)).rstrip("0").encode()
-    magnitude = (number.adjusted() + _EXPONENT_BIAS).to_bytes(2) + digits
+    magnitude = (exponent + _EXPONENT_BIAS).to_bytes(2) + digits.rstrip("0").encode()
     return b"\3" + magnitude if number > 0 else b"\1" + magnitude.translate(_COMPLEMENT) + _END
 
 

@@ -54,7 +54,7 @@ from hive.protocol.policy.service import PolicyService
 from hive.protocol.reach.access import ReadAccess
 from hive.protocol.reach.asker import Asker
 from hive.protocol.reach.holder import Holder
-from hive.protocol.reach.kinds import GraphQuestion, RecallQuestion, WhereQuestion
+from hive.protocol.reach.kinds import RECALL_KINDS, GraphQuestion
 from hive.protocol.reach.routing import Routing
 from hive.protocol.read_log import ReadLog
 from hive.protocol.recovery.head_collection import HeadCollection
@@ -301,7 +301,7 @@ class Assembly:
         self._build_policy()
         self.healing: Healing = Healing(core, dispatcher, placement.ranked)
         reading = ReadAccess(core, lambda: disseminator.interest)
-        kinds = {each.LABEL: reading for each in (RecallQuestion, WhereQuestion, GraphQuestion)}
+        kinds = dict.fromkeys((*RECALL_KINDS, GraphQuestion.LABEL), reading)
         routing = Routing(core, self.handshakes, self.directories, self.replication)
         self.reach = Asker(core, kinds, routing, (sessions, agents))
         self.reach_holder = Holder(core, kinds, self.write_queue.expiry, self.read_log)

@@ -5,13 +5,14 @@ from __future__ import annotations
 from array import array
 from bisect import bisect_left, insort
 from collections.abc import Callable, Sequence
+from functools import reduce
 from itertools import accumulate, pairwise
 from typing import Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.where import PATH_BYTES, Condition, Field
+from hive.memory.where import PATH_BYTES, Clause, Condition, Field, Group
 
 _ERASED: Final = bytes(PATH_BYTES)
 
@@ -35,18 +36,28 @@ class FieldColumns:
         self._paths[first * PATH_BYTES : end * PATH_BYTES] = _ERASED * (end - first)
         self._values[first:end] = [b""] * (end - first)
 
-    def matching(self, condition: Condition, slot_count: int) -> NDArray[np.bool_]:
-        """The slots for which the condition holds. Only the values at its path are compared."""
+    def matching(self, clause: Clause, slot_count: int) -> NDArray[np.bool_]:
+        """The slots for which the clause holds."""
+        if isinstance(clause, Group):
+            parts = (self.matching(each, slot_count) for each in clause.parts)
+            return reduce(np.logical_or if clause.is_any else np.logical_and, parts)
+        found = self._at_path(clause, slot_count)
+        if clause.elements_path:
+            found |= self._at_path(clause.on_elements, slot_count)
+        return ~found if clause.is_negated else found
+
+    def _at_path(self, condition: Condition, slot_count: int) -> NDArray[np.bool_]:
+        """Compares only the values at the condition's path, and ignores its negation."""
         paths = np.frombuffer(bytes(self._paths), np.int64)  # a view would block resizing
         places = np.flatnonzero(paths == np.frombuffer(condition.path, np.int64)[0])
-        options, low, high = set(condition.values), condition.low, condition.high
+        options, low, high = condition.options, condition.low, condition.high
         values = map(self._values.__getitem__, places.tolist())
         found = np.full(slot_count, condition.or_missing)
         slots = np.array(self._slots)[places]
         found[slots] = False
         holds = [each in options or low <= each < high for each in values]
         found[slots[np.array(holds, dtype=np.bool_)]] = True
-        return ~found if condition.is_negated else found
+        return found
 
     def compacted(self, moved: Sequence[int]) -> FieldColumns:
         """A copy with new slot numbers; a negative one drops the row."""

@@ -49,7 +49,8 @@ def test_recall_merges_filters_and_stores_nothing(tmp_path):
             acme, bell, corp = await three(stack, tmp_path)
             recall = partial(corp.call, "recall", text="otter river bank", **FAR)
             best = await write(acme, "commons/a", "An otter dug into the river bank", tags=["t"])
-            row = await write(bell, "commons/b/rows", "a heron", key="r/7", metadata={"row": 7})
+            metadata = {"row": 7, "labels": ["keep"]}
+            row = await write(bell, "commons/b/rows", "a heron", key="r/7", metadata=metadata)
             second = await write(bell, "commons/b", "An otter swam up the river")
             third = await write(corp, "corp/notes", "The zoo bought an otter")
             await write(acme, "acme/private", "otter river bank")
@@ -64,6 +65,12 @@ def test_recall_merges_filters_and_stores_nothing(tmp_path):
             assert ids(await recall(tags=["t"])) == [best]
             assert ids(await recall(text="heron", where={"row": {"$gt": 6}})) == [row]
             assert ids(await recall(text="heron", where={"row": {"$gt": 7}})) == []
+            for where, wanted in [
+                ({"labels": {"$in": ["keep"]}}, [row]),
+                ({"row": 7, "labels": {"$nin": ["keep"]}}, []),
+                ({"$or": [{"row": 1}, {"row": 7, "labels": {"$ne": "drop"}}]}, [row]),
+            ]:
+                assert ids(await recall(text="heron", where=where)) == wanted
             assert ids(await recall(text="otter heron", key_prefix="r/")) == [row]
             assert ids(await recall(org="bell")) == [second]
             assert ids(await recall(as_of="1960-01-01")) == ids(await recall(text=" ")) == []

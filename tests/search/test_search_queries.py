@@ -389,6 +389,11 @@ def is_same(a, b):
     return a == b and isinstance(a, bool) == isinstance(b, bool)
 
 
+def is_among(a, options):
+    elements = [x for x in a if x is not None] if isinstance(a, list) else []
+    return any(is_same(x, y) for x in (a, *elements) for y in options)
+
+
 def is_ordered(test):
     def holds(a, b):
         types = (str,) if isinstance(b, str) else (int, float)
@@ -406,9 +411,9 @@ def test_where_selects_what_python_comparisons_select(tmp_path):
     bounds = [x for x in VALUES if type(x) in (int, float, str) and len(str(x)) < 256]
     for name, holds, operands in [
         ("$eq", is_same, VALUES),
-        ("$ne", lambda a, b: not is_same(a, b), VALUES),
-        ("$in", lambda a, b: any(is_same(a, x) for x in b), [[], [None, 3], ["a", True]]),
-        ("$nin", lambda a, b: not any(is_same(a, x) for x in b), [[], [None, 3], ["a"]]),
+        ("$ne", lambda a, b: not is_among(a, [b]), VALUES),
+        ("$in", is_among, [[], [None, 3], ["a", True], list(range(2_000))]),
+        ("$nin", lambda a, b: not is_among(a, b), [[], [None, 3], ["a"], list(range(2_000))]),
         ("$contains", lambda a, b: isinstance(a, list) and b in a, [3.0, "a", "b"]),
         ("$gt", is_ordered(operator.gt), bounds),
         ("$gte", is_ordered(operator.ge), bounds),
@@ -423,6 +428,21 @@ def test_where_selects_what_python_comparisons_select(tmp_path):
                 name,
                 operand,
             )
+
+
+@contract
+def test_where_combines_filters_with_or_and_and():
+    rows = [{"n": n, "labels": [f"mod{n % 3}", None]} for n in range(7)]
+    index = Memories([memory(f"row {x['n']}", fields=tuple(flatten(x))) for x in rows]).index
+    ends = {"$or": [{"n": {"$lt": 2}}, {"n": 6}]}
+    for where, wanted in [
+        (ends, [0, 1, 6]),
+        ({"$and": [ends, {"labels": {"$nin": ["mod0"]}}]}, [1]),
+        ({"$or": [{**ends, "labels": {"$in": ["mod0"]}}, {"n": 4}]}, [0, 4, 6]),
+        ({"n": {"$or": [{"$gt": 5}, {"$eq": 2}]}, "labels": {"$ne": None}}, [2, 6]),
+    ]:
+        found = index.select(["n"], RecallFilter(where=compile_where(where)), 99)
+        assert set(found) == {id_of(f"row {n}") for n in wanted}, where
 
 
 @contract

@@ -24,7 +24,7 @@ from hive.node.views import is_damaged
 from hive.protocol.aggregates.holder import Compute
 from hive.protocol.events import Evaluate
 from hive.protocol.reach.holder import Evaluated, Findings
-from hive.protocol.reach.kinds import GraphQuestion, RecallQuestion, WhereQuestion, unpack_time
+from hive.protocol.reach.kinds import RECALL_KINDS, GraphQuestion, unpack_time
 from hive.protocol.reach.messages import DELTA_COUNT_MAX, DELTAS_BYTES_MAX
 from hive.search.backend import EXTRA_COUNT_MAX, Query
 from hive.wire.ids import DeltaId
@@ -42,8 +42,7 @@ class Questions:
         self.aggregator = Aggregator(driver)
         self._limiters: dict[bytes, trio.CapacityLimiter] = {}
         self.evaluators: dict[str, Callable[[Evaluate], Awaitable[Findings]]] = {
-            RecallQuestion.LABEL: self._recall,
-            WhereQuestion.LABEL: self._recall,
+            **dict.fromkeys(RECALL_KINDS, self._recall),
             GraphQuestion.LABEL: self._statements,
         }
 
@@ -69,8 +68,7 @@ class Questions:
             await self._driver.ask(Evaluated(job.ticket, findings))
 
     async def _recall(self, job: Evaluate) -> Findings:
-        kind = WhereQuestion if job.kind == WhereQuestion.LABEL else RecallQuestion
-        asked = kind.from_body_untrusted(job.untrusted_payload)
+        asked = RECALL_KINDS[job.kind].from_body_untrusted(job.untrusted_payload)
         if not job.namespaces or not asked.text.strip():
             return Findings()
         filter = asked.filter(self._hidden(job.namespaces, unpack_time(asked.as_of)))

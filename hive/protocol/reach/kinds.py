@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, astuple, dataclass, replace
+from collections.abc import Iterable, Iterator
+from dataclasses import asdict, dataclass, replace
 from typing import Annotated, Final
 
+from hive.errors import MalformedFrame
 from hive.memory.bodies import KEY_BYTES_MAX, NAME_TEXT_BYTES_MAX, TEXT_BYTES_MAX
 from hive.memory.filters import RecallFilter
-from hive.memory.where import CONDITION_COUNT_MAX, PATH_BYTES, Condition
+from hive.memory.where import CONDITION_COUNT_MAX, PATH_BYTES, Clause, Condition, Group
 from hive.protocol.reach.messages import PAYLOAD_BYTES_MAX
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text
 from hive.wire.schema import Record, record
@@ -19,6 +21,7 @@ _Time = Annotated[tuple[int, ...], Array(Integer(-(2**47), 2**63 - 1), 1)]
 _Ids = Annotated[tuple[bytes, ...], Array(Octets(32, 32), 1_024)]
 _Labels = Annotated[tuple[str, ...], Array(Text(TEXT_BYTES_MAX), 32)]
 _Value = Octets(0, 512)
+_Packed = tuple[bytes, tuple[bytes, ...], bytes, bytes, bool, bool]
 _CONDITION: Final = Fields(
     (Octets(PATH_BYTES, PATH_BYTES), Array(_Value, 16_384), _Value, _Value, Flag(), Flag())
 )
@@ -95,28 +98,88 @@ class RecallQuestion(Record):
 class WhereQuestion(RecallQuestion):
     """A recall that filters by metadata or key. Nodes before protocol 7 answer `unsupported`."""
 
-    where: Annotated[
-        tuple[tuple[bytes, tuple[bytes, ...], bytes, bytes, bool, bool], ...],
-        Array(_CONDITION, CONDITION_COUNT_MAX),
-    ] = ()
+    where: Annotated[tuple[_Packed, ...], Array(_CONDITION, CONDITION_COUNT_MAX)] = ()
     key_prefix: Annotated[str, Text(KEY_BYTES_MAX)] = ""
 
     @classmethod
     def of(
         cls, text: str, count: int, filter: RecallFilter, *, is_exact: bool, is_keyword: bool
     ) -> RecallQuestion:
-        """Builds a plain `RecallQuestion` if the filter allows it, so that older nodes
-        can answer.
-        """
+        """Builds the oldest kind of question that can carry the filter, for older holders."""
         plain = RecallQuestion.of(text, count, filter, is_exact=is_exact, is_keyword=is_keyword)
         if not (filter.where or filter.key_prefix):
             return plain
-        where = tuple(map(astuple, filter.where))
-        return cls(**asdict(plain), where=where, key_prefix=filter.key_prefix)
+        clauses = list(_in_postfix_order(filter.where))
+        where = tuple(_packed(each) for each in clauses if isinstance(each, Condition))
+        fields = asdict(plain) | {"where": where, "key_prefix": filter.key_prefix}
+        if len(where) == len(clauses):
+            return cls(**fields)
+        return OrQuestion(**fields, steps=tuple(map(_step, clauses)))
+
+    def clauses(self) -> tuple[Clause, ...]:
+        return tuple(map(_unpacked, self.where))
 
     def filter(self, hidden: frozenset[bytes]) -> RecallFilter:
-        where = tuple(Condition(*each) for each in self.where)
-        return replace(RecallQuestion.filter(self, hidden), where=where, key_prefix=self.key_prefix)
+        plain = RecallQuestion.filter(self, hidden)
+        return replace(plain, where=self.clauses(), key_prefix=self.key_prefix)
+
+
+@record("recall-or", 1, bytes_max=PAYLOAD_BYTES_MAX)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrQuestion(WhereQuestion):
+    """A recall whose filter has `$or`. Nodes that do not know this kind answer `unsupported`."""
+
+    steps: Annotated[
+        tuple[int, ...],
+        Array(Integer(-CONDITION_COUNT_MAX, CONDITION_COUNT_MAX), 2 * CONDITION_COUNT_MAX),
+    ] = ()
+    """The filter in postfix order: 0 is the next condition of `where`, n joins the last n clauses
+    with OR, and -n joins them with AND."""
+
+    def clauses(self) -> tuple[Clause, ...]:
+        """Raises `MalformedFrame` if the steps do not fit the conditions."""
+        if self.steps.count(0) != len(self.where):
+            raise MalformedFrame("the filter's steps do not use each condition once")
+        conditions, stack = map(_unpacked, self.where), list[Clause]()
+        for step in self.steps:
+            if (count := abs(step)) > len(stack):
+                raise MalformedFrame("a step of the filter joins more clauses than precede it")
+            if count:
+                stack[-count:] = [Group(step > 0, tuple(stack[-count:]))]
+            else:
+                stack.append(next(conditions))
+        return tuple(stack)
+
+
+RECALL_KINDS: Final[dict[str, type[RecallQuestion]]] = {
+    each.LABEL: each for each in (RecallQuestion, WhereQuestion, OrQuestion)
+}
+
+
+def _in_postfix_order(clauses: Iterable[Clause]) -> Iterator[Clause]:
+    for each in clauses:
+        if isinstance(each, Group):
+            yield from _in_postfix_order(each.parts)
+        yield each
+
+
+def _step(clause: Clause) -> int:
+    if isinstance(clause, Condition):
+        return 0
+    return len(clause.parts) if clause.is_any else -len(clause.parts)
+
+
+def _packed(each: Condition) -> _Packed:
+    """Without a range, `low` carries the path of a list's elements. Older holders ignore it."""
+    low = each.low if each.high else each.elements_path
+    return each.path, each.values, low, each.high, each.or_missing, each.is_negated
+
+
+def _unpacked(packed: _Packed) -> Condition:
+    condition = Condition(*packed)
+    if condition.high or len(condition.low) != PATH_BYTES:
+        return condition
+    return replace(condition, low=b"", elements_path=condition.low)
 
 
 @record("graph", 1, bytes_max=PAYLOAD_BYTES_MAX)

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
 from hive.memory.filters import RecallFilter
-from hive.memory.where import Condition as FieldCondition
+from hive.memory.where import Clause, Group
 from hive.search.backend import Role
 from hive.search.catalogue import UNINDEXED, label_hash
 
@@ -15,6 +15,8 @@ AMENDS: Final = (
 )
 """Row `r` updates or invalidates row `e`. `IS TRUE` keeps the planner on the index of `target`:
 a partition has no statistics just after a load or an erasure pass."""
+OVERLAP_COUNT_MAX: Final = 1_024
+"""`&&` can use the index, but compares each row with every value. `= ANY` hashes longer lists."""
 
 
 class Condition(NamedTuple):
@@ -82,8 +84,12 @@ def visible(namespaces: Sequence[str], filter: RecallFilter, *, ranked: bool = F
     return Condition(" AND ".join(clauses), values)
 
 
-def _on_fields(name: str, condition: FieldCondition) -> Condition:
+def _on_fields(name: str, condition: Clause) -> Condition:
     """`fields` holds each path followed by its value."""
+    if isinstance(condition, Group):
+        parts = [_on_fields(f"{name}_{at}", each) for at, each in enumerate(condition.parts)]
+        joined = (" OR " if condition.is_any else " AND ").join(each.sql for each in parts)
+        return Condition(f"({joined})", dict(x for each in parts for x in each.values.items()))
     path = condition.path
     values: dict[str, Any] = {}
 
@@ -94,8 +100,13 @@ def _on_fields(name: str, condition: FieldCondition) -> Condition:
 
     options = []
     if condition.values:
-        values[name] = sorted(path + each for each in condition.values)
-        options.append(f"e.fields && %({name})s::bytea[]")
+        tests = [condition, condition.on_elements] if condition.elements_path else [condition]
+        values[name] = [each.path + value for each in tests for value in each.values]
+        options.append(
+            f"e.fields && %({name})s::bytea[]"
+            if len(condition.values) <= OVERLAP_COUNT_MAX
+            else f"EXISTS (SELECT FROM unnest(e.fields) f WHERE f = ANY(%({name})s::bytea[]))"
+        )
     if condition.high:
         options.append(any_between(name, condition.low, condition.high))
     if condition.or_missing:
