@@ -30,6 +30,8 @@ Cursor = Annotated[str, Range(0, 1_024), "The `cursor` of the previous result, t
 DURABILITY_TIMEOUT_S: Final = 10
 Durability = Annotated[str, "Also meet this class: local, quorum:W, regions:R or audit."]
 Timeout = Annotated[float, Range(1, 240), "Seconds to wait for durability."]
+Encoded = Annotated[str, Range(0, 2**29)]
+"""A bundle, record or charter as text. It can be far longer than other strings."""
 DryRun = Annotated[bool, "Report what would happen and change nothing."]
 
 Text = Annotated[str, "The memory's text, at most 64 KiB."]

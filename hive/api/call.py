@@ -6,13 +6,14 @@ counts and id lookups are built on it, so that unreadable data looks the same as
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Final
 
 import trio
 
+from hive.api.admission import require_admissible, require_repeatable
 from hive.api.arguments import DURABILITY_TIMEOUT_S, digits_of, require_namespace
 from hive.api.cursors import Cursors
 from hive.api.drafts import refused, require_sayable, written
@@ -39,7 +40,6 @@ from hive.node.pending_writes import request_approval
 from hive.node.views import is_damaged
 from hive.policy.model import CLIENT_CUSTODY
 from hive.protocol.commands import Author, Authored, Declined
-from hive.protocol.durability.commands import CheckWrite
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.refusals import (
     APPROVAL_REQUIRED,
@@ -83,6 +83,27 @@ class Caller:
 
 
 OPERATOR: Final = Caller(None)
+
+
+@dataclass(frozen=True, slots=True)
+class CallScope:
+    """What a request's `namespace` and `scope_id` select, whatever else its caller may read."""
+
+    name: str = ""
+    base: str = ""
+    """In a read with `scope_id`: the namespace whose other children are other users' scopes."""
+    confines_ids: bool = False
+
+    def hides(self, namespace: str) -> bool:
+        """Whether the namespace belongs to another scope."""
+        if not (self.base and covers_namespace(self.base, namespace)):
+            return False
+        return not (
+            covers_namespace(self.name, namespace) or covers_namespace(namespace, self.name)
+        )
+
+
+_NO_SCOPE: Final = CallScope()
 
 
 class WatchState:
@@ -172,6 +193,9 @@ class Call:
         self.durability = ""
         self.timeout_s: float = DURABILITY_TIMEOUT_S
         self.stored: list[DeltaId] = []
+        self.repeated: list[DeltaId] = []
+        """Writes of an earlier request that this one acknowledges, beside those in its result."""
+        self.scope = _NO_SCOPE
         self.warnings: list[str] = []
         """Added to the result, whose type must then extend `Warned`."""
         self.disclosed: dict[str, list[bytes]] = {}
@@ -180,6 +204,9 @@ class Call:
         """Those of `disclosed` that were copied as a whole."""
         self.denied: dict[str, list[bytes]] = {}
         """By namespace, the ids that the caller named and may not read."""
+        self.found: list[tuple[str, DeltaId]] = []
+        """The namespace and id of each delta that the caller named. An error can quote it."""
+        self._checked: dict[str, bool] = {}
         self._destinations: set[str] = set()
         self.authorise()
 
@@ -225,6 +252,17 @@ class Call:
 
     def may_read(self, namespace: str) -> bool:
         """The read check. Call it on the event loop; give worker threads `namespaces()`."""
+        is_readable = not self.scope.hides(namespace) and self._has_read_right(namespace)
+        if namespace in self._destinations:
+            self._checked[namespace] = is_readable
+        return is_readable
+
+    @property
+    def checked_destinations(self) -> dict[str, bool]:
+        """The results of `namespace` that the handler tried to read, and whether it could."""
+        return dict(self._checked)
+
+    def _has_read_right(self, namespace: str) -> bool:
         if self.sees_everything:
             return True
         if self.caller.task and not self.caller.task.may_read(namespace):
@@ -241,7 +279,7 @@ class Call:
             return self.agent_namespaces(prefix or "", count_max)
         if prefix:
             require_namespace(prefix)
-        return self.node.store.namespaces(prefix or "", "", count_max)
+        return self._in_scope(partial(self.node.store.namespaces, prefix or "", ""), count_max)
 
     def agent_namespaces(self, prefix: str = "", count_max: int | None = None) -> tuple[str, ...]:
         """Like `namespaces`, but what the acting agent may read, even if the operator calls."""
@@ -249,8 +287,30 @@ class Call:
             require_namespace(prefix)
         task = self.caller.task
         most = None if task else count_max
-        found = self.node.recaller.readable_namespaces(self._agent_chain, prefix, self.now_ms, most)
+        readable = self.node.recaller.readable_namespaces
+        found = self._in_scope(partial(readable, self._agent_chain, prefix, self.now_ms), most)
         return tuple(filter(task.may_read, found))[:count_max] if task else found
+
+    def _in_scope(
+        self, listed: Callable[[int | None], tuple[str, ...]], count_max: int | None
+    ) -> tuple[str, ...]:
+        names = listed(count_max)
+        if not (self.scope.base and any(map(self.scope.hides, names))):
+            return names
+        names = listed(None) if len(names) == count_max else names
+        return tuple(name for name in names if not self.scope.hides(name))[:count_max]
+
+    def require_in_scope(self, held: Held) -> Held:
+        """Returns a delta that the caller named; raises `NotFound` if the scope excludes it."""
+        scope, id, namespace = self.scope, held.delta.id, held.delta.header.namespace
+        if scope.confines_ids and not covers_namespace(scope.name, namespace):
+            self.denied.setdefault(namespace, []).append(id)
+            raise NotFound(
+                f"{id.hex()[:12]} is not in {scope.name[:ECHO_MAX]}",
+                hint="an id needs no namespace",
+            )
+        self.found.append((namespace, id))
+        return held
 
     def get(self, id: bytes) -> Held | None:
         """The delta with this id, if it is stored and readable."""
@@ -300,7 +360,7 @@ class Call:
             raise StateError(
                 f"{len(found)} deltas on this node with id {prefix}", hint="give more digits"
             )
-        return found[0]
+        return self.require_in_scope(found[0])
 
     def _is_own(self, header: Header) -> bool:
         prefix = self.caller.task.prefix if self.caller.task else ""
@@ -359,41 +419,17 @@ class Call:
         classes_of = self.node.writes.durability_classes
         return not names or any(classes_of(name, self.durability) for name in names)
 
-    def _require_interest(self, namespace: str, drafts: Sequence[Draft]) -> None:
-        """Refuses a write outside a strict interest, except a forget in a namespace stored here."""
-        if not self.node.settings.is_outside_strict_interest(namespace):
-            return
-        is_erasure = all(each.kind == Kind.FORGET for each in drafts)
-        if not (is_erasure and self.node.store.heads(namespace, 1)):
-            raise StateError(
-                f"{namespace} is outside this node's strict interest, so nothing was written",
-                hint="write through a node that replicates it, or add it to `interest` in "
-                "config.toml and restart this node",
-            )
+    async def write(
+        self, namespace: str, drafts: Sequence[Draft], *, is_restore: bool = False
+    ) -> tuple[DeltaId, ...]:
+        """Signs drafts as the acting agent and stores them here. `Api.call` awaits replicas.
 
-    async def _check_durability(self, namespace: str, drafts: Sequence[Draft]) -> None:
-        """Forgets are exempt, so that an outage cannot prevent erasure."""
-        if not self.node.writes.depends_on_replicas(namespace, self.durability):
-            return
-        kinds = {each.kind for each in drafts} - {Kind.FORGET}
-        # An agent without the capability gets ingress's refusal, and learns nothing of holders.
-        if any(self.allows(ACTION_OF[kind], namespace) for kind in kinds):
-            answer = await self.node.driver.ask(CheckWrite(namespace, self.durability))
-            if isinstance(answer, Declined):
-                raise refused(Declined(with_nodes(self.node, answer.refusal, namespace)))
-
-    async def write(self, namespace: str, drafts: Sequence[Draft]) -> tuple[DeltaId, ...]:
-        """Signs drafts as the acting agent and stores them here. `Api.call` awaits replicas."""
-        if self.node.is_copy:
-            raise StateError(
-                "this store was restored or copied and needs a new identity before it can write",
-                hint="run `hive up` while a node with your organisation's issuer key is reachable",
-            )
+        A restore keeps the expiries that the namespace accepted earlier.
+        """
         if task := self.caller.task:
             drafts = _for_task(task, namespace, drafts)
         await paced_map(require_sayable, drafts)
-        self._require_interest(namespace, drafts)
-        await self._check_durability(namespace, drafts)
+        await require_admissible(self, namespace, drafts, is_restore=is_restore)
         command = Author(self.agent, namespace, tuple(drafts))
         if preparation := self.caller.preparation:
             head = preparation.heads.get(namespace)
@@ -431,9 +467,12 @@ class Call:
     async def write_signed(self, batch: Unsigned, signature: bytes) -> None:
         """Stores a prepared batch that the agent's client signed, unless it is stored already."""
         namespace = batch.head.namespace
-        if not self.node.store.has(batch.ids[-1]):
+        if self.node.store.has(batch.ids[-1]):
+            for kind in dict.fromkeys(each.kind for each in drafts_of(batch)):
+                require_repeatable(self, namespace, [kind])
+        else:
             command = Author(self.agent, namespace, drafts_of(batch), (batch, signature))
-            self._require_interest(namespace, command.drafts)
+            await require_admissible(self, namespace, command.drafts)
             if isinstance(answer := await self.node.driver.ask(command), Declined):
                 raise refused(Declined(with_nodes(self.node, answer.refusal, namespace)))
         self.stored += batch.ids

@@ -2,26 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from typing import Annotated, cast
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from heapq import nlargest
+from itertools import compress
+from typing import Annotated, Any, Final, cast
 
 import trio
 
+from hive.api.admission import require_repeatable
 from hive.api.arguments import DURABILITY_TIMEOUT_S, ITEM_COUNT_MAX, Durability, Id, Timeout
 from hive.api.call import Call
-from hive.api.operation import operation
+from hive.api.drafts import refused
+from hive.api.idempotency import LOOK_BACK_COUNT
+from hive.api.operation import Operation, operation
 from hive.api.pacing import paced_map
 from hive.api.results import Receipts, WrittenIds
 from hive.api.schema import Range
 from hive.errors import NotYetDurable
 from hive.memory.bundle import needed_records
-from hive.memory.log import Held
+from hive.memory.delta import ACTION_OF, Header, Kind
+from hive.memory.log import Head, Held, State
 from hive.memory.storage_receipts import DurabilityProof
 from hive.node.monitoring.writes import describe_holders
 from hive.node.views import View
+from hive.protocol.commands import Declined
 from hive.protocol.durability.commands import AwaitDurable, Durable, NotDurable
+from hive.protocol.refusals import DURABILITY_NOT_MET, Refusal
+from hive.trust.capability import FORGET_OWN, covers_namespace
+from hive.trust.records import chain_digest
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId
+
+RECENT_LOG_COUNT: Final = 64
 
 
 @operation(agents=True, read_only=True)
@@ -38,20 +50,100 @@ async def wait_durable(
     return {"ids": [each.delta.id.hex() for each in found], "durability": receipts}
 
 
-async def acknowledge(call: Call, result: View) -> View:
-    """Adds receipts to the result of a write operation; raises `NotYetDurable`.
+async def conclude_write(call: Call, operation: Operation, result: View) -> View:
+    """Applies the policy and the durability class to everything that a result acknowledges.
 
-    It runs after the handler, so no lock is held during the wait. Ids that an idempotent retry
-    returned without writing them must be durable too.
+    That includes what a retry found already written. It runs after the handler, so no lock is held
+    during the wait. Raises `Refused` or `NotYetDurable`.
     """
+    if result.get("dry_run") or not (operation.is_write or call.stored or call.repeated):
+        return result
+    prepared = call.caller.preparation.deltas if call.caller.preparation else {}
+    if operation.is_write and not (call.stored or prepared):
+        await require_still_allowed(call, operation, result)
+        if operation.needs & FORGET_OWN and not acknowledged_ids(result):
+            prefix = next(iter(call.checked_destinations), call.scope.name)
+            call.repeated += await recent_writes(call, prefix, lambda x: x.kind == Kind.FORGET)
+    if not (call.repeated or call.may_need_receipts):
+        return result
+    if not prepared:
+        return await acknowledge(call, result)
+    try:  # `signing_commit` waits only for the new deltas
+        await await_durable(call, [id for id in acknowledged_ids(result) if id not in prepared])
+    except NotYetDurable as error:
+        detail = f"an unchanged item is {error}; nothing new was written"
+        raise refused(Declined(Refusal(DURABILITY_NOT_MET, detail))) from None
+    return result
+
+
+def acknowledged_ids(result: Mapping[str, Any]) -> list[DeltaId]:
+    """The writes that the result of a write operation names."""
     named = [result["id"]] if "id" in result else result.get("ids", ())
-    ids = dict.fromkeys([*call.stored, *(DeltaId(bytes.fromhex(each)) for each in named)])
+    forgets = (each["id"] for each in result.get("forgets", ()))
+    return [DeltaId(bytes.fromhex(each)) for each in (*named, *forgets)]
+
+
+async def require_still_allowed(call: Call, operation: Operation, result: View) -> set[str]:
+    """Raises `Refused` if a retry's writes would be refused now. Returns their namespaces."""
+    kinds = [kind for kind, action in ACTION_OF.items() if action & operation.needs]
+    found = await paced_map(call.require_stored, acknowledged_ids(result))
+    places = dict.fromkeys((x.delta.header.namespace, x.delta.header.kind) for x in found)
+    for namespace, kind in places:
+        is_own_kind = kind == Kind.SUPERSEDE or not kinds  # an upsert, or a commit of any kind
+        require_repeatable(call, namespace, [*kinds, kind] if is_own_kind else kinds)
+    return {namespace for namespace, _ in places}
+
+
+async def recent_writes(
+    call: Call, prefix: str, matches: Callable[[Header], object]
+) -> list[DeltaId]:
+    """The newest matching delta in each of the agent's recent logs that need receipts.
+
+    A repeated forget or restore finds nothing left to do, and waits for these instead. A holder
+    stores a log in order, so its receipt for one delta covers the earlier ones.
+    """
+    node, task = call.node, call.caller.task
+
+    def is_due(head: Head) -> bool:
+        name = head.namespace
+        is_inside = covers_namespace(prefix, name) and covers_namespace(
+            task.prefix if task else "", name
+        )
+        is_own = is_inside and head.writer == node.own.inception
+        return is_own and bool(node.writes.durability_classes(name, call.durability))
+
+    def newest(head: Head) -> DeltaId | None:
+        first = max(1, head.sequence - LOOK_BACK_COUNT + 1)
+        for held in reversed(node.store.chain_slice(head.chain, first, LOOK_BACK_COUNT)):
+            if held.state is not State.VOID and matches(held.delta.header):
+                return held.delta.id
+        return None
+
+    if prefix:
+        names = node.store.namespaces(prefix)
+        logs = (chain_digest(call.agent, node.own.inception, name) for name in names)
+        heads = list(filter(None, await paced_map(node.store.head, logs)))
+    else:
+        heads = list(await trio.to_thread.run_sync(node.store.heads_of, call.agent))
+    due = compress(heads, await paced_map(is_due, heads))
+    recent = nlargest(RECENT_LOG_COUNT, due, key=lambda head: head.hlc)
+    return list(filter(None, await paced_map(newest, recent)))
+
+
+async def acknowledge(call: Call, result: View) -> View:
+    """Adds receipts to the result of a write operation; raises `NotYetDurable`."""
+    receipts = await await_durable(call, [*call.stored, *call.repeated, *acknowledged_ids(result)])
+    return {**result, "durability": receipts} if receipts else result
+
+
+async def await_durable(call: Call, ids: Iterable[DeltaId]) -> list[Receipts]:
+    """Waits for those of the writes whose class is above `local`; raises `NotYetDurable`."""
     due = [
         held
-        for held in await paced_map(call.require_stored, ids)
+        for held in await paced_map(call.require_stored, dict.fromkeys(ids))
         if call.node.writes.durability_classes(held.delta.header.namespace, call.durability)
     ]
-    return {**result, "durability": await _collect(call, due)} if due else result
+    return await _collect(call, due)
 
 
 async def _collect(call: Call, deltas: Sequence[Held]) -> list[Receipts]:

@@ -31,9 +31,22 @@ _BASIC_DATE: Final = re.compile(r"\s*(19[7-9]|20\d)\d(0[1-9]|1[0-2])[0-3]\d\s*")
 """ISO 8601 without hyphens, such as 20260517."""
 _COMPARISONS: Final = {
     **{each[1:]: each for each in OPERATORS},
-    "==": "$eq", "=": "$eq", "!=": "$ne", ">": "$gt", ">=": "$gte", "<": "$lt", "<=": "$lte",
-    "equals": "$eq", "neq": "$ne", "not": "$ne", "ge": "$gte", "le": "$lte",
-    "not_in": "$nin", "notin": "$nin", "not in": "$nin", "icontains": "$contains",
+    "==": "$eq",
+    "=": "$eq",
+    "!=": "$ne",
+    ">": "$gt",
+    ">=": "$gte",
+    "<": "$lt",
+    "<=": "$lte",
+    "equals": "$eq",
+    "neq": "$ne",
+    "not": "$ne",
+    "ge": "$gte",
+    "le": "$lte",
+    "not_in": "$nin",
+    "notin": "$nin",
+    "not in": "$nin",
+    "icontains": "$contains",
 }
 _CONNECTIVES: Final = {
     **dict.fromkeys(("and", "must"), "$and"),

@@ -9,8 +9,9 @@ from functools import cached_property
 from typing import Annotated, Any, Final, TypeVar, get_args, get_type_hints
 
 from hive.api.arguments import ScopeId
+from hive.api.bounds import TooLarge, require_bounded
 from hive.api.schema import Invalid, JsonType, Schema, compile_type, object_type
-from hive.errors import ConfigError
+from hive.errors import ConfigError, DeltaTooLarge
 from hive.trust.capability import RECALL
 
 Handler = Callable[..., Awaitable[Mapping[str, Any]]]
@@ -52,6 +53,18 @@ class Operation:
         return self.read_only and bool(self.needs & RECALL)
 
     @cached_property
+    def is_write(self) -> bool:
+        """Whether its purpose is to store deltas of the acting agent."""
+        return not self.read_only and bool(self.needs & ~RECALL)
+
+    @cached_property
+    def confines_ids(self) -> bool:
+        """Whether `namespace` says where its `id` or `ids` must be, and not where to write."""
+        has_id = any(each.name in ("id", "ids") for each in self.parameters)
+        has_destination = self.place and not (self.read_only or self.destructive)
+        return self.agents and has_id and bool(self.needs) and not has_destination
+
+    @cached_property
     def is_feed(self) -> bool:
         """Whether clients poll it, so that most results are empty."""
         return any(each.name == "wait_s" for each in self.parameters)
@@ -81,7 +94,9 @@ class Operation:
             fields[each.name] = field
         if self.place == "prefix":
             fields["namespace"] = compile_type(Annotated[str | None, "Another name for `prefix`."])
-        if self.place:
+        elif self.confines_ids and not self.place:
+            fields["namespace"] = compile_type(Annotated[str | None, "Fail unless `id` is in it."])
+        if self.place or self.confines_ids:
             fields["scope_id"] = compile_type(ScopeId)
         return object_type(fields | ({"agent": _AGENT} if self.agents else {}), required)
 
@@ -101,10 +116,11 @@ class Operation:
         return self.result.schema
 
     def validate(self, arguments: object) -> None:
-        """Raises a `ConfigError` that names the first unknown, missing or mistyped argument."""
+        """Raises a `ConfigError` or `DeltaTooLarge` that names the first invalid argument."""
         if not isinstance(arguments, Mapping):
             raise ConfigError(f"{self.name}: arguments must be named", hint="send a JSON object")
         try:
+            require_bounded(arguments, self.request.schema)
             self.request.check(arguments)
         except Invalid as invalid:
             where = self.name
@@ -112,7 +128,8 @@ class Operation:
                 case ("items", int(position), *rest):
                     where, invalid.path = f"item {position}", tuple(rest)
             hint = invalid.hint or "docs/api.md lists the arguments of each operation"
-            raise ConfigError(f"{where}: {invalid}", hint=hint) from None
+            error = DeltaTooLarge if isinstance(invalid, TooLarge) else ConfigError
+            raise error(f"{where}: {invalid}", hint=hint) from None
 
 
 DECLARED: Final[dict[str, Operation]] = {}

@@ -8,9 +8,13 @@ from functools import partial
 from typing import Any, Final, cast
 from weakref import WeakKeyDictionary
 
+import trio
+
+from hive.api.arguments import DURABILITY_TIMEOUT_S
 from hive.api.audit.recording import record_answer, record_failure
+from hive.api.bounds import is_small
 from hive.api.call import OPERATOR, Call, Caller, SharedState, find_agent
-from hive.api.durability import acknowledge
+from hive.api.durability import acknowledge, conclude_write, require_still_allowed
 from hive.api.memories.scoping import resolve_aliases, resolve_scope
 from hive.api.mistakes import namespace_warnings, require_unambiguous, time_warnings
 from hive.api.operation import Operation
@@ -46,6 +50,14 @@ _AGENT_POSITION: Final = {
     **dict.fromkeys(("remember", "remember_many", "recall", "forget"), 1),
 }
 """The methods that accept `agent` as a positional argument, and where."""
+
+
+async def validate(operation: Operation, arguments: object) -> None:
+    """`Operation.validate`; in a worker thread for a large request, so that others are served."""
+    if is_small(arguments):
+        operation.validate(arguments)
+    else:
+        await trio.to_thread.run_sync(operation.validate, arguments)
 
 
 class Api:
@@ -136,7 +148,7 @@ class Api:
             raise caller.task.refusal(f"call {verb}")
         if found.destructive and isinstance(arguments, Mapping):
             require_unambiguous(arguments)  # first, because its hint also suits a float
-        found.validate(arguments)
+        await validate(found, arguments)
         if self.node.store.is_read_only and not (found.read_only or verb in _COPYING):
             raise read_only.refusal()
         if verb == "signing_renew":
@@ -174,10 +186,22 @@ class Api:
                 call.warnings += filter(None, [interest_notice(call, found, resolved)])
         if warnings := [*time_warnings(arguments), *call.warnings]:
             result = {**result, "warnings": [*result.get("warnings", ()), *warnings]}
-        if caller.preparation and caller.preparation.batches:
+        return await conclude_write(call, found, result)
+
+    async def replay(
+        self, operation: Operation, arguments: Mapping[str, Any], caller: Caller, result: View
+    ) -> View:
+        """The saved result of an earlier call, once its writes meet the policies now in force."""
+        if not (operation.is_write or operation.name == "signing_commit"):
             return result
-        is_write = call.stored or (found.needs and not found.read_only)
-        return await acknowledge(call, result) if is_write and call.may_need_receipts else result
+        call = Call(self.node, self._shared, caller, None, read_only=False)
+        timeout_s = arguments.get("timeout_s") or DURABILITY_TIMEOUT_S
+        call.require_durability(arguments.get("durability", ""), timeout_s)
+        met = {each["namespace"]: set(each["classes"]) for each in result.get("durability", ())}
+        for name in await require_still_allowed(call, operation, result):
+            if not met.get(name, set()).issuperset(self.node.writes.durability_classes(name)):
+                return await acknowledge(call, result)
+        return result
 
     @property
     def verbs(self) -> Mapping[str, Verb]:

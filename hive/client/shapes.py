@@ -77,6 +77,8 @@ class UpdateOptions(Acting, MemoryChanges, total=False):
     """Options of `update`."""
 
     if_current: bool
+    namespace: str | None
+    scope_id: str | Sequence[str] | None
 
 
 class SearchOptions(Place, HistoryFilters, total=False):

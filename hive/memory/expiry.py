@@ -29,6 +29,11 @@ def expires_at_ms(header: Header) -> int:
     return int.from_bytes(_marker(header)[-8:]) if header.parents else 0
 
 
+def expiry_in(parents: Sequence[bytes]) -> int:
+    """The same for the parents of a draft."""
+    return next((int.from_bytes(each[-8:]) for each in parents if each.startswith(_LABEL)), 0)
+
+
 def has_expired(header: Header, now_ms: int) -> bool:
     return 0 < expires_at_ms(header) <= now_ms
 

@@ -13,12 +13,15 @@ from typing import Final
 import trio
 
 from hive.api.admin.moving import Inventory
+from hive.api.admission import decide, decide_expiry
+from hive.api.arguments import ITEM_COUNT_MAX
 from hive.api.call import OPERATOR, Call, SharedState
 from hive.api.drafts import forgetting
-from hive.errors import NotPermitted, Refused, StateError
+from hive.api.durability import await_durable
+from hive.errors import NotPermitted, NotYetDurable, Refused, StateError
 from hive.memory.authoring import Draft
 from hive.memory.delta import ACTION_OF, PERMANENT_KINDS, Delta, Header, Kind
-from hive.memory.expiry import has_expired
+from hive.memory.expiry import expires_at_ms, has_expired
 from hive.memory.log import Held, State
 from hive.memory.moved import moved_draft
 from hive.memory.reissue import origins_of
@@ -32,6 +35,8 @@ from hive.wire.ids import DeltaId, Inception
 
 BATCH_COUNT: Final = 256
 READY_WAIT_S: Final = 60
+DURABLE_WAIT_S: Final = 60
+"""For each 4,096 copies."""
 POLL_S: Final = 0.1
 _PASSING: Final = frozenset(
     each.code
@@ -97,13 +102,17 @@ class Copier:
         """
         call, access = await self._call(self._plan.default_agent), self._new.access
         writes = dict.fromkeys(
-            (self._plan.namespace(delta.header.namespace), delta.header.kind)
+            (
+                self._plan.namespace(delta.header.namespace),
+                delta.header.kind,
+                _expires(delta.header),
+            )
             for delta in self._originals()
             if self._is_content(delta) and not self._copy_of(delta)
         )
-        for name, kind in writes:
+        for name, kind, expires in writes:
             for decision in (
-                access.decide_write(call.chain, kind, name, self._new.own.region, call.now_ms),
+                decide(call, kind, name),
                 access.decide_recall(call.chain, name, call.now_ms),
             ):
                 if decision.effect != ALLOW:
@@ -112,6 +121,12 @@ class Copier:
                         f"{decision.reason}",
                         hint="choose another --into, or ask the organisation to change the rule",
                     )
+            if expires and (decision := decide_expiry(call, name)).effect != ALLOW:
+                raise NotPermitted(
+                    f"a memory in {name} cannot have an expiry: {decision.reason}",
+                    hint="forget the memories that have a version with an expiry, or choose "
+                    "another --into",
+                )
 
     def require_retained(self) -> None:
         """Raises `StateError` if the organisation's retention would erase a copy at once."""
@@ -142,6 +157,22 @@ class Copier:
             advance(1)
             await trio.lowlevel.checkpoint()
         await self._flush()
+
+    async def wait_until_durable(self) -> None:
+        """Waits until the copies, also those of an earlier run, meet their durability class.
+
+        The switch deletes the old store, so it must come after this. Raises `NotYetDurable`.
+        """
+        call = await self._call(self._plan.default_agent)
+        call.require_durability("", DURABLE_WAIT_S)
+        written = (id for each in self._calls.values() for id in each.stored)
+        ids = list(dict.fromkeys([*self._new_ids.values(), *written]))
+        try:
+            for first in range(0, len(ids), ITEM_COUNT_MAX):
+                await await_durable(call, ids[first : first + ITEM_COUNT_MAX])
+        except NotYetDurable as error:
+            error.hint = "start enough nodes that replicate the destination, then repeat the move"
+            raise
 
     def _originals(self) -> Iterator[Delta]:
         for id in self._inventory.ids:
@@ -244,9 +275,10 @@ class Copier:
     async def _author(self, original: Header, kind: Kind) -> Call:
         """The agent of the same name if it may write this; otherwise the default agent."""
         call = await self._call(self._names.get(original.author, self._plan.default_agent))
-        name, region = self._plan.namespace(original.namespace), self._new.own.region
-        decision = self._new.access.decide_write(call.chain, kind, name, region, call.now_ms)
-        if call.allows(ACTION_OF[kind], name) and decision.effect == ALLOW:
+        name = self._plan.namespace(original.namespace)
+        decisions = [decide(call, kind, name)]
+        decisions += [decide_expiry(call, name)] if _expires(original) else []
+        if call.allows(ACTION_OF[kind], name) and all(each.effect == ALLOW for each in decisions):
             return call
         return await self._call(self._plan.default_agent)
 
@@ -255,6 +287,10 @@ class Copier:
             self._calls[name] = Call(self._new, self._shared, OPERATOR, name, read_only=False)
             await self._new.agents.use(self._calls[name].agent)
         return self._calls[name]
+
+
+def _expires(header: Header) -> bool:
+    return bool(expires_at_ms(header))
 
 
 def _previous(header: Header) -> DeltaId:

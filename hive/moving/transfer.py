@@ -80,6 +80,7 @@ async def transfer(
             await _issue_agents(new, plan)
             with shown(len(inventory.ids)) as advance:
                 await copier.run(advance)
+            await copier.wait_until_durable()
             copier.require_retained()  # a policy may have arrived meanwhile
             agents = {
                 each["inception"]: find_agent(new, each["name"]).hex()

@@ -10,7 +10,7 @@ from typing import Annotated, Final
 import trio
 
 from hive.api import exports
-from hive.api.arguments import Id
+from hive.api.arguments import Encoded, Id
 from hive.api.audit.recording import record_copy
 from hive.api.call import Call
 from hive.api.drafts import refused
@@ -46,7 +46,7 @@ async def bundle(
 
 
 @operation()
-async def take_bundle(call: Call, bundle: Annotated[str, "The bundle in base64."]) -> View:
+async def take_bundle(call: Call, bundle: Annotated[Encoded, "The bundle in base64."]) -> View:
     """Run a bundle's records and deltas through ingress, like those of a peer."""
     try:
         untrusted = await from_base64(bundle)

@@ -11,7 +11,7 @@ import trio
 from hive.api.admin import revocations
 from hive.api.admin.orgs import open_request
 from hive.api.admin.trust import Wait
-from hive.api.arguments import ITEM_COUNT_MAX, DryRun, Id, Prefix
+from hive.api.arguments import ITEM_COUNT_MAX, DryRun, Encoded, Id, Prefix
 from hive.api.call import Call
 from hive.api.drafts import forgetting
 from hive.api.forgetting import Reason
@@ -85,7 +85,7 @@ async def org_expel(
 async def org_leave(
     call: Call,
     dry_run: Annotated[bool, "Only check, and return the proposal for signing elsewhere."] = False,
-    revocation: Annotated[str, "That proposal, signed and combined."] = "",
+    revocation: Annotated[Encoded, "That proposal, signed and combined."] = "",
     wait_s: Wait = WAIT_S,
 ) -> View:
     """Revoke this node's organisation for good, and erase what this node held for others."""

@@ -8,6 +8,7 @@ from typing import Annotated, Final, Literal, NotRequired, TypedDict
 
 import trio
 
+from hive.api.arguments import Encoded
 from hive.api.call import Call
 from hive.api.charters import draft_charter, find_voter, org_names
 from hive.api.governance import ARCHIVE_HINT, POLL_S, decide, propose, read_index
@@ -269,7 +270,7 @@ async def governance_draft(
 
 
 @operation(destructive=True)
-async def governance_apply(call: Call, charter: str) -> Position:
+async def governance_apply(call: Call, charter: Encoded) -> Position:
     """Put a fully signed charter into effect."""
     signed = CharterFile.read(charter.encode(errors="replace")).signed
     verify_charter(signed, call.node.trust)

@@ -11,7 +11,7 @@ import trio
 from hive.api.admin import agents, copies, identities, revocations
 from hive.api.admin.keys import Custody, changing_keys
 from hive.api.admin.tokens import LIFETIME_S_MAX, create_tokens
-from hive.api.arguments import ITEM_COUNT_MAX
+from hive.api.arguments import ITEM_COUNT_MAX, Encoded
 from hive.api.call import Call
 from hive.api.governance import require_listed_key
 from hive.api.operation import operation
@@ -170,7 +170,7 @@ async def org_records(call: Call) -> View:
 
 
 @operation()
-async def admit_records(call: Call, records: Sequence[str]) -> View:
+async def admit_records(call: Call, records: Sequence[Encoded]) -> View:
     """Admit and gossip trust records, then renew whatever they make renewable."""
     if len(records) > ITEM_COUNT_MAX:
         raise ConfigError(

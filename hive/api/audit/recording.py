@@ -4,19 +4,25 @@ Every interface runs its operations through `Api.call`, so an operation needs no
 if its result names each delta that it quotes under `id` or `ids`. One that returns content in
 another form, such as a bundle, reports it with `Call.disclose`. `tests/architecture/test_audit.py`
 checks that every operation does one or the other.
+
+An error can quote stored content too, so a failed call records what its handler had looked up.
 """
 
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
 
 from hive.api.call import Call, Caller
+from hive.api.durability import acknowledged_ids
+from hive.api.graph.arguments import scope_of
 from hive.api.operation import Operation
-from hive.errors import HiveError, NotPermitted, Refused, ResourceError
+from hive.errors import HiveError, LocalError, NotPermitted, Refused, ResourceError
+from hive.graph.index import GraphIndex
+from hive.graph.view import View
 from hive.memory.namespaces import is_namespace
 from hive.memory.reads import Read
 from hive.node import clocks
@@ -33,7 +39,7 @@ CONTENT_KEYS: Final = ("text", "title", "key", "subject", "reason", "metadata", 
 UNATTRIBUTED_KEYS: Final = ("suggestions", "entities")
 """Parts of a result that quote names from the whole scope of the query, without ids."""
 _ID: Final = re.compile("[0-9a-f]{64}")
-_ID_PREFIX: Final = re.compile("(?:[0-9a-f]{2}){4,32}")
+_ID_PREFIX: Final = re.compile("[0-9A-Fa-f]{6,64}")
 _NOT_WRITABLE: Final = (refusals.STORE_FULL, refusals.STORE_FAILED, refusals.OVER_QUOTA)
 
 
@@ -43,18 +49,21 @@ async def record_answer(
     """Records the audited reads and denials of a call. Raises `ResourceError` if it cannot."""
     node, is_read = call.node, operation.is_read
     found = {name: dict.fromkeys(ids) for name, ids in call.disclosed.items()}
-    for namespace, id in _quoted(call, operation, result):
+    objects = list(_objects(result))
+    quoted = [*_quoted(call, operation, objects), *_unchanged(call, operation, result)]
+    # A recall resolves the names of its links in every readable namespace.
+    quoted += await _namings(call, "" if "hits" in result else call.scope.name, objects)
+    for namespace, id in quoted:
         found.setdefault(namespace, {})[id] = None
     of = node.access.policies.of
     found = {name: ids for name, ids in found.items() if of(name).audits_reads}
     if arguments.get("reach") == "federation":  # only a holder can keep a log, and has recorded it
         found = {name: ids for name, ids in found.items() if _is_stored(node, name)}
-    denied = _denied_ids(call)
-    prefix = _prefix_in(arguments)
-    if is_read and _is_audited_here(node, prefix):
-        if not (call.may_read(prefix) or call.namespaces(prefix, 1)):
+    denied, prefix = _denied(call, operation), _prefix_in(arguments)
+    if _looks_up(operation) and _is_audited_here(node, prefix):
+        if _is_unreadable(call, prefix):
             denied.setdefault(prefix, [])
-        elif not found and not operation.is_feed:
+        elif is_read and not found and not operation.is_feed:
             found[prefix] = {}
     if any(result.get(key) for key in UNATTRIBUTED_KEYS):
         for name in _audited_in_scope(call, prefix):
@@ -79,26 +88,45 @@ async def record_failure(
     arguments: Mapping[str, Any],
     error: HiveError,
 ) -> None:
-    """Records the denials behind an error. `call` is None if the caller was refused first.
+    """Records the reads and denials behind an error. `call` is None if the caller was refused.
 
-    The call is refused anyway. If the denial cannot be recorded, the caller still gets the original
-    error, because another one would tell it that an id exists.
+    Raises `ResourceError` if a read cannot be recorded. If a denial cannot, the caller still gets
+    the original error, because another one would tell it that an id exists.
     """
-    denied = _denied_ids(call) if call else {}
-    is_read = operation.read_only or operation.needs & RECALL
-    if is_read and isinstance(error, NotPermitted | Refused):
-        if _is_audited_here(node, prefix := _prefix_in(arguments)):
-            denied.setdefault(prefix, [])
+    denied = _denied(call, operation) if call else {}
+    found = _consulted(call, operation) if call and isinstance(error, LocalError) else {}
+    is_refused = isinstance(error, NotPermitted | Refused)
+    if is_refused and (operation.read_only or operation.needs & RECALL):
+        named = call.scope.name if call else ""
+        if not is_namespace(named) and (named := _prefix_in(arguments)):
+            named = node.settings.real_namespace(named)
+        if _is_audited_here(node, named):
+            denied.setdefault(named, [])
         for namespace, id in _named_ids(node, arguments) if call is None else ():
             denied.setdefault(namespace, []).append(id)
-    if not denied:
+    if not (found or denied):
         return
     agent = caller.agent
     if agent is None and isinstance(name := arguments.get("agent"), str):
         agent = node.agents.find(name)
-    reads = _denials(_entry(node, caller, agent, operation.name), denied)
-    with suppress(ResourceError):  # `_record` has logged it
-        await _record(node, RecordReads(tuple(reads)))
+    base = _entry(node, caller, agent, operation.name)
+    reads = [replace(base, namespace=name, ids=tuple(ids)) for name, ids in found.items()]
+    command = RecordReads((*reads, *_denials(base, denied)))
+    try:
+        await _record(node, command, was_carried_out=bool(call and call.stored))
+    except ResourceError:  # `_record` has logged it
+        if reads:
+            raise
+
+
+def _consulted(call: Call, operation: Operation) -> dict[str, dict[bytes, None]]:
+    """The audited namespaces and ids that a handler read before it failed."""
+    if not operation.needs:
+        return {}
+    found = {name: dict[bytes, None]() for name, may in call.checked_destinations.items() if may}
+    for namespace, id in call.found:
+        found.setdefault(namespace, {})[id] = None
+    return {name: ids for name, ids in found.items() if _is_audited_here(call.node, name)}
 
 
 async def record_copy(call: Call, operation: str, namespaces: Sequence[str]) -> None:
@@ -110,12 +138,8 @@ async def record_copy(call: Call, operation: str, namespaces: Sequence[str]) -> 
         await _record(call.node, RecordReads(reads))
 
 
-def _quoted(call: Call, operation: Operation, result: object) -> Iterator[tuple[str, bytes]]:
-    """The namespace and id of each delta that a result discloses.
-
-    For an operation that is not a read, such as a forget, an id counts only with its content.
-    """
-    node, is_read = call.node, operation.is_read
+def _objects(result: object) -> Iterator[dict[str, Any]]:
+    """The objects of a result, at any depth outside its opaque parts."""
     waiting: list[Any] = [result]
     while waiting:
         item = waiting.pop()
@@ -127,6 +151,65 @@ def _quoted(call: Call, operation: Operation, result: object) -> Iterator[tuple[
             for key, value in item.items()
             if value and isinstance(value, (dict, list, tuple)) and key not in OPAQUE_KEYS
         ]
+        yield item
+
+
+async def _namings(
+    call: Call, prefix: str, objects: Sequence[Mapping[str, Any]]
+) -> list[tuple[str, bytes]]:
+    """The audited entity statements behind the canonical names that a result's links show.
+
+    Such a statement can be in another namespace than the link.
+    """
+    names = {
+        (each["org"], name)
+        for each in objects
+        if "subject_entity" in each
+        for end in ("subject", "object")
+        if each[end] != each[f"{end}_entity"]
+        for name in (each[end], each[f"{end}_entity"])
+    }
+    readable = (
+        [x for name in _audited_prefixes(call, prefix) for x in call.namespaces(name)]
+        if names
+        else []
+    )
+    if not readable:
+        return []
+    scope = scope_of(call, readable)
+
+    def read(index: GraphIndex) -> list[tuple[str, bytes]]:
+        view = View(index, scope, sys.maxsize)  # the query read the same rows within its budget
+        return [
+            (each.origin.namespace, each.id)
+            for org, name in sorted(names)
+            for each in view.namings(name)
+            if each.origin.org == org
+        ]
+
+    return await call.node.graph.read(read)
+
+
+def _unchanged(
+    call: Call, operation: Operation, result: Mapping[str, Any]
+) -> Iterator[tuple[str, bytes]]:
+    """Other agents' deltas that a write found equal to its own, which confirms their content."""
+    ids = set(acknowledged_ids(result)).difference(call.stored) if operation.is_write else ()
+    for id in sorted(ids):
+        header = call.node.history.header_of(id)
+        if header and header.author != call.agent:
+            yield header.namespace, id
+
+
+def _quoted(
+    call: Call, operation: Operation, objects: Sequence[Mapping[str, Any]]
+) -> Iterator[tuple[str, bytes]]:
+    """The namespace and id of each delta that a result discloses.
+
+    For an operation that is not a read, such as a forget, an id counts only with its content.
+    """
+    node, is_read = call.node, operation.is_read
+    for item in objects:
         if not (is_read or any(map(item.get, CONTENT_KEYS))):
             continue
         id, namespace = item.get("id"), item.get("namespace")
@@ -150,8 +233,8 @@ def _named_ids(node: Node, arguments: Mapping[str, Any]) -> Iterator[tuple[str, 
     ids = arguments.get("ids")
     for each in (arguments.get("id"), *(ids[:256] if isinstance(ids, list) else ())):
         if isinstance(each, str) and _ID_PREFIX.fullmatch(each):
-            for id in node.store.ids_with_prefix(bytes.fromhex(each), 1):
-                header = node.history.header_of(id)
+            for id in node.store.ids_with_prefix(bytes.fromhex(each[: len(each) // 2 * 2]), 16):
+                header = node.history.header_of(id) if id.hex().startswith(each.lower()) else None
                 if header and _is_audited_here(node, header.namespace):
                     yield header.namespace, id
 
@@ -167,15 +250,33 @@ def _is_stored(node: Node, namespace: str) -> bool:
     return _is_audited_here(node, namespace) and bool(node.store.heads(namespace, 1))
 
 
-def _audited_in_scope(call: Call, prefix: str) -> Iterator[str]:
+def _audited_prefixes(call: Call, prefix: str) -> Iterator[str]:
     for audited in call.node.access.policies.audited:
         name = prefix if covers_namespace(audited, prefix) else audited
-        if covers_namespace(prefix, name) and (readable := call.namespaces(name, 1)):
+        if covers_namespace(prefix, name):
+            yield name
+
+
+def _audited_in_scope(call: Call, prefix: str) -> Iterator[str]:
+    for name in _audited_prefixes(call, prefix):
+        if readable := call.namespaces(name, 1):
             yield name if _is_audited_here(call.node, name) else readable[0]
 
 
-def _denied_ids(call: Call) -> dict[str, list[bytes]]:
-    return {name: ids for name, ids in call.denied.items() if _is_audited_here(call.node, name)}
+def _looks_up(operation: Operation) -> bool:
+    """Whether it searches the namespace that it names, as reads and forgets do."""
+    return operation.is_read or (operation.is_write and operation.destructive)
+
+
+def _is_unreadable(call: Call, prefix: str) -> bool:
+    return not (call.may_read(prefix) or call.namespaces(prefix, 1))
+
+
+def _denied(call: Call, operation: Operation) -> dict[str, list[bytes]]:
+    """The audited ids that the caller named in vain, and the namespaces of such keys."""
+    checked = call.checked_destinations if operation.needs and not call.stored else {}
+    denied = {name: list[bytes]() for name, may in checked.items() if not may} | call.denied
+    return {name: ids for name, ids in denied.items() if _is_audited_here(call.node, name)}
 
 
 def _denials(base: Read, denied: Mapping[str, Sequence[bytes]]) -> list[Read]:

@@ -98,6 +98,9 @@ async def signing_prepare(
         for batch in preparation.batches
     ]
     deltas = [held.delta for held in preparation.deltas.values()]
+    for each in deltas:
+        if each.header.kind == Kind.ENTITY:  # a merge or a split quotes stored names
+            call.disclose(each.header.namespace)
     cited = await _cited(call, deltas, arguments) if deltas else []
     return {"result": result, "batches": batches, "cited": cited}
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterable
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import replace
 from typing import Final
 
@@ -83,8 +83,11 @@ def find_cut_off(call: Call, prefix: str) -> CutOff:
 def find_to_forget(call: Call, prefix: str) -> Held:
     """`Call.find`, which also finds a cut-off delta, and prefers it to its restored copy."""
     if not call.node.store.ids_with_prefix(_octets(prefix), 1):
-        with suppress(NotFound):
-            return as_held(find_cut_off(call, prefix))
+        try:
+            kept = find_cut_off(call, prefix)
+        except NotFound:
+            return call.find(prefix)
+        return call.require_in_scope(as_held(kept))
     return call.find(prefix)
 
 

@@ -25,12 +25,13 @@ from hive.api.cursors import open_cursor, seal_cursor
 from hive.api.cut_off.lookup import as_held, find_cut_off, restorable
 from hive.api.cut_off.restoring import Restoration, restored_as, with_targets
 from hive.api.drafts import forgetting, require_forgettable
+from hive.api.durability import recent_writes
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.schema import Range
 from hive.errors import ConfigError, NotFound, NotPermitted, Refused
 from hive.memory.delta import Delta, Kind
-from hive.memory.reissue import drop_target
+from hive.memory.reissue import drop_target, origins_of
 from hive.node import views
 from hive.node.views import View
 from hive.protocol.ports import CutOff, DropCutOff, Position
@@ -117,6 +118,12 @@ async def cut_off_restore(
         except Refused as error:
             error.hint += f" Choose a valid agent with --agent. Restored so far: {len(run.copies)}."
             raise
+    if not dry_run:  # an earlier run may have stored copies without getting their receipts
+        call.repeated += filter(
+            None, await paced_map(lambda x: restored_as(call, x.delta), selected)
+        )
+        if not ids:
+            call.repeated += await recent_writes(call, prefix, origins_of)
     return {
         "dry_run": dry_run,
         "entries": await paced_map(lambda kept: _entry(call, kept), selected),

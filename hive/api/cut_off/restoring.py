@@ -100,7 +100,7 @@ class Restoration:
         if not batch:
             return
         try:
-            made = await self._call.write(self._namespace, list(batch.values()))
+            made = await self._call.write(self._namespace, list(batch.values()), is_restore=True)
         except Refused as error:
             if error.reason != APPROVAL_REQUIRED.code:
                 raise
@@ -156,7 +156,9 @@ class Restoration:
         repeated = Draft(
             Kind.MEMORY, replace(body, salt=clocks.entropy(SALT_BYTES)), markers_of(header)
         )
-        await self._call.write(header.namespace, [_replacing(self.copies[delta.id], repeated)])
+        await self._call.write(
+            header.namespace, [_replacing(self.copies[delta.id], repeated)], is_restore=True
+        )
 
 
 def _replacing(target: DeltaId, draft: Draft) -> Draft:

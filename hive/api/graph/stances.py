@@ -78,7 +78,7 @@ async def find_anywhere(call: Call, id: str, reach: Reach, timeout_s: float) -> 
             f"no holder returned the delta {id[:12]}",
             hint=everywhere.gap or "it is forgotten, or this agent may not read it",
         )
-    return found
+    return call.require_in_scope(found)
 
 
 async def _write(

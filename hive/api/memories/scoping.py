@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from hive.api.arguments import require_namespace
-from hive.api.call import Call
+from hive.api.call import Call, CallScope
 from hive.api.operation import Operation
 from hive.errors import ConfigError
 from hive.memory.namespaces import SEGMENT_COUNT_MAX, is_namespace
@@ -23,18 +23,26 @@ def resolve_aliases(settings: NodeConfig, arguments: dict[str, Any]) -> None:
 
 
 def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) -> dict[str, Any]:
-    """The arguments as the handler declares them."""
-    arguments, place = dict(given), operation.place
+    """Sets the call's scope, and returns the arguments as the handler declares them."""
+    arguments = dict(given)
+    if not (operation.place or operation.confines_ids):
+        return arguments
+    place, base = operation.place or "namespace", ""
     if place == "prefix" and (namespace := arguments.pop("namespace", None)) is not None:
         if arguments.get("prefix") and arguments["prefix"] != namespace:
             raise ConfigError("`namespace` and `prefix` differ", hint="give only one of them")
         arguments["prefix"] = namespace
-    if place and (ids := arguments.pop("scope_id", None)) is not None:
+    if (ids := arguments.pop("scope_id", None)) is not None:
         base = arguments.get(place) or call.default_namespace
         arguments[place] = _scoped(base, [ids] if isinstance(ids, str) else ids)
+    call.scope = CallScope(
+        arguments.get(place) or "", base if operation.is_read else "", operation.confines_ids
+    )
     # Not for `forget_matching`, which must still refuse a call without any filter.
     if place == "prefix" and call.caller.task and operation.read_only:
-        arguments[place] = call.confine(arguments.get(place) or "")
+        arguments[place] = call.confine(call.scope.name)
+    if not operation.place:
+        arguments.pop(place, None)
     return arguments
 
 

@@ -7,6 +7,7 @@ from typing import Annotated, Final, TypedDict
 
 import trio
 
+from hive.api.arguments import Encoded
 from hive.api.call import Call
 from hive.api.charters import draft_upgrade, org_names
 from hive.api.governance import decide, propose, read_index
@@ -96,7 +97,7 @@ async def upgrade_draft(call: Call) -> UpgradeCharter:
 @operation(destructive=True)
 async def upgrade(
     call: Call,
-    charter: Annotated[str, "The signed charter, if there is no governance log."] = "",
+    charter: Annotated[Encoded, "The signed charter, if there is no governance log."] = "",
     without: Annotated[
         Sequence[str], "Stopped nodes (ORG/NAME) or organisations that need not answer."
     ] = (),

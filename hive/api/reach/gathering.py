@@ -13,6 +13,7 @@ from hive.api.drafts import refused
 from hive.api.results import HolderReport, PrefixReport, ReachReport
 from hive.api.schema import Range
 from hive.errors import ConfigError, MalformedFrame
+from hive.memory.delta import Delta
 from hive.node.labels import NodeLabels
 from hive.protocol.events import Evaluate
 from hive.protocol.reach.asker import Gather, Gathered
@@ -76,11 +77,11 @@ class Gathering:
         self._deadline += trio.current_time() - began  # a first query builds the local index
         found += [each.findings for each in gathered.outcomes if STATUS_OF[each.reason] == ANSWERED]
         self.is_truncated |= any(each.is_truncated for each in found)
-        has_ended = node.retention.has_ended
-        return [
-            replace(each, deltas=tuple(one for one in each.deltas if not has_ended(one.header)))
-            for each in found
-        ]
+        return [replace(each, deltas=tuple(filter(self._is_shown, each.deltas))) for each in found]
+
+    def _is_shown(self, delta: Delta) -> bool:
+        call, header = self._call, delta.header
+        return not (call.node.retention.has_ended(header) or call.scope.hides(header.namespace))
 
     def _note(self, gathered: Gathered) -> None:
         own, labels = self._call.node.own, NodeLabels(self._call.node.trust)

@@ -66,9 +66,17 @@ class IdempotencyKeys:
         self._database = None
 
     async def run_once(
-        self, agent: bytes, key: str, request: object, run: Callable[[], Awaitable[dict[str, Any]]]
+        self,
+        agent: bytes,
+        key: str,
+        request: object,
+        run: Callable[[], Awaitable[dict[str, Any]]],
+        replay: Callable[[dict[str, Any]], Awaitable[dict[str, Any]]] | None = None,
     ) -> Response:
-        """The response of `run`, or the stored one. A concurrent retry waits for the first."""
+        """The response of `run`, or the stored one. A concurrent retry waits for the first.
+
+        `replay` checks a stored result again before it is returned.
+        """
         id = hashlib.sha256(agent + key.encode()).digest()
         digest = hmac.digest(key.encode(), json.dumps(request, sort_keys=True).encode(), "sha256")
         async with self._locks.setdefault(id, trio.Lock()):
@@ -77,7 +85,10 @@ class IdempotencyKeys:
                 ("DELETE FROM keys WHERE at_us < ?", now_us - LIFETIME_US),
                 ("SELECT request = ?, status, body FROM keys WHERE id = ?", digest, id),
             ):
-                return _replay(*stored)
+                is_same, status, saved = stored
+                if replay and is_same and status == 200:
+                    saved = await encode_result(await replay(json.loads(saved)))
+                return _replay(is_same, status, saved)
             await self._execute(
                 (_TRIM, agent, KEY_COUNT_MAX - 1),
                 ("INSERT INTO keys VALUES (?, ?, ?, ?, 0, '')", id, agent, now_us, digest),

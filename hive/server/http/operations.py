@@ -14,7 +14,7 @@ from fastapi import Request, Response
 from hive.api.pacing import encode_result
 from hive.api.registry import find_operation
 from hive.api.schema import ECHO_MAX
-from hive.api.service import Api
+from hive.api.service import Api, validate
 from hive.errors import ConfigError, NotFound, TransportError
 from hive.server.http.changes import while_connected
 from hive.server.http.idempotency import KEY_PATTERN, IdempotencyKeys
@@ -38,12 +38,13 @@ def endpoint(api: Api, keys: IdempotencyKeys) -> Callable[[Request], Awaitable[R
                 "invalid Idempotency-Key", hint="use 1 to 255 visible ASCII characters"
             )
         if key is not None and not (operation.read_only or arguments.get("dry_run")):
-            operation.validate(arguments)
+            await validate(operation, arguments)
             await api.prepare(request.auth)
             api.authorise(request.auth)
             if task := request.auth.task:  # a task must not replay another caller's response
                 key = f"{task.name} {task.prefix} {task.actions} {key}"
-            return await keys.run_once(request.auth.agent, key, [name, arguments], run)
+            replay = partial(api.replay, operation, arguments, request.auth)
+            return await keys.run_once(request.auth.agent, key, [name, arguments], run, replay)
         is_long_poll = operation.read_only and arguments.get("wait_s")
         if is_long_poll:
             mark_idle(request.scope)

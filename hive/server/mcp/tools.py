@@ -201,7 +201,8 @@ class Tool:
 
     def _place(self, arguments: dict[str, Any], namespace: str) -> None:
         name, (inner, _) = self.operation.name, self._accepted.get("namespace", ("", {}))
-        by_id = name in ("get", "history", "forget") and arguments.get("key") is None
+        by_id = "id" in self._accepted and arguments.get("key") is None
+        by_id = by_id and arguments.get("scope_id") is None  # a scope is below the default
         if not inner or arguments.get(inner) or by_id or name in _OWN_DEFAULT:
             return
         options = ("reason", "dry_run", "max_bytes")
