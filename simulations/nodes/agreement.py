@@ -4,10 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from typing import Final
 
 from hive.node import clocks
 from hive.node.node import Node
 from hive.protocol.reconciliation.digests import replica_digest
+from hive.wire.clock import SECOND_US
+
+REPAIR_PAUSE_US: Final = 3 * SECOND_US
+"""A fork's repair that has backed off this far is not waited for. Some can never finish, as when
+a policy denies the re-issue."""
 
 
 def disagreements(nodes: Sequence[Node]) -> Iterator[str]:
@@ -30,6 +36,9 @@ def _missing(node: Node, nodes: Sequence[Node]) -> Iterator[str]:
             yield f"is not connected to {other.own.name}"
     if not node.network.is_fresh():
         yield "has no recent freshness statement"
+    due_us = node.peer.healing.deadline
+    if due_us is not None and due_us < clocks.read().monotonic_us + REPAIR_PAUSE_US:
+        yield "is repairing a fork"
     for prefix in node.access.policies.prefixes:
         is_held = node.access.may_hold(node.own.peer, prefix)
         if is_held and not node.access.gate.has_lease(prefix, clocks.read()):

@@ -21,11 +21,12 @@ import trio
 from hive.errors import TransportError
 from hive.node.network.sockets import Sockets
 from hive.transport.addresses import Address, format_address
-from hive.transport.frames import seconds
+from hive.transport.contexts import ALPN_PREFIX
+from hive.transport.frames import FrameStream, seconds
 from hive.transport.loopback import LoopbackCarrier, LoopbackNetwork
 from hive.transport.ports import StreamHandler
 from hive.transport.stream_config import StreamConfig
-from hive.transport.streams import TlsStreams
+from hive.transport.streams import TlsStreams, _closed_on_failure
 from hive.transport.udp import UdpConfig
 
 from .determinism import Environment
@@ -107,27 +108,29 @@ class _StreamEnd(trio.abc.Stream):
     """One end of a connection. Sending never blocks, and an empty chunk ends the stream."""
 
     other: _StreamEnd
-    getpeercert: Callable[..., object]
-    selected_alpn_protocol: Callable[[], str | None]
+    certificate: bytes | None = None
+    protocol = ""
+    """Set by the TLS handshake, after which this stream takes the place of the encrypted one."""
 
     def __init__(self, host: Host) -> None:
         self._host, self._network = host, host.network
         self._sent: list[bytes] = []
         self._received: deque[bytes] = deque()
         self._reader = trio.lowlevel.ParkingLot()
-        self._is_closed = self._is_established = False
+        self._is_closed = False
         host.streams[self] = None
 
-    def establish(self, tls: trio.SSLStream[Any]) -> None:
-        """Takes the place of a TLS stream whose handshake is complete."""
-        self.getpeercert, self.selected_alpn_protocol = tls.getpeercert, tls.selected_alpn_protocol
-        self._is_established = True
+    def getpeercert(self, binary_form: bool) -> bytes | None:
+        return self.certificate
+
+    def selected_alpn_protocol(self) -> str:
+        return self.protocol
 
     async def send_all(self, data: bytes | bytearray | memoryview) -> None:
         await trio.lowlevel.checkpoint_if_cancelled()
         if self._is_closed:
             raise trio.BrokenResourceError
-        if self._is_established:  # the handshake has OpenSSL's own randomness
+        if self.protocol:  # the handshake has OpenSSL's own randomness
             self._network.record(bytes(data))
         self._send(bytes(data))
 
@@ -205,6 +208,15 @@ class _Streams(TlsStreams):
         finally:
             del self._network.acceptors[address]
 
+    async def dial_unsafe_for_enrolment(self, address: Address) -> FrameStream:
+        """Omits the handshake, in which neither end would verify anything."""
+        end = await self._open(address, None)
+        end.protocol = end.other.protocol = ALPN_PREFIX
+        stream = FrameStream(end, self._config, address, None)
+        async with _closed_on_failure(end):
+            await self._await_acceptance(stream)
+        return stream
+
     async def _open(self, address: Address, source: str | None) -> Any:
         own, network = self._host, self._network
         with trio.move_on_after(seconds(self._config.dial_deadline_us)):
@@ -221,8 +233,11 @@ class _Streams(TlsStreams):
         raise TransportError(f"nothing is listening at {format_address(address)}")
 
     async def _handshake(self, transport: Any, context: ssl.SSLContext, *, is_server: bool) -> Any:
-        context.verify_flags |= _NO_CHECK_TIME
-        transport.establish(await super()._handshake(transport, context, is_server=is_server))
+        if not transport.protocol:
+            context.verify_flags |= _NO_CHECK_TIME
+            tls = await super()._handshake(transport, context, is_server=is_server)
+            transport.certificate = tls.getpeercert(binary_form=True)
+            transport.protocol = tls.selected_alpn_protocol()
         return transport
 
     def _limit_silence(self, transport: object) -> None:
