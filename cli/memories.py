@@ -169,7 +169,8 @@ def marks(hit: Mapping[str, Any]) -> Iterator[str]:
         names = list(dict.fromkeys(whose(x["author_name"], x["org_name"]) for x in copies))
         listed = ", ".join(names[:NAMED_COUNT_MAX]) + " and others" * (len(names) > NAMED_COUNT_MAX)
         counts = f"copies: {hit['copy_count']}, organisations: {hit['corroboration']}"
-        yield f"+ also stated by {listed} ({counts})"
+        latest = f", last on {moment(hit['last_stated_ms'])}" if "last_stated_ms" in hit else ""
+        yield f"+ also stated by {listed} ({counts}){latest}"
     for each in hit.get("cited_by", ()):
         verb, who = "corrected" if each["is_correction"] else "cited", _author(each)
         yield f"> {verb} in {each['id'][:12]} by {who}{_because(each['text'])}"

@@ -37,6 +37,10 @@ _budget = click.option(
     help="Leave out results that would exceed this many estimated tokens.",
 )
 _no_fold = click.option("--no-fold", is_flag=True, help="Show each copy of a statement as a hit.")
+_strong_only = click.option("--strong-only", is_flag=True, help="Leave out weak matches.")
+_exclude_disputed = click.option(
+    "--exclude-disputed", is_flag=True, help="Leave out what your own organisation disputes."
+)
 
 
 @command("recall", example='hive recall "which pump was replaced" --count 3')
@@ -49,6 +53,8 @@ _no_fold = click.option("--no-fold", is_flag=True, help="Show each copy of a sta
 )
 @_budget
 @_no_fold
+@_strong_only
+@_exclude_disputed
 @reach_options
 @filter_options
 @history_options
@@ -67,6 +73,8 @@ def recall(session: Session, text: str, **options: Any) -> None:
 @offset_option
 @_budget
 @_no_fold
+@_strong_only
+@_exclude_disputed
 @reach_options
 @filter_options
 @history_options

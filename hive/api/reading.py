@@ -24,12 +24,12 @@ from hive.api.results import (
     Hit,
     MemoryList,
     NamespaceCount,
-    ReachReport,
     Recollection,
     Statement,
     Taxonomy,
 )
 from hive.api.schema import Range
+from hive.api.selection import Remote, Selection, next_page
 from hive.api.versions import live_memories, mark_superseded
 from hive.errors import ConfigError
 from hive.memory.expiry import has_expired
@@ -49,6 +49,8 @@ BYTES_PER_TOKEN: Final = 4
 
 Count = Annotated[int, Range(1, RECALL_COUNT_MAX), "The most results to return."]
 Fold = Annotated[bool, "Return copies of one statement as one hit."]
+StrongOnly = Annotated[bool, "Leave out weak matches."]
+ExcludeDisputed = Annotated[bool, "Leave out what the caller's own organisation disputes."]
 Budget = Annotated[int, Range(1, 10**9), "Leave out hits that would exceed this many tokens."]
 
 
@@ -64,6 +66,8 @@ async def recall(
     timeout_s: Timeout = TIMEOUT_S,
     fold: Fold = True,
     offset: Offset = 0,
+    strong_only: StrongOnly = False,
+    exclude_disputed: ExcludeDisputed = False,
     **filters: Unpack[HistoryFilters],
 ) -> Recollection:
     """Find memories by meaning and by words, best first, each with its provenance."""
@@ -71,7 +75,8 @@ async def recall(
     command = Recall(
         call.agent, question(text), prefix, count, exact, wanted, folds=fold, now_ms=call.now_ms
     )
-    return await _ranked(call, command, budget_tokens, reach, timeout_s, offset)
+    selection = Selection(call, strong_only, exclude_disputed)
+    return await _ranked(call, command, budget_tokens, reach, timeout_s, offset, selection)
 
 
 @operation(agents=True, read_only=True, tool="memory_search", needs=RECALL)
@@ -85,6 +90,8 @@ async def search(
     timeout_s: Timeout = TIMEOUT_S,
     fold: Fold = True,
     offset: Offset = 0,
+    strong_only: StrongOnly = False,
+    exclude_disputed: ExcludeDisputed = False,
     **filters: Unpack[HistoryFilters],
 ) -> Recollection:
     """Find memories that contain every word of the query, best first."""
@@ -99,7 +106,8 @@ async def search(
         folds=fold,
         now_ms=call.now_ms,
     )
-    return await _ranked(call, command, budget_tokens, reach, timeout_s, offset)
+    selection = Selection(call, strong_only, exclude_disputed)
+    return await _ranked(call, command, budget_tokens, reach, timeout_s, offset, selection)
 
 
 async def _ranked(
@@ -109,6 +117,7 @@ async def _ranked(
     reach: Reach,
     timeout_s: float,
     offset: int,
+    selection: Selection,
 ) -> Recollection:
     count = offset + command.count
     if count > RECALL_COUNT_MAX:
@@ -120,26 +129,36 @@ async def _ranked(
     folds = command.folds and not command.filter.include_superseded
     if (count, folds) != (command.count, command.folds):
         command = replace(command, count=count, folds=folds)
-    if reach == "federation":
-        recalled, report = await recall_everywhere(call, command, timeout_s, offset)
-        remote = report, timeout_s
-        found = await recollection(call, recalled, command, budget_tokens, remote, final=False)
-        return {**found, "reach": report}
-    if command.prefix:
-        require_namespace(command.prefix)
-    then = await past(call, command.prefix, command.filter.as_of_ms)
-    if then.hidden or then.final:
-        wanted = replace(command.filter, hidden=then.hidden)
-        command = replace(command, filter=wanted, is_exact=command.is_exact or then.final)
-    namespaces = call.agent_namespaces(command.prefix)
-    answer = await call.node.recaller.recall(command, namespaces)
-    if offset:
-        # A short page is not always the start of a longer one: each ends with its ended memories.
-        earlier = await call.node.recaller.recall(replace(command, count=offset), namespaces)
-        seen = {hit.held.delta.id for hit in earlier.hits}
-        unseen = tuple(hit for hit in answer.hits if hit.held.delta.id not in seen)
-        answer = replace(answer, hits=unseen[: command.count - offset])
-    return await recollection(call, answer, command, budget_tokens, final=then.final)
+    final, namespaces = False, tuple[str, ...]()
+    if reach == "local":
+        if command.prefix:
+            require_namespace(command.prefix)
+        then = await past(call, command.prefix, command.filter.as_of_ms)
+        if then.hidden or then.final:
+            wanted = replace(command.filter, hidden=then.hidden)
+            command = replace(command, filter=wanted, is_exact=command.is_exact or then.final)
+        final, namespaces = then.final, call.agent_namespaces(command.prefix)
+
+    async def rank(asked: Recall, skipped: int = 0) -> tuple[Recalled, Remote | None]:
+        if reach == "federation":
+            recalled, report = await recall_everywhere(call, asked, timeout_s, skipped)
+            return recalled, (report, timeout_s)
+        recalled = await call.node.recaller.recall(asked, namespaces)
+        if skipped:
+            earlier = await call.node.recaller.recall(replace(asked, count=skipped), namespaces)
+            recalled = next_page(recalled, earlier, asked.count - skipped)
+        return recalled, None
+
+    if selection.is_active:
+        answer, remote = await selection.page(rank, command, offset)
+    else:
+        answer, remote = await rank(command, offset)
+    found = await recollection(call, answer, command, budget_tokens, remote, final=final)
+    if selection.gap:
+        found.setdefault("evidence_incomplete", selection.gap)
+    if remote:
+        found["reach"] = remote[0]
+    return found
 
 
 async def recollection(
@@ -147,11 +166,11 @@ async def recollection(
     answer: Recalled,
     asked: Recall,
     budget_tokens: int | None,
-    remote: tuple[ReachReport, float] | None = None,
+    remote: Remote | None = None,
     *,
     final: bool,
 ) -> Recollection:
-    """The result for ranked hits. `remote` is a federation-wide recall's report and timeout."""
+    """The result for ranked hits."""
     found = await paced_map(partial(_hit_view, call, {}), answer.hits)
     hits, tokens = await within_budget(found, budget_tokens)
     spare_bytes = None if budget_tokens is None else (budget_tokens - tokens) * BYTES_PER_TOKEN
@@ -182,13 +201,14 @@ def _hit_view(call: Call, provenances: dict[object, View], hit: commands.Hit) ->
     view["also_stated_by"], view["copy_count"], view["corroboration"] = [], hit.copy_count, 1
     if hit.copies:
         leaves = (RecordId(each.delta.header.leaf) for each in (hit.held, *hit.copies))
-        view["also_stated_by"] = [_statement(call, each) for each in hit.copies]
+        view["also_stated_by"] = copies = [_statement(call, each) for each in hit.copies]
+        view["last_stated_ms"] = max(view["created_at_ms"], *(x["created_at_ms"] for x in copies))
         view["corroboration"] = len(set(map(call.node.trust.org_of, leaves)))
     return cast("Hit", view)
 
 
 def _statement(call: Call, held: Held) -> Statement:
-    header = held.delta.header
+    header, content = held.delta.header, call.node.indexer.memories.decoded(held).content
     leaf = call.node.trust.chain_of(RecordId(header.leaf))
     return {
         "id": held.delta.id.hex(),
@@ -197,6 +217,7 @@ def _statement(call: Call, held: Held) -> Statement:
         "author_name": leaf.name if leaf else "",
         "org_name": leaf.org_name if leaf else "",
         "foreign": leaf is None or leaf.org != call.node.own.org,
+        "created_at_ms": content.created_at_ms or header.hlc >> 16,
     }
 
 

@@ -174,6 +174,7 @@ class Statement(TypedDict):
     author_name: str
     org_name: str
     foreign: bool
+    created_at_ms: int
 
 
 class DateRead(TypedDict):
@@ -192,6 +193,7 @@ class Hit(Memory):
     also_stated_by: Annotated[list[Statement], "Up to 100 copies that were folded into this hit."]
     copy_count: Annotated[int, "How many copies were folded into it."]
     corroboration: Annotated[int, "Organisations that state it, including its own."]
+    last_stated_ms: NotRequired[Annotated[int, "With copies: the latest `created_at_ms` of all."]]
 
 
 class ReachStatus(TypedDict):

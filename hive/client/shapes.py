@@ -91,6 +91,8 @@ class SearchOptions(Place, HistoryFilters, total=False):
     reach: Literal["local", "federation"]
     timeout_s: float
     fold: bool
+    strong_only: bool
+    exclude_disputed: bool
 
 
 class RecallOptions(SearchOptions, total=False):

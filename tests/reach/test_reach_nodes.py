@@ -100,7 +100,7 @@ def test_copies_endings_and_floods_are_judged_across_holders(tmp_path):
             recall = partial(corp.call, "recall", text=question, **FAR)
             fact = "Valve nine leaks in the boiler room"
             copies = [await write(acme, "commons/a", fact) for _ in range(25)]
-            copies.append(await write(bell, "commons/b", f"Note: {fact.lower()}."))
+            copies.append(await write(bell, "commons/b", f"{fact.lower()}."))
             await write(bell, "bell/private", fact)
             wrong = await write(acme, "commons/a", "No valve leaks in the boiler room")
             await acme.call("kg_invalidate", id=wrong)
@@ -111,6 +111,12 @@ def test_copies_endings_and_floods_are_judged_across_holders(tmp_path):
             assert [each["id"] for each in hit["also_stated_by"]] == copies[1:]
             assert (hit["corroboration"], hit["copy_count"], answer["match"]) == (2, 25, "strong")
             assert sorted(ids(await recall(fold=False, count=50))) == sorted([*copies, wrong])
+
+            await bell.call("dispute", id=copies[-1], because="only a partner says so")
+            await corp.call("dispute", id=wrong, because="it drips", namespace="corp/notes", **FAR)
+            weak = await write(bell, "commons/b", "The tent leaks in heavy rain")
+            assert ids(await recall(exclude_disputed=True)) == [copies[0], weak]
+            assert ids(await recall(strong_only=True)) == [copies[0], wrong]
 
             items = [{"text": f"{question} Number {n}."} for n in range(40)]
             await bell.call("remember_many", items=items, namespace="commons/b")
@@ -232,8 +238,8 @@ def test_the_example_policies_hold_across_regions_and_organisations(tmp_path):
             asked = {"prefix": "acme", "agent": agent, **FAR}
             recalled = await node.call("recall", text="otter", **asked)
             linked = await node.call("kg_query", entity="A", **asked)
-            (hit,) = recalled["hits"]
-            assert {each["namespace"] for each in (hit, *hit["also_stated_by"])} == readable
+            stated = [x for hit in recalled["hits"] for x in (hit, *hit["also_stated_by"])]
+            assert {each["namespace"] for each in stated} == readable
             assert {link["namespace"] for link in linked["links"]} == readable
             assert reasons(recalled) == reasons(linked) == expected
             assert not node.node.store.namespaces()

@@ -92,6 +92,8 @@ _TOOLS: Final = {
             "where": _WHERE,
             "limit": _NUMBER,
             "reach": {"type": "string", "enum": ["local", "federation"]},
+            "strong_only": _field("boolean"),
+            "exclude_disputed": _field("boolean", "By your organisation"),
         },
     ),
     "list": _Listing(

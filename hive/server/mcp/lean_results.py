@@ -149,6 +149,7 @@ class LeanView:
             present({"id": short_id(each["id"]), **self._signed(each)})
             for each in list(copies.values())[::-1][:NOTE_COUNT]
         ]
+        found["last_stated"] = iso_time(item.get("last_stated_ms", 0))
         found["copy_count"] = item.get("copy_count") or None
         found["corroboration"] = count if (count := item.get("corroboration", 1)) > 1 else None
         return found

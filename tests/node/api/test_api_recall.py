@@ -114,3 +114,32 @@ def test_pages_neither_repeat_nor_skip_a_hit(hive, space):
     ids = hive.remember_many(items, namespace=space)
     pages = [hive.recall("gate code", prefix=space, count=5, offset=n) for n in range(0, 25, 5)]
     assert sorted(hit["id"] for page in pages for hit in page["hits"]) == sorted(ids)
+
+
+def test_a_folded_hit_shows_its_latest_date(hive, space):
+    states = {"2024-01-01": "open", "2024-02-01": "closed", "2024-03-01": "open"}
+    items = [{"text": f"The gate is {x}", "created_at_ms": ms(day)} for day, x in states.items()]
+    hive.remember_many(items, namespace=space)
+    reopened, closed = hive.recall("What is the state of the gate?", prefix=space)["hits"]
+    dates = reopened["created_at_ms"], closed["created_at_ms"], reopened["last_stated_ms"]
+    assert dates == tuple(map(ms, states))
+
+
+def test_weak_and_disputed_hits_can_be_left_out_and_pages_stay_full(hive, space):
+    items = [{"text": f"Valve {n} of the boiler leaks"} for n in range(12)]
+    ids = hive.remember_many([*items, {"text": "The tent leaks in heavy rain"}], namespace=space)
+
+    def found(find=hive.recall, **options):
+        return [x["id"] for x in find("Which boiler valve leaks?", prefix=space, **options)["hits"]]
+
+    assert sorted(found(count=20)) == sorted(ids)
+    assert sorted(found(count=20, strong_only=True)) == sorted(ids[:12])
+    assert not hive.recall("Who sang Purple Rain live?", prefix=space, strong_only=True)["hits"]
+    for id in (disputed := found(count=5)):
+        hive.call("dispute", id=id, because="it is dry", namespace="home/disputes")
+    both = {"strong_only": True, "exclude_disputed": True}
+    for options in ({}, {"exact": True}, {"find": hive.search}):
+        pages = [found(count=3, offset=n, **both, **options) for n in (0, 3, 6)]
+        assert sorted(itertools.chain(*pages)) == sorted(set(ids[:12]).difference(disputed))
+    hive.call("confirm", id=disputed[0])
+    assert disputed[0] in found(**both)

@@ -185,3 +185,12 @@ def test_results_show_disputes_copies_and_invalidations_between_organisations(tm
         assert (remote["id"][:10], "is_cut" in remote) == (far, True)
         assert bell.use("get", id=remote["id"], timeout_s=25)["text"] == "An otter. " * 90
         bell.use("confirm", id=remote["id"], namespace="commons/pumps", timeout_s=25)
+
+
+def test_recall_can_leave_out_weak_and_disputed_hits(lean):
+    wrong = lean.use("store", content="The boiler valve leaks")["id"]
+    right = lean.use("store", content="The boiler valve leaks only when cold")["id"]
+    lean.use("store", content="The tent leaks in heavy rain")
+    lean.use("dispute", id=wrong, because="it is dry")
+    asked = {"query": "Does the boiler valve leak?", "strong_only": True, "exclude_disputed": True}
+    assert [hit["id"] for hit in lean.use("recall", **asked)["hits"]] == [right]

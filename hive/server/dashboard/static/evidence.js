@@ -19,11 +19,11 @@ export function stance(each, label, tone) {
   return mark(label, tone, "by ", author(each), when, other || because(each.reason));
 }
 
-function copies({ also_stated_by: others, copy_count: count, corroboration }) {
+function copies({ also_stated_by: others, copy_count: count, corroboration, last_stated_ms: last }) {
   if (!others?.length) return null;
   const item = (each) => el("li", idLink(each.id), " ", author(each));
   const counts = `${plural(count, "copy", "copies")}, ${plural(corroboration, "organisation")}`;
-  const summary = el("summary", badge("also stated", "good"), " ", counts);
+  const summary = el("summary", badge("also stated", "good"), " ", counts, `, last on ${time(last)}`);
   return el("li", el("details", summary, el("ul.marks", others.map(item))));
 }
 
