@@ -1,10 +1,15 @@
 """Turns text into search terms, which are stored as 32-bit hashes.
 
-Case, accents and compatibility forms are folded, and words get their English stem. Two kinds of
+Case, accents and compatibility forms are folded, and each word gets the stem for its script:
+English, Russian, Greek, Arabic or Tamil. So a word has the same term in every text. Two kinds of
 extra term cover what splitting at spaces and punctuation loses:
 
 - Identifiers keep their punctuation and order: `2.4.1`, `YARD-4721`, `C++`, `max_size`.
 - Scripts without spaces between words are indexed as overlapping character pairs.
+
+A text in another Latin-script language also has *variants*: its stems in that language, hashed with
+the language's code. A query word matches its term or its variant in any language. The language of
+a short query therefore need not be known, and a wrong guess about a text never loses a match.
 """
 
 from __future__ import annotations
@@ -14,6 +19,7 @@ import unicodedata
 import zlib
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from functools import cache
 from itertools import filterfalse, pairwise
 from typing import Final
 
@@ -21,7 +27,22 @@ import numpy as np
 import tantivy
 from numpy.typing import NDArray
 
-ANALYSER_VERSION: Final = f"terms 4, {vars(tantivy)['__version__'].partition(',')[0]}"
+from hive.search.function_words import ENGLISH_WORDS, UNSPACED_WORDS
+from hive.search.languages import (
+    CODES,
+    ENGLISH,
+    LATIN_STEMMERS,
+    PUNCTUATION,
+    SCRIPT_STEMMERS,
+    STEMMERS,
+    VIETNAMESE,
+    detect,
+    is_function_word,
+    script_of,
+    split_elisions,
+)
+
+ANALYSER_VERSION: Final = f"terms 6, {vars(tantivy)['__version__'].partition(',')[0]}"
 """Saved with an index, which is rebuilt when it differs. tantivy supplies the stemmer."""
 SHORT_HASH_LENGTHS: Final = range(7, 13)
 """A long hexadecimal id is also found by its abbreviations of these lengths."""
@@ -34,9 +55,18 @@ _KANA: Final = "\u3041-\u309f\u30a1-\u30fa\u30fc-\u30ff"
 _THAI_LAO_MYANMAR_KHMER: Final = "\u0e01-\u0eff\u1000-\u109f\u1780-\u17d3"
 # Compiled on first use, because these ranges take 10 ms and ASCII text never needs them.
 _UNSPACED: Final = f"[{_IDEOGRAPHS}{_KANA}{_THAI_LAO_MYANMAR_KHMER}]+"
+# One character, or a Thai consonant with its vowels and tone mark.
+_CLUSTER: Final = re.compile("[\u0e40-\u0e44]?.[\u0e30-\u0e3a\u0e47-\u0e4e]*")
 _IDEOGRAPH: Final = f"[{_IDEOGRAPHS}]"
-# Soft hyphens, accents, Hebrew and Arabic vowel marks, and emoji variation selectors.
-_OPTIONAL_MARKS: Final = re.compile("[\u00ad\u0300-\u036f\u0591-\u05bd\u064b-\u065f\u0640\ufe0f]")
+# Soft hyphens, accents, Hebrew and Arabic vowel marks, and emoji variation selectors. The Russian
+# stemmer needs the breve of its short i. tantivy would split Indic words at a nukta or virama.
+_OPTIONAL_MARKS: Final = re.compile(
+    "[\u00ad\u0300-\u036f\u0591-\u05bd\u064b-\u065f\u0640\ufe0f"
+    "\u093c\u094d\u09bc\u09cd\u0a3c\u0a4d\u0acd\u0b4d\u0c4d\u0ccd\u0d4d](?<!\u0438\u0306)"
+)
+_TAMIL: Final = re.compile("[\u0b82-\u0bcd]+")
+_HINDI_ENDING: Final = re.compile("(?<=..)[\u0901\u0902\u0908\u090f\u0913\u093e-\u094c]{1,3}$")
+_QUANTITY: Final = re.compile(r"(\d(?<!\w\d)\d*+)( ?)([A-Za-z]{1,4})\b")
 # Normalising a run of combining marks takes quadratic time, so text is folded in chunks.
 _CHUNK: Final = re.compile(r".{1,128}\S{0,128}", re.DOTALL)
 _HYPHENS: Final = re.compile("[\u2010-\u2013\u2212]")
@@ -48,13 +78,10 @@ _SYMBOL_SUFFIX: Final = re.compile(r"\b[a-z]++(?:\+\+|#(?!\w))")
 _WORD: Final = re.compile(r"[^\W_]+")
 _LONG_HEX: Final = re.compile(r"\b[0-9a-f]{32,128}\b")
 _CONTRACTION: Final = re.compile("(?<=\\w)['\u2019](?:s|d|m|ll|re|ve)\\b")
-_STOP_WORDS: Final = (
-    "a|about|am|an|and|any|are|as|at|be|been|but|by|can|could|did|do|does|for|from|had|has|have"
-    "|he|her|him|his|how|i|if|in|into|is|it|its|me|my|of|on|or|our|she|should|so|than|that|the"
-    "|their|them|then|there|these|they|this|those|to|was|we|were|what|when|where|which|who|whom"
-    "|whose|why|with|would|you|your"
-)
-STOP_WORDS: Final = frozenset(_STOP_WORDS.split("|"))
+STOP_WORDS: Final = frozenset(ENGLISH_WORDS.split("|"))
+LANGUAGE_TERMS: Final = {code: zlib.crc32(f"{code} ".encode()) for code in CODES}
+"""Each marks the texts that may be in its language."""
+NOT_ENGLISH_TERM: Final = zlib.crc32(b"not English")
 
 _stemmer: Final = (
     tantivy.TextAnalyzerBuilder(tantivy.Tokenizer.simple())
@@ -63,7 +90,7 @@ _stemmer: Final = (
     .filter(tantivy.Filter.stemmer("English"))
     .build()
 )
-STOP_TERMS: Final = frozenset(zlib.crc32(stem.encode()) for stem in _stemmer.analyze(_STOP_WORDS))
+STOP_TERMS: Final = frozenset(zlib.crc32(stem.encode()) for stem in _stemmer.analyze(ENGLISH_WORDS))
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,23 +101,72 @@ class QueryTerms:
     identifier_count: int
     is_literal: bool
     """It looks up one word or an identifier, so memories with every term must come first."""
+    language: str = ENGLISH
+    inflected: str = ""
+    """The words that may have variants. Empty if the query is evidently English."""
+
+    def variants(self, codes: Iterable[str] = LATIN_STEMMERS) -> list[tuple[int, int]]:
+        """Other terms that count as one of `terms` in these languages, each after its index."""
+        if not self.inflected or not (codes or self.language in LATIN_STEMMERS):
+            return []
+        numbers, found = {term: number for number, term in enumerate(self.terms)}, []
+        for word, term in word_terms(_composed(self.inflected)):
+            if term in numbers and word.isalpha():
+                own = [each for code in codes for each in _variants(word, code)]
+                if self.language in LATIN_STEMMERS:  # for texts too short to show their language
+                    own += _hashes(_stems_in(word, self.language))
+                found += [(numbers[term], each) for each in own if each != term]
+        return found
 
 
 def terms(text: str) -> NDArray[np.uint32]:
     """The terms under which a text is indexed. Accepts any string."""
     spaced, runs = _split_scripts(text)
-    found = [*_stemmer.analyze(spaced), *_identifiers(spaced), *_bigrams(runs)]
-    found += [single for run in runs if len(run) > 1 for single in re.findall(_IDEOGRAPH, run)]
+    found = [*_stems(spaced), *_identifiers(spaced), *_bigrams(runs)]
+    found += [single for run in runs for single in _single_words(run)]
     found += [id[:length] for id in _LONG_HEX.findall(spaced) for length in SHORT_HASH_LENGTHS]
     return np.array(_hashes(found), dtype=np.uint32)
 
 
-def analyse_query(text: str, count_max: int) -> QueryTerms:
-    """The terms to look up. English stop words count only if the query has nothing else."""
+def variant_terms(text: str) -> list[int]:
+    """A text's language, its variants, and `128GB` for `128 GB` and the reverse."""
+    quantities = [
+        number + unit if space else f"{number} {unit}"
+        for number, space, unit in _QUANTITY.findall(text)
+        if unit not in STOP_WORDS
+    ]
+    found = stem_terms(" ".join(quantities)) if quantities else []
+    language = detect(text)
+    if language.code != ENGLISH:
+        found.append(NOT_ENGLISH_TERM)
+    for code in filter(LANGUAGE_TERMS.__contains__, language.candidates):
+        found.append(LANGUAGE_TERMS[code])
+        if code in LATIN_STEMMERS:
+            found += _variants(_composed(text), code)
+        elif code == VIETNAMESE:
+            found += _syllable_pairs(text)
+    return found
+
+
+def analyse_query(text: str, count_max: int, *, is_question: bool = False) -> QueryTerms:
+    """The terms to look up. Stop words count only if the query has nothing else.
+
+    Only a question loses the stop words of a language other than English.
+    """
+    code, candidates = detect(text)
     words = _CONTRACTION.sub("", text).split()
-    kept = [word for position, word in enumerate(words) if not _is_stop_word(word, position)]
-    found = _query_terms(" ".join(kept), count_max)
-    return found if found.terms else _query_terms(text, count_max)
+    if is_question and code != ENGLISH:
+        words = split_elisions(re.sub(UNSPACED_WORDS, ",", " ".join(words))).split()
+    stop_code = code if is_question else ENGLISH
+    kept = " ".join([x for at, x in enumerate(words) if not _is_stop_word(x, at, stop_code)])
+    if not (found := _query_terms(kept, count_max)).terms:
+        found = _query_terms(kept := text, count_max)
+    if ENGLISH in candidates:
+        return found
+    wanted = found.terms
+    if stop_code == VIETNAMESE:
+        wanted = list(dict.fromkeys(wanted + _syllable_pairs(text)))[:count_max]
+    return QueryTerms(wanted, found.identifier_count, found.is_literal, code, kept)
 
 
 def query_terms(text: str, count_max: int) -> list[int]:
@@ -100,7 +176,7 @@ def query_terms(text: str, count_max: int) -> list[int]:
 
 def stem_terms(text: str) -> list[int]:
     """Only the terms of a text's plain words, which is several times faster than `terms`."""
-    return _hashes(_stemmer.analyze(text.lower()))
+    return _hashes(_stems(text.lower() if text.isascii() else _folded(text)))
 
 
 def word_terms(text: str) -> list[tuple[str, int]]:
@@ -121,8 +197,8 @@ def without_plain_words(text: str) -> str:
 
 def _query_terms(text: str, count_max: int) -> QueryTerms:
     spaced, runs = _split_scripts(text)
-    stems = _stemmer.analyze(spaced)
-    codes = [stem for stem in stems if len(stem) >= CODE_LENGTH_MIN and not stem.isalpha()]
+    stems = _stems(spaced)
+    codes = [stem for stem in stems if len(stem) >= CODE_LENGTH_MIN and _has_digit(stem)]
     identifiers = list(dict.fromkeys(_hashes([*_identifiers(spaced), *codes])))[: count_max // 2]
     found = list(dict.fromkeys(identifiers + _hashes([*stems, *_bigrams(runs)])))
     return QueryTerms(
@@ -130,18 +206,77 @@ def _query_terms(text: str, count_max: int) -> QueryTerms:
     )
 
 
-def _is_stop_word(word: str, position: int) -> bool:
+def _has_digit(word: str) -> bool:
+    return not word.isalpha() and any(map(str.isdigit, word))
+
+
+def _is_stop_word(word: str, position: int, code: str) -> bool:
     """Capitals mark a name: `IT`, `WHO`, `vitamin A`."""
-    word = word.strip("?!.,;:\"'()")
-    is_name = word.isupper() and word != "I" and (len(word) > 1 or position > 0)
-    return not is_name and word.lower() in STOP_WORDS
+    word = word.strip(PUNCTUATION)
+    if word.isupper() and word != "I" and (len(word) > 1 or position > 0):
+        return False
+    if code == ENGLISH:
+        return word.lower() in STOP_WORDS
+    return is_function_word(word if position else word.lower(), code)
+
+
+def _stems(folded: str) -> list[str]:
+    if folded.isascii():
+        return _stemmer.analyze(folded)
+    # The English stemmer leaves other scripts as they are, but its tokenizer splits Tamil words.
+    words = [*_stemmer.analyze(_TAMIL.sub(" ", folded)), *_TAMIL.findall(folded)]
+    return [word if word.isascii() else _stem_by_script(word) for word in words]
+
+
+def _stem_by_script(word: str) -> str:
+    if (code := script_of(word[0])) in SCRIPT_STEMMERS:
+        return "".join(_stems_in(word, code)) or word
+    return _HINDI_ENDING.sub("", word) if code == "hi" else word
+
+
+def _variants(text: str, code: str) -> list[int]:
+    seed = LANGUAGE_TERMS[code]
+    return [zlib.crc32(stem.encode(), seed) or 1 for stem in _stems_in(text, code)]
+
+
+def _syllable_pairs(text: str) -> list[int]:
+    """Vietnamese has a space after each syllable, and most of its words have two."""
+    found = ("" if is_function_word(x, VIETNAMESE) else x for x in _WORD.findall(_composed(text)))
+    return _hashes(map(" ".join, filter(all, pairwise(found))))
+
+
+def _stems_in(text: str, code: str) -> list[str]:
+    return _analyser(code).analyze(text)
+
+
+@cache
+def _analyser(code: str) -> tantivy.TextAnalyzer:
+    """These stemmers read accents, so folding comes after them."""
+    tokenizer = tantivy.Tokenizer.raw() if code in SCRIPT_STEMMERS else tantivy.Tokenizer.simple()
+    return (
+        tantivy.TextAnalyzerBuilder(tokenizer)
+        .filter(tantivy.Filter.remove_long(TERM_BYTES_MAX + 1))
+        .filter(tantivy.Filter.stemmer(STEMMERS[code]))
+        .filter(tantivy.Filter.ascii_fold())
+        .build()
+    )
+
+
+def _composed(text: str) -> str:
+    """The text in lower case, with its accents."""
+    clean = text.encode("utf-8", "replace").decode().replace("\u0130", "i")
+    return _CHUNK.sub(lambda chunk: unicodedata.normalize("NFKC", chunk[0]), clean).lower()
+
+
+def _folded(text: str) -> str:
+    return _CHUNK.sub(_fold, text.encode("utf-8", "replace").decode())
 
 
 def _split_scripts(text: str) -> tuple[str, list[str]]:
     """Returns the folded text without its unspaced runs, and those runs."""
     runs: list[str] = []
     if not text.isascii():
-        text = _CHUNK.sub(_fold, text.encode("utf-8", "replace").decode())
+        text = _folded(text)
         runs = re.findall(_UNSPACED, text)
         text = _HYPHENS.sub("-", re.sub(_UNSPACED, " ", text))
     return _NUMBER_PREFIX.sub(" ", text.lower()), runs
@@ -166,7 +301,15 @@ def _identifiers(text: str) -> Iterator[str]:
 
 def _bigrams(runs: Iterable[str]) -> Iterator[str]:
     for run in runs:
-        yield from map("".join, pairwise(run)) if len(run) > 1 else run
+        clusters = _CLUSTER.findall(run)
+        yield from map("".join, pairwise(clusters)) if len(clusters) > 1 else clusters
+
+
+def _single_words(run: str) -> list[str]:
+    """The parts of a longer run that can be a word alone: ideographs and Thai syllables."""
+    if len(clusters := _CLUSTER.findall(run)) < 2:
+        return []
+    return [*re.findall(_IDEOGRAPH, run), *(each for each in clusters if len(each) > 1)]
 
 
 def _hashes(found: Iterable[str]) -> list[int]:

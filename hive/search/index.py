@@ -25,6 +25,7 @@ from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.ranking import Candidate, RankingConfig
 from hive.search.analysis import ANALYSER_VERSION, analyse_query
 from hive.search.backend import Attributes, Entry, IndexFull, Query, split_source
+from hive.search.embedders.coverage import embed_covered
 from hive.search.embedders.static import Embedder, StaticEmbedder
 from hive.search.fields import estimate_bytes
 from hive.search.hnsw import VectorsConfig
@@ -157,7 +158,7 @@ class SearchIndex:
         remaining = iter(entries)
         added_count = 0
         while batch := list(islice(remaining, self._config.feed_rows_max)):
-            vectors = self._embedder.embed([entry.text for entry in batch])
+            vectors = embed_covered(self._embedder, [entry.text for entry in batch])
             batch_terms = [entry_terms(entry) for entry in batch]
             with self._lock:
                 self._require_open()
@@ -231,8 +232,9 @@ class SearchIndex:
             if corpus is None or query.count < 1:
                 return [], True
             words = corpus.score_words(question.words, with_context=not query.is_keyword)
-            if query.is_keyword:
-                similarities, is_exact = np.zeros(len(corpus.visible), dtype=np.int32), True
+            if not question.has_vector:
+                similarities = np.zeros(len(corpus.visible), dtype=np.int32)
+                is_exact = query.is_keyword or self._embedder.is_reproducible
             else:
                 vector = weighted_vector(corpus, question, words, self._embedder)
                 similarities, is_exact = self._similarities(corpus, query, vector, words)

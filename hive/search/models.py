@@ -25,6 +25,8 @@ MINILM_PACKAGES: Final = ("huggingface_hub", "onnx", "onnxruntime", "tokenizers"
 MINILM_HINT: Final = "run `pip install '.[minilm]'` in hive's source directory"
 MINILM_VECTORS_WEIGHT: Final = 14
 """Against 10 for words."""
+VECTORS_WEIGHT: Final = 10
+"""For the other optional models."""
 MINILM_SIMILARITY_PERCENT_MIN: Final = 20
 
 
@@ -64,7 +66,7 @@ def make_embedder(
         from hive.search.embedders.minilm import MiniLmEmbedder
 
         ranking = RankingConfig(
-            vectors_weight=MINILM_VECTORS_WEIGHT,
+            vectors_weight=MINILM_VECTORS_WEIGHT if name == MINILM else VECTORS_WEIGHT,
             similarity_percent_min=MINILM_SIMILARITY_PERCENT_MIN,
         )
         embedder = MiniLmEmbedder(folder, cache, TRANSFORMERS[name])

@@ -3,19 +3,29 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Final
 
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.search.analysis import QueryTerms, analyse_query, query_terms, stem_terms, terms
+from hive.search.analysis import (
+    QueryTerms,
+    analyse_query,
+    query_terms,
+    stem_terms,
+    terms,
+    variant_terms,
+    word_terms,
+)
 from hive.search.backend import Query
 from hive.search.catalogue import FOREVER
 from hive.search.dates import Period, read_dates
-from hive.search.embedders.static import Embedder
+from hive.search.embedders.coverage import covers, embed_covered, is_multilingual
+from hive.search.embedders.static import Embedder, StaticEmbedder
+from hive.search.languages import ENGLISH
 from hive.search.names import name_terms, subject_phrases
 from hive.search.scoring import MASK_BITS, UNIT
 
@@ -25,8 +35,22 @@ SIMILAR_PERCENT: Final = 60
 """A similarity that makes a match strong without any shared word."""
 NAMES_PERCENT: Final = 10
 SUBJECT_PERCENT: Final = 15
+MULTILINGUAL_PERCENT: Final = 10
+"""A multilingual model rates unrelated texts this much more similar than an English one."""
+TOPIC_PERCENT: Final = 15
+"""The similarity to the rest of the question that a memory needs if it has only the names."""
 
-_KEY_WORD: Final = re.compile(r"(?<=[\s(\"])[A-Z\d]\w*+")
+# Without a similarity, a term counts by its length, because long words are rarer.
+LETTERS_MAX: Final = 8
+PAIR_LETTERS: Final = 5
+PRIOR_LETTERS: Final = 18
+"""Added to the length of the question: half of a short one matches by chance too often."""
+ENOUGH_PERCENT: Final = 33
+"""The share of those letters that makes a match strong."""
+ENOUGH_BY_LANGUAGE: Final = {"ar": 30, "de": 30, "tr": 32, "zh": 27, "th": 51, "vi": 43}
+"""Compounds and affixes make shared terms rarer; pairs of syllables make them more common."""
+
+_KEY_WORD: Final = re.compile(r"(?<=[\s(\"])[A-Z\d\u00c0-\u00de\u0391-\u03a9\u0400-\u042f]\w*+")
 _RELATIVE: Final = re.compile(r"\b(?:yesterday|today|tonight|ago|week|weekend|month|year|days)s?$")
 _TOPICLESS: Final = frozenset(
     terms(
@@ -45,7 +69,7 @@ class Question:
     """Without words such as "yesterday", which mean another day in each memory."""
     words: QueryTerms
     vector: NDArray[np.int8] | None
-    """None in a keyword search."""
+    """None in a keyword search, and zero if the model cannot read the question."""
     names: int
     """The mask of its names and numbers."""
     dates: int
@@ -55,6 +79,17 @@ class Question:
     periods: Sequence[Period]
     at_ms: int
     """Memories that ended by this time are not current."""
+    embedder: Embedder
+
+    @cached_property
+    def has_vector(self) -> bool:
+        """False if only words count."""
+        return self.vector is not None and bool(np.count_nonzero(self.vector))
+
+    @cached_property
+    def crosses_languages(self) -> bool:
+        """Whether its vector can find a memory in another language."""
+        return self.has_vector and is_multilingual(self.embedder)
 
     @cached_property
     def all_terms(self) -> int:
@@ -66,10 +101,18 @@ class Question:
         """Whether it has a period and no topic, as in "what happened yesterday?"."""
         return bool(self.periods) and self.dates == self.all_terms
 
-    def closeness(self, matched: int, similarity: int, is_subject: bool, is_dated: bool) -> int:
+    def closeness(
+        self,
+        matched: int,
+        similarity: int,
+        is_subject: bool,
+        is_dated: bool,
+        vector_of: Callable[[], NDArray[np.int8]],
+    ) -> int:
         """Per cent of the terms that a memory contains, plus its similarity in per cent.
 
         Names count extra. Nothing here depends on other memories, which a flood could change.
+        `vector_of` gives the memory's vector.
         """
         wanted = self.all_terms & ~self.dates if is_dated else self.all_terms
         identifiers = wanted & ((1 << self.words.identifier_count) - 1)
@@ -78,12 +121,58 @@ class Question:
         similar = max(0, similarity) * 100 // UNIT
         if not wanted:
             return 100 if is_dated else similar
-        found = 100 * (matched & wanted).bit_count() // wanted.bit_count() + similar
-        if names := self.names & wanted:
+        matched &= wanted
+        names = self.names & wanted
+        if not similarity:
+            found = self._letter_coverage(matched, wanted) * STRONG_PERCENT // 50
+        elif self.words.language != ENGLISH:
+            found = self._letter_coverage(matched, wanted) + similar
+        else:
+            found = 100 * matched.bit_count() // wanted.bit_count() + similar
+        if similarity and self.crosses_languages:
+            found -= MULTILINGUAL_PERCENT
+        if names and similarity:
             found += 2 * NAMES_PERCENT * (matched & names).bit_count() // names.bit_count()
             found -= NAMES_PERCENT
         found += SUBJECT_PERCENT * is_subject
-        return max(found, STRONG_PERCENT) if similar >= SIMILAR_PERCENT else found
+        if similar >= SIMILAR_PERCENT:
+            found = max(found, STRONG_PERCENT)
+        # "Bo drives a red car" does not say what Bo is allergic to.
+        has_only_names = matched and not matched & ~names and wanted != names
+        is_doubtful = found >= STRONG_PERCENT and has_only_names and is_subject
+        if is_doubtful and not self._is_on_topic(similar, vector_of):
+            return STRONG_PERCENT - 1
+        return found
+
+    def _letter_coverage(self, matched: int, wanted: int) -> int:
+        """From 0 to 100, where 50 is what a strong match needs in any language."""
+        if matched == wanted:
+            return 100
+        found, total = (
+            sum(count for bit, count in enumerate(self._letter_counts) if mask >> bit & 1)
+            for mask in (matched, wanted)
+        )
+        enough = ENOUGH_BY_LANGUAGE.get(self.words.language, ENOUGH_PERCENT)
+        return min(90, 50 * 100 * found // (enough * (total + PRIOR_LETTERS)))
+
+    @cached_property
+    def _letter_counts(self) -> list[int]:
+        counts = {term: min(len(word), LETTERS_MAX) for word, term in word_terms(self.text)}
+        return [counts.get(term, PAIR_LETTERS) for term in self.words.terms]
+
+    def _is_on_topic(self, similar: int, vector_of: Callable[[], NDArray[np.int8]]) -> bool:
+        if self._topic is None:
+            return similar >= SIMILAR_PERCENT
+        return int(self._topic.dot(vector_of())) * 100 >= TOPIC_PERCENT * UNIT
+
+    @cached_property
+    def _topic(self) -> NDArray[np.int32] | None:
+        """The vector without the names, which dominate a sum of word vectors."""
+        if not (self.has_vector and isinstance(self.embedder, StaticEmbedder)):
+            return None
+        rest = {term for bit, term in enumerate(self.words.terms) if not self.names >> bit & 1}
+        weights = {word: 1 for word, term in word_terms(self.text) if term in rest}
+        return self.embedder.embed_weighted(weights).astype(np.int32)
 
 
 def reference_ms(query: Query) -> int:
@@ -96,45 +185,57 @@ def read_question(query: Query, embedder: Embedder, terms_max: int) -> Question:
     """Analyses and embeds the query. A keyword search reads no dates."""
     text, filter, now_ms = query.text, query.filter, reference_ms(query)
     periods = [] if query.is_keyword else read_dates(text, now_ms)
-    words, dates = analyse_query(text, terms_max), 0
+    words, dates = analyse_query(text, terms_max, is_question=not query.is_keyword), 0
     if periods or filter.since_ms is not None or filter.until_ms is not None:
         undated = _TOPICLESS.union(*(query_terms(each.text, terms_max) for each in periods))
         if not undated.issuperset(words.terms):
             for each in periods:
                 text = text.replace(each.text, " ") if _RELATIVE.search(each.text) else text
-            words = analyse_query(text, terms_max)
+            words = analyse_query(text, terms_max, is_question=not query.is_keyword)
         elif len(text.split()) > 1 and words.terms and not (periods or query.is_keyword):
             periods = [Period("", filter.since_ms or 0, filter.until_ms or FOREVER // 2)]
         dates = _mask(words, undated)
     return Question(
         text,
         words,
-        None if query.is_keyword else embedder.embed([text])[0],
+        None if query.is_keyword else _vector(embedder, text, words),
         _names(words, text),
         dates,
         subject_phrases(text),
         periods,
         now_ms if filter.valid_at_ms is None else filter.valid_at_ms,
+        embedder,
     )
 
 
 def strong_matches(embedder: Embedder, query: str, texts: Sequence[str]) -> list[bool]:
     """Whether each text, taken alone, would be a strong hit for the query. Dates are not read."""
-    words = analyse_query(query, MASK_BITS)
+    words = analyse_query(query, MASK_BITS, is_question=True)
     names = _names(words, query)
-    question = Question(query, words, None, names, 0, subject_phrases(query), (), 0)
-    vectors = embedder.embed([query, *texts]).astype(np.int32)
+    vector, variants = _vector(embedder, query, words), words.variants()
+    question = Question(query, words, vector, names, 0, subject_phrases(query), (), 0, embedder)
+    vectors = embed_covered(embedder, texts)
     subjects = {each | 1 for each in question.subjects}
-    return [
-        question.closeness(
-            _mask(words, terms(text).tolist()),
-            similarity,
+    found = []
+    for row, text in enumerate(texts):
+        own = {*terms(text).tolist(), *variant_terms(text)}
+        own.update([words.terms[number] for number, term in variants if term in own])
+        closeness = question.closeness(
+            _mask(words, own),
+            int(vectors[row].dot(vector.astype(np.int32))),
             not subjects.isdisjoint(name_terms(text)),
             is_dated=False,
+            vector_of=partial(vectors.take, row, axis=0),
         )
-        >= STRONG_PERCENT
-        for text, similarity in zip(texts, (vectors[1:] @ vectors[0]).tolist(), strict=True)
-    ]
+        found.append(closeness >= STRONG_PERCENT)
+    return found
+
+
+def _vector(embedder: Embedder, text: str, words: QueryTerms) -> NDArray[np.int8]:
+    if not covers(embedder, words.language):
+        return np.zeros(embedder.dimensions, dtype=np.int8)
+    vector: NDArray[np.int8] = embedder.embed([text])[0]
+    return vector
 
 
 def _names(words: QueryTerms, text: str) -> int:

@@ -29,9 +29,16 @@ def rerank(
     """Fuses the model's order with the given one by reciprocal rank.
 
     The first stage keeps a vote because the model sees no tags, source or neighbours.
+    It reads only English, so it votes for leaving any other text in its place.
     """
-    head = [each.delta_id for each in ranked[: model.depth]]
-    head.sort(key=lambda id: -model.relevance(query, text_of(id)))
+    from hive.search.languages import ENGLISH, detect  # imports tantivy
+
+    if detect(query).code != ENGLISH:
+        return list(ranked)
+    texts = {each.delta_id: text_of(each.delta_id) for each in ranked[: model.depth]}
+    english = [id for id, text in texts.items() if detect(text).code == ENGLISH]
+    best = iter(sorted(english, key=lambda id: -model.relevance(query, texts[id])))
+    head = [next(best) if id in english else id for id in texts]
     votes = {id: reciprocal(MODEL_WEIGHT, rank, _FUSION) for rank, id in enumerate(head, 1)}
     scored = [
         each._replace(

@@ -11,6 +11,7 @@ All arithmetic is in integers, so every node gets the same candidates.
 from __future__ import annotations
 
 from collections import Counter
+from functools import partial
 from math import isqrt
 from operator import attrgetter
 from typing import Final
@@ -24,6 +25,7 @@ from hive.search.backend import Query
 from hive.search.catalogue import FOREVER, Integers
 from hive.search.dates import DAY_MS
 from hive.search.embedders.static import Embedder, StaticEmbedder
+from hive.search.imputation import impute
 from hive.search.question import STRONG_PERCENT, Question, reference_ms
 from hive.search.scoring import Corpus, WordScores, nth_highest
 
@@ -63,7 +65,7 @@ def weighted_vector(
 def rarity_vector(question: Question, rarities: list[int], embedder: Embedder) -> NDArray[np.int8]:
     """The question's vector with each term weighted, if the model can do that."""
     assert question.vector is not None
-    if not isinstance(embedder, StaticEmbedder):
+    if not (isinstance(embedder, StaticEmbedder) and question.has_vector):
         return question.vector
     weights = dict(zip(question.words.terms, rarities, strict=True))
     weighted = {word: weights[term] for word, term in word_terms(question.text) if term in weights}
@@ -93,7 +95,8 @@ class Retrieval:
         """The seed and the gain of each row that the second hop raised."""
         self.followed: list[int] = []
         """The terms by which further rows could be linked to the candidates."""
-        self._scores = corpus.blend(words, similarities, with_length=not query.is_keyword)
+        imputed = impute(corpus, question, words, similarities)
+        self._scores = corpus.blend(*imputed, with_length=not query.is_keyword)
         self._eligible = words.has_all
         if not query.is_keyword:
             self._eligible = similarities >= similarity_min
@@ -335,7 +338,8 @@ class Retrieval:
         is_upcoming = (corpus.valid_from[positions] > question.at_ms).tolist()
         found = []
         for n, (org, hlc, stated, mask, is_ended, is_subject, is_dated) in enumerate(rows):
-            closeness = question.closeness(mask, similarities[n], is_subject, is_dated)
+            vector_of = partial(corpus.vector, places[n])
+            closeness = question.closeness(mask, similarities[n], is_subject, is_dated, vector_of)
             sponsor, gain = self._sponsors.get(places[n], (None, 0))
             own = corpus.org_ids[org]
             group, count, latest = copies.get((prints[n], is_ended), ((), 1, stated))

@@ -23,10 +23,11 @@ from numpy.typing import NDArray
 
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.ranking import SCORE_SCALE, RankingConfig, inverse_document_frequency
-from hive.search.analysis import QueryTerms, terms
+from hive.search.analysis import LANGUAGE_TERMS, QueryTerms, terms, variant_terms
 from hive.search.catalogue import FOREVER, Integers, Mask
 from hive.search.columns import Columns, inner_products
 from hive.search.folding import fingerprint
+from hive.search.languages import LATIN_STEMMERS
 from hive.search.names import name_terms
 from hive.search.postings import run_bounds
 
@@ -48,6 +49,8 @@ LENGTH_PERCENT: Final = 25
 FULL_LENGTH: Final = 40
 """In a conversation, a turn with fewer terms than this is less likely to hold a fact."""
 TRAILER_TERMS: Final = 3
+VARIANTS_FOLLOW: Final = 0xFFFFFFFF
+"""The term between the names of a row and its variants."""
 
 _BITS: Final = np.array([*(1 << bit for bit in range(MASK_BITS)), 0], dtype=np.int64)
 _POSITION_BITS: Final = 31
@@ -58,12 +61,14 @@ _NOTHING: Final = np.zeros(0, dtype=np.int64)
 
 
 def row_terms(text: str, labels: str) -> NDArray[np.uint32]:
-    """What a row stores: its word terms, its name terms, its fingerprint and its word count.
+    """What a row stores: its word terms, name terms, variants, fingerprint and word count.
 
     All are looked up in one inverted index. The fingerprint takes two terms, low half first.
     """
     words, mark = terms(f"{text} {labels}"), int.from_bytes(fingerprint(text))
-    others = [*name_terms(text), mark & 0xFFFFFFFF, mark >> 32, len(words)]
+    if variants := variant_terms(text):
+        variants.insert(0, VARIANTS_FOLLOW)
+    others = [*name_terms(text), *variants, mark & 0xFFFFFFFF, mark >> 32, len(words)]
     return np.concatenate((words, np.array(others, dtype=np.uint32)))
 
 
@@ -171,7 +176,8 @@ class Corpus:
         """The name terms of a row."""
         part, slot = self.locate(position)
         terms = part.columns.terms_of(slot)
-        return terms[terms[-1] : -TRAILER_TERMS]
+        names = terms[terms[-1] : -TRAILER_TERMS]
+        return names[: names.index(VARIANTS_FOLLOW)] if VARIANTS_FOLLOW in names else names
 
     def fingerprints(self, positions: list[int]) -> list[int]:
         """The fingerprints of these rows."""
@@ -191,6 +197,22 @@ class Corpus:
         if vector is None or not positions:
             return ids, words, [0] * len(positions)
         return ids, words, inner_products(vectors, vector).tolist()
+
+    def vector(self, position: int) -> NDArray[np.int8]:
+        """The vector of a row."""
+        part, slot = self.locate(position)
+        vector: NDArray[np.int8] = part.columns.vectors[slot]
+        return vector
+
+    def without_vectors(self, positions: Integers) -> Integers:
+        """Those of the ascending positions whose vector is zero."""
+        groups = np.split(positions, positions.searchsorted(self.offsets[1:-1]))
+        return np.concatenate(
+            [
+                group[~part.columns.vectors[group - offset].any(axis=1)]
+                for part, offset, group in zip(self.parts, self.offsets, groups, strict=False)
+            ]
+        )
 
     def rows_with(self, terms: list[int], count_min: int = 1) -> dict[int, Integers]:
         """The visible positions of each term that has at least so many."""
@@ -217,7 +239,7 @@ class Corpus:
     ) -> WordScores:
         """BM25 of every visible row. The postings of all terms are scored in one pass."""
         size, term_count = self._size, len(query.terms)
-        numbers, positions, occurrences = self._postings(query.terms)
+        numbers, positions, occurrences = self._matches(query)
         matched, identifiers = np.zeros((2, size), dtype=np.int16)
         masks, scores = np.zeros(size, dtype=np.int64), np.zeros(size + 1, dtype=np.int64)
         np.add.at(matched, positions, _ONE)
@@ -364,6 +386,23 @@ class Corpus:
             ]
         )
 
+    @cached_property
+    def _languages(self) -> list[str]:
+        """The languages in which some row has variants."""
+        codes = list(LATIN_STEMMERS)
+        wanted = np.array([LANGUAGE_TERMS[code] for code in codes], dtype=np.uint32)
+        return sorted({codes[n] for index in self._indexes for n, _, _ in index.lookup(wanted)})
+
+    def _matches(self, query: QueryTerms) -> tuple[Integers, Integers, NDArray[np.uint8]]:
+        """`_postings`, in which the variants of a term count as that term."""
+        if not (query.inflected and (variants := query.variants(self._languages))):
+            return self._postings(query.terms)
+        owners, wanted = zip(*enumerate(query.terms), *variants, strict=True)
+        numbers, positions, occurrences = self._postings(list(wanted))
+        keys = np.array(owners).take(numbers) << _POSITION_BITS | positions
+        keys, occurrences = most_frequent(keys, occurrences)
+        return keys >> _POSITION_BITS, keys & (1 << _POSITION_BITS) - 1, occurrences
+
     def _postings(self, terms: list[int]) -> tuple[Integers, Integers, NDArray[np.uint8]]:
         """For each visible posting of the terms: index in `terms`, position and occurrences."""
         wanted = np.array(terms, dtype=np.uint32)
@@ -406,6 +445,15 @@ class Corpus:
         keys = keys.take(starts)
         positions = keys & (1 << _POSITION_BITS) - 1
         return keys >> _POSITION_BITS, positions, np.add.reduceat(packed, starts)
+
+
+def most_frequent(
+    keys: Integers, occurrences: NDArray[np.uint8]
+) -> tuple[Integers, NDArray[np.uint8]]:
+    """The distinct keys in ascending order, each with the highest of its occurrences."""
+    packed = np.sort(keys << 8 | occurrences)
+    packed = packed.take(run_bounds(packed >> 8)[1:] - 1)
+    return packed >> 8, (packed & 0xFF).astype(np.uint8)
 
 
 def nth_highest(values: Integers, count: int) -> int:

@@ -20,6 +20,8 @@ class Model:
     revision: str
     weights_sha256: str
     tokens_max: int
+    languages: frozenset[str] | None = frozenset({"en"})
+    """None stands for all."""
 
     @property
     def name(self) -> str:
@@ -66,6 +68,7 @@ MULTILINGUAL_MODEL: Final = Model(
     "e8f8c211226b894fcb81acc59f3b34ba3efd5f42",
     "eaa086f0ffee582aeb45b36e34cdd1fe2d6de2bef61f8a559a1bbc9bd955917b",
     tokens_max=128,
+    languages=None,
 )
 RERANKING_MODEL: Final = Model(
     "cross-encoder/ms-marco-MiniLM-L6-v2",

@@ -88,6 +88,7 @@ class MiniLmEmbedder:
     def __init__(self, model: Path | None, cache: Path, variant: Model = ENGLISH_MODEL) -> None:
         """`model` is the folder with the files, or None for the hub. `cache` keeps the graph."""
         self.name = f"{variant.name.lower()}/int8/1"
+        self.languages = variant.languages
         self._encode = Encoder(variant, model, cache)
 
     def embed(self, texts: Sequence[str]) -> NDArray[np.int8]:

@@ -78,6 +78,7 @@ class StaticEmbedder:
     name = "wordllama-l2-supercat-256/int8/1"
     dimensions = DIMENSIONS
     is_reproducible = True
+    languages = frozenset({"en"})
 
     def __init__(self, directory: Path | None = None) -> None:
         self._directory = directory

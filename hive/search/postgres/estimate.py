@@ -19,7 +19,8 @@ from numpy.typing import NDArray
 from hive.memory.ranking import RankingConfig, inverse_document_frequency
 from hive.search.backend import Query
 from hive.search.catalogue import FOREVER, Integers, Mask
-from hive.search.postgres.sketch import Sketch, sign_words
+from hive.search.imputation import SIMILARITY_PERCENT
+from hive.search.postgres.sketch import Posting, Sketch, sign_words
 from hive.search.postings import run_bounds
 from hive.search.question import Question
 from hive.search.retrieval import (
@@ -40,6 +41,7 @@ from hive.search.scoring import (
     SIMILARITY_GAIN,
     UNIT,
     Statistics,
+    most_frequent,
 )
 
 Scores = NDArray[np.float32]
@@ -77,7 +79,7 @@ class Estimate:
         self._allowed, self._size = allowed, len(allowed)
         self._gain = SIMILARITY_GAIN * config.vectors_weight / (config.words_weight or 1)
         self._vector: NDArray[np.int8] | None = None
-        self._postings = sketch.postings(question.words.terms, self._size)
+        self._postings = self._term_postings()
         self._slots_by_term: dict[int, Integers] = {}
         self._few = np.flatnonzero(allowed) if 8 * np.count_nonzero(allowed) < self._size else None
         """The allowed slots, if there are so few that passes over all slots would be wasteful."""
@@ -97,6 +99,9 @@ class Estimate:
             self._base *= self._allowed
             self._few = np.flatnonzero(self._allowed)
         self._close = self._scale_words()
+        if question.has_vector:
+            bare = np.flatnonzero(sketch.signs[0, : self._size] == 0)  # the rows without a vector
+            self._base[bare] *= 1 + self._gain * SIMILARITY_PERCENT / 100
         self._add_bonuses(has_all)
         self._scores = self._base
         """The first estimate. It is positive for allowed slots once `_finish` has run."""
@@ -170,6 +175,8 @@ class Estimate:
             left = np.flatnonzero(is_waiting.take(orgs) & self._allowed)
             ranked, more, is_complete = self._ranked(left, depth, copies_max, with_copies)
             cut += more
+        if self._question.crosses_languages:
+            groups.append(self._by_similarity(depth // 2))
         slots = np.unique(np.concatenate([*groups, self._by_words()]))
         groups += [each for each in cut if each[0] in slots]
         return Choice(rows[slots].tolist(), [rows[each].tolist() for each in groups])
@@ -217,6 +224,32 @@ class Estimate:
             found = self._sketch.postings(missing, self._size)
             known.update((term, slots) for term, (slots, _) in zip(missing, found, strict=True))
         return [known[term] for term in terms]
+
+    def _term_postings(self) -> list[Posting]:
+        """The postings of each term of the question, joined with those of its variants."""
+        words = self._question.words
+        variants, count = words.variants(), len(words.terms)
+        found = self._sketch.postings([*words.terms, *(term for _, term in variants)], self._size)
+        for (number, _), more in zip(variants, found[count:], strict=True):
+            if len(more[0]):
+                slots, counts = found[number]
+                found[number] = most_frequent(np.append(slots, more[0]), np.append(counts, more[1]))
+        return found[:count]
+
+    def _by_similarity(self, count: int) -> Integers:
+        """The best rows by vector alone, because one in another language shares no words."""
+        similarities = self._scores - self._base
+        pool = _top(similarities, count * POOL_RATIO)
+        pool = pool[self._allowed[pool]]
+        if self._vector is None or not len(pool):
+            return pool[_top(similarities[pool], count)]
+        return pool[_top(self._sign_products(pool, self._vector), count)]
+
+    def _sign_products(self, slots: Integers, vector: NDArray[np.int8]) -> Scores:
+        packed = np.ascontiguousarray(self._sketch.signs.take(slots, axis=1).T).view(np.uint8)
+        bits = np.unpackbits(packed, axis=1, count=len(vector))
+        products: Scores = 2 * (bits.astype(np.float32) @ vector.astype(np.float32)) - vector.sum()
+        return products
 
     def _score_words(self) -> tuple[Scores, Statistics]:
         allowed, lengths = self._allowed, self._sketch.lengths[: self._size]
@@ -344,9 +377,7 @@ class Estimate:
         """The slots in descending order of the second estimate."""
         scores, vector = self._scores[slots], self._vector
         if vector is not None and len(slots):
-            packed = np.ascontiguousarray(self._sketch.signs.take(slots, axis=1).T).view(np.uint8)
-            bits = np.unpackbits(packed, axis=1, count=len(vector))
-            products = 2 * (bits.astype(np.float32) @ vector.astype(np.float32)) - vector.sum()
+            products = self._sign_products(slots, vector)
             # The mean magnitude of a normally distributed component of an embedding.
             component = sqrt(2 / pi * UNIT / len(vector))
             scores = self._base[slots] + products * (component * self._gain / UNIT)

@@ -33,6 +33,7 @@ from hive.search.catalogue import (
     labels_of,
 )
 from hive.search.columns import Columns
+from hive.search.embedders.coverage import embed_covered
 from hive.search.embedders.static import Embedder
 from hive.search.index import SearchIndexConfig, entry_terms, index_version, similarity_min
 from hive.search.postgres.conditions import AMENDS, visible
@@ -207,7 +208,7 @@ class PostgresIndex:
     def _approximate(
         self, shortlist: Shortlist, sketch: Sketch, allowed: Mask, query: Query, question: Question
     ) -> list[Candidate]:
-        ranking, vector = self._config.ranking, question.vector
+        ranking, vector = self._config.ranking, question.vector if question.has_vector else None
         estimate = Estimate(sketch, allowed, query, question, ranking)
         if vector is not None and estimate.has_context:
             vector = rarity_vector(question, estimate.weights, self._embedder)
@@ -328,7 +329,7 @@ class PostgresIndex:
             return last - first
 
     def _add(self, batch: list[Entry]) -> int:
-        vectors = self._embedder.embed([entry.text for entry in batch])
+        vectors = embed_covered(self._embedder, [entry.text for entry in batch])
         halves, header = vectors.astype(">f2"), struct.pack(">HH", vectors.shape[1], 0)
         rows = [_table_row(e, header + v.tobytes()) for e, v in zip(batch, halves, strict=True)]
         with self._changing:

@@ -1,0 +1,39 @@
+"""Uses a model only for the languages that it knows.
+
+An English model gives any two Thai texts a cosine near 1. Such a text gets the zero vector instead,
+and is ranked by its words. An `Embedder` lists its languages in an optional attribute `languages`;
+without it, the model is used for all.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import numpy as np
+from numpy.typing import NDArray
+
+from hive.search.embedders.static import Embedder
+from hive.search.languages import detect
+
+
+def covers(embedder: Embedder, code: str) -> bool:
+    """Whether the model's vectors mean something in this language."""
+    languages = getattr(embedder, "languages", None)
+    return languages is None or code in languages
+
+
+def is_multilingual(embedder: Embedder) -> bool:
+    """Whether the model can match a question with a text in another language."""
+    languages = getattr(embedder, "languages", None)
+    return languages is None or len(languages) > 1
+
+
+def embed_covered(embedder: Embedder, texts: Sequence[str]) -> NDArray[np.int8]:
+    """One row for each text, which is zero if the model does not know its language."""
+    rows = [row for row, text in enumerate(texts) if covers(embedder, detect(text).code)]
+    if len(rows) == len(texts):
+        return embedder.embed(texts)
+    vectors = np.zeros((len(texts), embedder.dimensions), dtype=np.int8)
+    if rows:
+        vectors[rows] = embedder.embed([texts[row] for row in rows])
+    return vectors

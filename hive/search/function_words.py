@@ -1,0 +1,87 @@
+"""Function words and letters, by which languages are recognised and questions are trimmed.
+
+tantivy has stop words for the languages in `LISTED`. The lists here add question words to those,
+and stand in where tantivy has none. They are model-written.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+ENGLISH_WORDS: Final = (
+    "a|about|am|an|and|any|are|as|at|be|been|but|by|can|could|did|do|does|for|from|had|has|have"
+    "|he|her|him|his|how|i|if|in|into|is|it|its|me|my|of|on|or|our|she|should|so|than|that|the"
+    "|their|them|then|there|these|they|this|those|to|was|we|were|what|when|where|which|who|whom"
+    "|whose|why|with|would|you|your"
+)
+LISTED: Final = ("de", "es", "fr", "pt", "it", "nl", "sv", "da", "no", "fi", "hu", "ru")
+
+WORDS: Final = {
+    "de": "wer wen wem wessen wann warum wieso woher wohin womit wofür wogegen viele wurde wurden",
+    "es": "cuál cuáles quién quiénes cómo cuándo dónde cuánto cuánta cuántos cuántas",
+    "fr": "quand où combien pourquoi quoi a est les été",
+    "pt": "quais onde quanto quanta quantos quantas porque é",
+    "it": "quando cosa qual quali",
+    "nl": "waar wanneer waarom welk welke hoeveel",
+    "sv": "många",
+    "da": "hvem hvornår hvorfor hvordan hvilken hvilket hvilke",
+    "no": "hvilket",
+    "fi": "milloin kuinka miten montako",
+    "hu": "hol hány mennyi melyik",
+    "tr": "ve bir bu şu ile için da de mi mı mu mü ne neden nedir neydi neyi nasıl nerede nereye "
+    "hangi hangisi hangisidir kim kimdir kimdi kimin kaç kadar olarak olan gibi daha çok veya en "
+    "değil yok var sonra önce tarafından",
+    "ro": "și şi în de la cu pe din un o a al ale ai au este sunt fost era care ce cine când unde "
+    "cum cât câte câți pentru să se nu mai sau lui cel cea că prin unei unui",
+    "pl": "i w z na do nie się jest są był była było to że o od po za dla przez jak co kto gdzie "
+    "kiedy ile czy dlaczego jaki jaka jakie który która które lub oraz",
+    "cs": "a v ve s z na do se je jsou byl byla bylo to že o od po za pro jak co kdo kde kdy kolik "
+    "proč jaký jaká jaké který která které nebo není nelze při",
+    "id": "yang dan di ke dari untuk dengan pada ini itu adalah tidak dalam akan atau oleh apa "
+    "apakah siapa kapan mana berapa bagaimana mengapa dapat sudah",
+    "vi": "là của và có không được trong cho với các những một này đó đã đang sẽ bị ở từ để khi "
+    "gì nào ai đâu sao bao nhiêu vào về như",
+    "ru": "какое какие каком каких какого какую каким какому какими каков какова каково каковы "
+    "сколько почему кем кого кому откуда который которая которые это "
+    "і та що як хто де коли який яка які скільки чому це є з від",
+    "el": "ο η το οι τα του της των τον την τη τους τις ένα ένας μια και να θα σε στο στη στην "
+    "στον στα στις στους με για από που πού είναι ήταν τι ποιος ποια ποιο ποιοι ποιες ποιον πότε "
+    "πώς πόσο πόσα πόσοι πόσες γιατί έχει είχε ότι ως",
+    "ar": "في من على إلى عن مع ما ماذا متى أين كيف كم لماذا هل أي هو هي هذا هذه ذلك تلك الذي التي "
+    "الذين كان كانت أن أو و تم قد فيه فيها به بها از در که را با است این چه کجا چرا",
+    "hi": "का की के को में से पर ने और या है हैं था थी थे क्या कौन किस किसने किसे किसके किन कब कहाँ "
+    "कहां क्यों कैसे कितने कितनी कितना एक यह वह इस उस लिए सा सी किया गया जाता द्वारा",
+    "ko": "무엇 무엇입니까 무엇인가 무엇인가요 무엇을 누구 누구입니까 누구인가 누가 언제 "
+    "언제입니까 어디 어디에 어디에서 어디입니까 어떻게 어떤 어느 왜 몇 얼마나",
+}
+
+UNSPACED_WORDS: Final = (
+    "为什么|為什麼|什么时候|什么|什麼|怎么|怎麼|怎样|如何|多少|哪里|哪裡|哪些|哪个|哪一|哪|谁|誰|吗|嗎|呢|是|(?<!目)的"
+    "|(?:され|して|してい|でき|あり|[しいで])?(?:ます|ました|ません)か?|ですか?|でしたか?|を"
+    "|どこ|いつ|なぜ|どの|どれ|いくつ|いくら"
+    r"|[있없했]?[습합입됩]니[다까]|\B(?:에서|으로|[은는을를])\b"
+    "|อะไร|ใคร|ที่ไหน|ไหน|เมื่อไหร่|เมื่อไร|เมื่อใด|อย่างไร|ทำไม|เท่าไหร่|เท่าไร|เท่าใด|หรือไม่"
+    "|ใด|คือ|เป็น|ของ|ที่(?!ย)|และ|ใน|การ|ความ|ได้"
+)
+"""A pattern for the function words of Chinese, Japanese and Thai, and Korean endings."""
+
+LETTERS: Final = {
+    "de": "äöüß",
+    "es": "áéíóúñ",
+    "fr": "àâçèéêëîïôùûœ",
+    "pt": "àáâãçéêíóôõú",
+    "it": "àèéìòù",
+    "nl": "ëï",
+    "sv": "åäö",
+    "da": "åæø",
+    "no": "åæø",
+    "fi": "äö",
+    "hu": "áéíóöőúüű",
+    "tr": "âçğıöşü",
+    "ro": "ăâîșțşţ",
+    "pl": "ąćęłńóśźż",
+    "cs": "áčďéěíňóřšťúůýž",
+    "id": "",
+    "vi": "àáâãèéêìíòóôõùúýăđĩũơư" + "".join(map(chr, range(0x1EA1, 0x1EFA, 2))),
+}
+"""The languages in Latin script besides English, with their letters outside ASCII."""

@@ -1,0 +1,154 @@
+"""Recognises the language of a text, with the same result on every machine.
+
+A script other than Latin stands for its largest language, so Ukrainian counts as `ru`. In Latin
+script, each distinct word votes for the languages that have it as a function word or that have
+its accented letters. A text without votes counts as English.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections import Counter
+from functools import cache, lru_cache
+from itertools import chain
+from typing import Final, NamedTuple
+
+import tantivy
+
+from hive.search.function_words import ENGLISH_WORDS, LETTERS, LISTED, WORDS
+
+ENGLISH: Final = "en"
+VIETNAMESE: Final = "vi"
+OTHER: Final = "other"
+LATIN_STEMMERS: Final = {
+    "de": "German",
+    "es": "Spanish",
+    "fr": "French",
+    "pt": "Portuguese",
+    "it": "Italian",
+    "nl": "Dutch",
+    "sv": "Swedish",
+    "da": "Danish",
+    "no": "Norwegian",
+    "fi": "Finnish",
+    "hu": "Hungarian",
+    "tr": "Turkish",
+    "ro": "Romanian",
+}
+SCRIPT_STEMMERS: Final = {"ru": "Russian", "el": "Greek", "ar": "Arabic", "ta": "Tamil"}
+STEMMERS: Final = {ENGLISH: "English", **LATIN_STEMMERS, **SCRIPT_STEMMERS}
+"""tantivy's names for the languages that it can stem."""
+
+SAMPLE_CHARACTERS: Final = 400
+VOTES_MIN: Final = 2
+"""One vote proves little: "door" is a Dutch function word, and "café" is also English."""
+CANDIDATES_MAX: Final = 4
+
+_LATIN: Final = "latin"
+_SCRIPTS: Final = {
+    "LATIN": _LATIN,
+    "CYRILLIC": "ru",
+    "GREEK": "el",
+    "ARABIC": "ar",
+    "TAMIL": "ta",
+    "DEVANAGARI": "hi",
+    "THAI": "th",
+    "HANGUL": "ko",
+    "CJK": "zh",
+    "HIRAGANA": "zh",
+    "KATAKANA": "zh",
+}
+CODES: Final = (*LETTERS, *sorted(set(_SCRIPTS.values()) - {_LATIN}), OTHER)
+"""Every language that `detect` can name, besides English."""
+_ENGLISH_WORDS: Final = frozenset(ENGLISH_WORDS.split("|"))
+PUNCTUATION: Final = "?!.,;:\"'()¿¡«»„“”\u061f\u060c\u0964\u037e"
+_ELISION: Final = re.compile("\\b(qu|[cdjlns])['\u2019](?=[aeéèêiouh])", re.IGNORECASE)
+
+
+class Language(NamedTuple):
+    """What is known of a text's language."""
+
+    code: str
+    """An ISO 639-1 code or `OTHER`. It is English unless there is good evidence for another."""
+    candidates: tuple[str, ...] = ()
+    """The languages with the most votes, however few."""
+
+
+_PLAIN_ENGLISH: Final = Language(ENGLISH, (ENGLISH,))
+
+
+def detect(text: str) -> Language:
+    """The language of the start of a text. Accepts any string."""
+    sample = text[:SAMPLE_CHARACTERS]
+    if not sample.isascii():
+        sample = unicodedata.normalize("NFKC", sample.encode("utf-8", "replace").decode())
+        if (script := _main_script(sample)) != _LATIN:
+            return Language(script, (script,))
+    words = sample.split()
+    if len(_ENGLISH_WORDS.intersection(words)) >= 3 and "the" in words:
+        return _PLAIN_ENGLISH
+    if "'" in sample or "\u2019" in sample:
+        words = split_elisions(sample).split()
+    if words and words[0].istitle():  # any later capital marks a name, as in "Los Angeles"
+        words[0] = words[0].lower()
+    if not (votes := Counter(chain.from_iterable(map(_votes, dict.fromkeys(words))))):
+        return Language(ENGLISH)
+    if (most := max(votes.values())) == votes[ENGLISH]:
+        return _PLAIN_ENGLISH
+    leaders = tuple(code for code in (*LETTERS, OTHER) if votes[code] == most)[:CANDIDATES_MAX]
+    is_certain = most >= max(VOTES_MIN, len(words) // 10)
+    return Language(leaders[0] if is_certain else ENGLISH, leaders)
+
+
+def split_elisions(text: str) -> str:
+    """Makes two words of the French or Italian `l'eau`."""
+    return _ELISION.sub(r"\1 ", text)
+
+
+def is_function_word(word: str, code: str) -> bool:
+    """Whether a word in lower case is a function word of a language other than English."""
+    return word in _own_words(code) or (
+        code in LISTED and word.isalpha() and not _stop_filter(code).analyze(word)
+    )
+
+
+@lru_cache(maxsize=4_096)
+def script_of(letter: str) -> str:
+    """The language for which the script of a letter stands."""
+    return _SCRIPTS.get(unicodedata.name(letter, "").partition(" ")[0], OTHER)
+
+
+def _main_script(text: str) -> str:
+    """Other scripts count double, because texts in them often quote commands and names."""
+    weights = Counter[str]()
+    for letter, count in Counter(filter(str.isalpha, text)).items():
+        script = script_of(letter)
+        weights[script] += count * (1 if script == _LATIN else 4 if script in ("zh", "ko") else 2)
+    return max(weights, key=weights.__getitem__, default=_LATIN)
+
+
+@lru_cache(maxsize=8_192)
+def _votes(word: str) -> tuple[str, ...]:
+    word = word.strip(PUNCTUATION)
+    if not (word.isalpha() and word.islower()):
+        return (ENGLISH,) if word.istitle() and word.lower() in _ENGLISH_WORDS else ()
+    found = [ENGLISH] if word in _ENGLISH_WORDS else []
+    if word.isascii() and len(word) > 8:
+        return ()
+    found += [code for code in LETTERS if is_function_word(word, code)]
+    if accented := {each for each in word if not each.isascii() and script_of(each) == _LATIN}:
+        found += [code for code, own in LETTERS.items() if accented.issubset(own)]
+        found.append(OTHER)
+    return tuple(found)
+
+
+@cache
+def _own_words(code: str) -> frozenset[str]:
+    return frozenset(WORDS.get(code, "").split())
+
+
+@cache
+def _stop_filter(code: str) -> tantivy.TextAnalyzer:
+    builder = tantivy.TextAnalyzerBuilder(tantivy.Tokenizer.raw())
+    return builder.filter(tantivy.Filter.stopword(STEMMERS[code])).build()
