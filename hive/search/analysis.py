@@ -144,7 +144,7 @@ def variant_terms(text: str) -> list[int]:
         if code in LATIN_STEMMERS:
             found += _variants(_composed(text), code)
         elif code == VIETNAMESE:
-            found += _syllable_pairs(text)
+            found += _syllable_terms(text)
     return found
 
 
@@ -165,7 +165,7 @@ def analyse_query(text: str, count_max: int, *, is_question: bool = False) -> Qu
         return found
     wanted = found.terms
     if stop_code == VIETNAMESE:
-        wanted = list(dict.fromkeys(wanted + _syllable_pairs(text)))[:count_max]
+        wanted = list(dict.fromkeys(wanted + _syllable_terms(text)))[:count_max]
     return QueryTerms(wanted, found.identifier_count, found.is_literal, code, kept)
 
 
@@ -239,10 +239,10 @@ def _variants(text: str, code: str) -> list[int]:
     return [zlib.crc32(stem.encode(), seed) or 1 for stem in _stems_in(text, code)]
 
 
-def _syllable_pairs(text: str) -> list[int]:
-    """Vietnamese has a space after each syllable, and most of its words have two."""
-    found = ("" if is_function_word(x, VIETNAMESE) else x for x in _WORD.findall(_composed(text)))
-    return _hashes(map(" ".join, filter(all, pairwise(found))))
+def _syllable_terms(text: str) -> list[int]:
+    """Vietnamese syllables differ by their accents, and most words are a pair of them."""
+    found = ["" if is_function_word(x, VIETNAMESE) else x for x in _WORD.findall(_composed(text))]
+    return _hashes([*filterfalse(str.isascii, found), *map(" ".join, filter(all, pairwise(found)))])
 
 
 def _stems_in(text: str, code: str) -> list[str]:

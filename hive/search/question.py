@@ -47,7 +47,7 @@ PRIOR_LETTERS: Final = 18
 """Added to the length of the question: half of a short one matches by chance too often."""
 ENOUGH_PERCENT: Final = 33
 """The share of those letters that makes a match strong."""
-ENOUGH_BY_LANGUAGE: Final = {"ar": 30, "de": 30, "tr": 32, "zh": 27, "th": 51, "vi": 43}
+ENOUGH_BY_LANGUAGE: Final = {"ar": 30, "de": 30, "tr": 32, "zh": 27, "th": 51, "vi": 48}
 """Compounds and affixes make shared terms rarer; pairs of syllables make them more common."""
 
 _KEY_WORD: Final = re.compile(r"(?<=[\s(\"])[A-Z\d\u00c0-\u00de\u0391-\u03a9\u0400-\u042f]\w*+")

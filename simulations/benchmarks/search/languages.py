@@ -12,7 +12,7 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import asdict, dataclass
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from statistics import fmean
 
@@ -177,11 +177,18 @@ def _store(
 
 def _tokenizer(code: str) -> Callable[[str], list[str]]:
     if length := GRAM_LENGTHS.get(code):
-        return lambda text: [text[at : at + length] for at in range(len(text))]
+        return partial(_grams, length)
     if code not in STEMMERS:
         return re.compile(r"[\w\u0900-\u0963]+").findall
     builder = tantivy.TextAnalyzerBuilder(tantivy.Tokenizer.simple())
     return builder.filter(tantivy.Filter.stemmer(STEMMERS[code])).build().analyze
+
+
+def _grams(length: int, text: str) -> list[str]:
+    """Latin words stay whole, and punctuation is left out."""
+    runs = re.findall(r"(?:[^\W\x00-\x7f]|[\u0e01-\u0e4e])+", text)
+    grams = [run[at : at + length] for run in runs for at in range(max(1, len(run) - length + 1))]
+    return [*re.findall("[a-z0-9]+", text), *grams]
 
 
 def _bm25(data: Parallel) -> Callable[[str], list[int]]:
