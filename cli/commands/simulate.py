@@ -350,6 +350,7 @@ def _sweep_text(summary: Any, data: dict[str, Any]) -> list[str]:
     seed_count = sum(len(group.seeds) for group in groups)
     text = [
         *_guarantees_text(summary.checked, violations),
+        *module("nodes.features").pairs_report(summary.sometimes),
         "",
         table([head, *([*group.settings.values(), *group.cells()] for group in groups)]),
         "",
@@ -402,12 +403,13 @@ def _judge(
     trials, promises = module("sweeps.trial"), module("invariants.guarantees")
     phases = case.scenario.phases
     with bar("converging", phases.converge_s) as advance:
-        outcome = trials.Trial(case).run(on_second=lambda _: advance(1))
+        outcome = trials.run(case, on_second=lambda _: advance(1))
     missed = [name for name in exercises if not outcome.checked[name]]
     standing = {name: trials.standing(name, outcome.checked[name]) for name in promises.PROMISES}
     data = {**outcome.to_plain(), "promises": standing, "never_exercised": missed}
     data["require_coverage"] = require_coverage
     text = _guarantees_text(outcome.checked, (each.promise for each in outcome.violations))
+    text += module("nodes.features").pairs_report(outcome.sometimes)
     if outcome.years:
         growth = module("years.growth")
         text += ["", table(growth.table_of(outcome.years)), growth.verdict(outcome.years)]

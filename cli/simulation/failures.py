@@ -43,6 +43,8 @@ def shrink_to(target: Path, case: Any, seconds: int) -> dict[str, Any]:
         "runs": shrunk.run_count,
         "faults": [repr(fault) for fault in shrunk.case.faults],
         "deeds": len(shrunk.case.deeds),
+        "script": list(map(str, shrunk.case.script)),
+        "violation": next(x.text for x in shrunk.outcome.violations if x.promise == shrunk.promise),
         "is_whole": shrunk.is_whole,
         "case": str(target),
         "replay": shlex.join(["hive", "simulate", "replay", str(target)]),
@@ -70,6 +72,9 @@ def text_of(smallest: dict[str, Any]) -> str:
     """Describes a shrunk case."""
     text = [f"{smallest['promise']} is still violated with {len(smallest['faults'])} faults"]
     text += [f"  {fault}" for fault in smallest["faults"]]
+    if steps := smallest["script"]:
+        text = [f"{smallest['promise']} is still violated with {len(steps)} steps"]
+        text += [*(f"  {step}" for step in steps), smallest["violation"]]
     if not smallest["is_whole"]:
         text.append("interrupted: the smallest case so far is kept")
     text.append(f"replay: {smallest['replay']}")

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import shutil
 from collections import deque
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, TypeAlias
 
 from hive.errors import HiveError
 from hive.node.config import NodeConfig
 from hive.node.home import Home
-from hive.protocol.ports import Write
+from hive.protocol.ports import StoreReader, Write
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
 from hive.store.memory_store import Done
 
@@ -23,15 +23,18 @@ TICK_US: Final = 50
 
 Image: TypeAlias = Mapping[str, bytes | None]
 """The contents of a home by relative path, parents first. A folder has None."""
+Watcher: TypeAlias = Callable[[StoreReader, Sequence[Write]], None]
+"""Called before each commit."""
 
 
 @dataclass(frozen=True, slots=True)
 class SimulatedHome(Home):
     environment: Environment
+    watchers: list[Watcher] = field(default_factory=list, compare=False)
 
     def open_store(self, settings: NodeConfig, may_be_read_only: bool = False) -> LmdbStore:
         config = LmdbStoreConfig(map_bytes_max=settings.map_bytes_max)
-        return _Store(self.store, config, self.environment)
+        return _Store(self, config)
 
     def place(self, data: Path | None = None) -> bytes:
         """A constant, because a disk image keeps the inodes by which a node detects a copy."""
@@ -59,9 +62,9 @@ class SimulatedHome(Home):
 class _Store(LmdbStore):
     """The LMDB store, with a timed event in place of its writer thread."""
 
-    def __init__(self, directory: Path, config: LmdbStoreConfig, environment: Environment) -> None:
-        super().__init__(directory, config)
-        self._environment = environment
+    def __init__(self, home: SimulatedHome, config: LmdbStoreConfig) -> None:
+        super().__init__(home.store, config)
+        self._environment, self._watchers = home.environment, home.watchers
         self._queued: deque[tuple[Sequence[Write], Done]] = deque()
 
     def submit(self, writes: Sequence[Write], done: Done) -> None:
@@ -76,6 +79,11 @@ class _Store(LmdbStore):
     def close(self) -> None:
         self._commit_queued()
         super().close()
+
+    def _commit(self, batches: Sequence[Sequence[Write]]) -> None:
+        for watch in self._watchers:
+            watch(self, [write for batch in batches for write in batch])
+        super()._commit(batches)
 
     def _commit_queued(self) -> None:
         while self._queued:

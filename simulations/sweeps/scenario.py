@@ -21,6 +21,8 @@ from ..governance.policies import RACE_PHASE_S_MIN
 from ..governance.settings import GOVERNANCE_SITUATIONS, GovernanceSettings
 from ..invariants.coverage import SITUATIONS
 from ..invariants.guarantees import PROMISES
+from ..nodes.features import FAULTS, ClientSettings
+from ..nodes.script import NODES
 from ..world.federation import COMMONS
 from ..world.workload import UserConfig
 from ..years.settings import ROLE_COUNT, YEAR_SITUATIONS, YearSettings
@@ -53,6 +55,7 @@ OCCURRENCES: Final = (
     *CLONE_SITUATIONS,
     *COLLECTION_SITUATIONS,
     *YEAR_SITUATIONS,
+    *(name for name in FAULTS if name not in SITUATIONS),
 )
 """The names that `occurs` accepts."""
 
@@ -160,6 +163,7 @@ class Scenario:
     agents: AgentSettings = field(default_factory=AgentSettings)
     collection: CollectionSettings = field(default_factory=CollectionSettings)
     years: YearSettings = field(default_factory=YearSettings)
+    clients: ClientSettings = field(default_factory=ClientSettings)
     exercises: tuple[str, ...] = ()
     occurs: tuple[str, ...] = ()
     residency: tuple[tuple[str, tuple[str, ...]], ...] = ()
@@ -191,6 +195,7 @@ _SECTIONS: Final[dict[str, type]] = {
     "agents": AgentSettings,
     "collection": CollectionSettings,
     "years": YearSettings,
+    "clients": ClientSettings,
 }
 _OTHERS: Final = ("about", "exercises", "occurs", "faults", "residency")
 _SWITCHES: Final = {
@@ -198,6 +203,7 @@ _SWITCHES: Final = {
     "durability": "writes",
     "liars": "count",
     "years": "count",
+    "clients": "steps",
 }
 """Tables whose other keys have no effect while this one is 0."""
 _KINDS: Final = {
@@ -255,6 +261,10 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
         raise file.wrong(said, "phases", "inject_s")
     if parts["years"].count and (problem := _years_problem(parts, faults, residency)):
         raise file.wrong(problem, "years", "count")
+    if parts["clients"].steps and (faults or residency or not _suits_clients(parts)):
+        said = "clients run on a fixed federation, and cannot be combined with other settings"
+        hint = "start from `hive simulate template life-cycle`, and change only [clients]"
+        raise file.wrong(said, "clients", "steps", hint=hint)
     if not isinstance(about, str):
         raise file.wrong("about must be a string", "", "about")
     try:
@@ -270,6 +280,12 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
     except ConfigError as error:
         raise file.wrong(str(error), "liars", "count", hint=error.hint) from None
     return _with_matrix(file, scenario, folder)
+
+
+def _suits_clients(parts: Mapping[str, Any]) -> bool:
+    orgs = tuple(dict.fromkeys(name.partition("-")[0] for name in NODES))
+    fixed = {"world": WorldConfig(nodes=len(NODES), orgs=orgs), "clients": parts["clients"]}
+    return parts == {name: cls() for name, cls in _SECTIONS.items()} | fixed
 
 
 def _years_problem(parts: Mapping[str, Any], *excluded: object) -> str:
@@ -493,6 +509,8 @@ def to_plain(scenario: Scenario) -> dict[str, Any]:
         del data["collection"]
     if not scenario.years.count:
         del data["years"]
+    if not scenario.clients.steps:
+        del data["clients"]
     data["faults"] = dict(scenario.faults)
     data["about"] = scenario.about
     data["exercises"] = list(scenario.exercises)

@@ -1,7 +1,7 @@
 """Shrinks a failing case by delta debugging.
 
 Removes faults, then reduces peers, user actions and durations. The healing bound is kept if
-convergence is what failed.
+convergence is what failed. Of a script for whole nodes, it removes steps and then options.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from hive.errors import StateError
 from hive.wire.clock import SECOND_US
 
 from ..faults.catalogue import Fault, Weather
+from ..nodes.script import without
 from ..world.case_fields import named_by
 from .trial import Case, Outcome, run
 
@@ -73,6 +74,9 @@ class Shrinker:
     def _search(self) -> None:
         if self.case.scenario.years.count:  # it has no faults, and each of its nodes has a role
             return
+        if self.case.scenario.clients.steps:
+            self._script()
+            return
         self._list(lambda case: case.faults, lambda case, kept: replace(case, faults=kept))
         self._peers()
         self._list(lambda case: case.deeds, lambda case, kept: replace(case, deeds=kept))
@@ -91,8 +95,32 @@ class Shrinker:
         outcome = self._run(case)
         if self.promise not in [violation.promise for violation in outcome.violations]:
             return False
+        if case.scenario.clients.steps and _failed_check(outcome) != _failed_check(self.outcome):
+            return False
         self.case, self.outcome = case, outcome
         return True
+
+    def _script(self) -> None:
+        """A run is expensive, so each chunk size gets one pass. It goes backwards, because later
+        steps depend on earlier ones."""
+        ran = self.outcome.sometimes.get("steps", 0)
+        self.case = replace(self.case, script=self.case.script[:ran])
+        size = len(self.case.script)
+        while size > 1:
+            size = -(-size // 3)
+            self._remove_steps(size)
+        for at, step in enumerate(self.case.script):
+            for name in step.optional:
+                steps = list(self.case.script)
+                kept = {key: value for key, value in steps[at].options.items() if key != name}
+                steps[at] = replace(step, options=kept)
+                self._try(replace(self.case, script=tuple(steps)))
+        self._remove_steps(1)
+
+    def _remove_steps(self, size: int) -> None:
+        for end in range(len(self.case.script), 0, -size):
+            removed = self.case.script[max(0, end - size) : end]
+            self._try(replace(self.case, script=without(self.case.script, removed)))
 
     def _list(
         self,
@@ -146,6 +174,11 @@ class Shrinker:
             faults[number] = shorter
             if not self._try(replace(self.case, faults=tuple(faults))):
                 return
+
+
+def _failed_check(outcome: Outcome) -> str:
+    """A whole-node run ends at its first violation, whose text starts with the check's name."""
+    return outcome.violations[0].text.partition(":")[0]
 
 
 def _with_peers(case: Case, count: int) -> Case:

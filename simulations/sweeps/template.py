@@ -15,6 +15,7 @@ from ..faults.byzantine import ASKED_FOR, LIES
 from ..faults.swarm import DRAWS
 from ..governance.policies import RACE_PHASE_S_MIN, RACES
 from ..invariants.guarantees import PROMISES
+from ..nodes.features import FEATURES, STEP_COUNT_MAX
 from .scenario import NODE_COUNT_MAX, OCCURRENCES, UNDRAWN, Scenario, tables_of
 
 WIDTH: Final = 100
@@ -108,6 +109,11 @@ COMMENTS: Final[dict[str, str]] = {
     "between them.",
     "years.memories": "Memories that each agent writes in a period. They are retired after a year.",
     "years.renewal_h": "Hours between the renewals of the measured node and its agent.",
+    "clients": "Whole nodes serve random clients, and are compared with a reference model. The "
+    "other tables must be as in the scenario life-cycle.",
+    "clients.steps": f"Operations and faults, at most {STEP_COUNT_MAX}. 0 disables this table.",
+    "clients.without": "Features that no seed draws. Any of: "
+    f"{_listed(name for name in FEATURES if name != 'reach')}.",
 }
 """By key, table or `table.key`."""
 

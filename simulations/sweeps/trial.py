@@ -35,9 +35,11 @@ from ..fleet.shards import young_only
 from ..governance.policies import race_faults, race_of
 from ..governance.workload import GovernanceWorkload, shortened
 from ..invariants.coverage import Coverage, note_rings
-from ..invariants.guarantees import NOT_BUILT, REVOKED_WITHIN_US, Guarantees, Violation
+from ..invariants.guarantees import NOT_BUILT, PROMISES, REVOKED_WITHIN_US, Guarantees, Violation
 from ..invariants.reach import ReachWorkload
 from ..invariants.residency import law_of
+from ..nodes.generator import draw_script
+from ..nodes.script import Step, parse_script
 from ..world import workload as deed_data
 from ..world.case_fields import named_by
 from ..world.federation import found
@@ -76,6 +78,8 @@ class Case:
     seed: int
     faults: tuple[Fault, ...]
     deeds: tuple[Deed, ...]
+    script: tuple[Step, ...] = ()
+    """With `[clients]`, it takes the place of the faults and deeds."""
 
     def to_json(self) -> str:
         """The case as a file."""
@@ -87,6 +91,7 @@ class Case:
             "matrix": self.scenario.matrix_text,
             "faults": [fault_data.plain(fault) for fault in self.faults],
             "deeds": [deed_data.plain(deed) for deed in self.deeds],
+            **({"script": list(map(str, self.script))} if self.scenario.clients.steps else {}),
         }
         return json.dumps(data, indent=1)
 
@@ -116,6 +121,7 @@ def parse_case(text: str) -> Case:
             seed=data["seed"],
             faults=_each(text, data, "faults", fault_data.parse, scenario),
             deeds=_each(text, data, "deeds", deed_data.parse, scenario),
+            script=parse_script(data["script"]) if scenario.clients.steps else (),
         )
     except (AttributeError, KeyError, TypeError, ValueError) as error:
         raise ConfigError(
@@ -163,6 +169,9 @@ def case_of(scenario: Scenario, seed: int) -> Case:
     """The case that a seed draws in a scenario."""
     world, phases = scenario.world, scenario.phases
     key = _key(seed)
+    if scenario.clients.steps:
+        script = draw_script(key, scenario.clients)
+        return Case(scenario=scenario, seed=seed, faults=(), deeds=(), script=script)
     first = phases.warm_s * SECOND_US
     last = first + phases.inject_s * SECOND_US
     ground = Ground(_topology(scenario, seed, world.nodes), world.nodes, first, last)
@@ -527,6 +536,27 @@ def _choose_liars(case: Case, world: World) -> tuple[int, ...]:
     return tuple(liars)
 
 
-def run(case: Case) -> Outcome:
-    """The case, run and judged."""
-    return Trial(case).run()
+def run(case: Case, on_second: Callable[[int], None] = lambda _: None) -> Outcome:
+    """Runs and checks a case. `on_second` is called while simulated peers converge."""
+    return _run_whole_nodes(case) if case.scenario.clients.steps else Trial(case).run(on_second)
+
+
+def _run_whole_nodes(case: Case) -> Outcome:
+    from ..nodes.runner import run_script  # late, because it loads the API and the indexes
+
+    began = time.process_time()
+    report = run_script(case.seed, case.script)
+    return Outcome(
+        scenario=case.scenario.name,
+        seed=case.seed,
+        digest=report.digest,
+        violations=tuple(report.violations),
+        checked={name: report.checked[name] for name in PROMISES},
+        sometimes=dict(sorted(report.counts.items())),
+        faults=dict(sorted(report.faults.items())),
+        event_count=report.call_count,
+        virtual_us=report.virtual_us,
+        converged_us=report.converged_us,
+        cpu_s=time.process_time() - began,
+        traffic={},
+    )

@@ -1,0 +1,53 @@
+"""The `[clients]` table of a scenario, its features, and the report of which pairs of them met."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from itertools import combinations
+from typing import Final
+
+from hive.errors import ConfigError
+
+FAULTS: Final = ("crash", "partition", "revert", "revoke", "jump")
+FEATURES: Final = (
+    *("put", "ttl", "scope", "update", "tag", "remove", "invalidate", "dispute", "link"),
+    *("forget", "forget-key", "forget-tag", "forget-scope", "erase-subject", "prove"),
+    *("policy", "approve", "reach", *FAULTS),
+)
+STEP_COUNT_MAX: Final = 500
+"""The checks read one page of each listing, which this many steps cannot fill."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClientSettings:
+    steps: int = 0
+    """0 disables this table."""
+    without: tuple[str, ...] = ()
+    """Features that no seed draws."""
+
+    def __post_init__(self) -> None:
+        if not 0 <= self.steps <= STEP_COUNT_MAX:
+            raise ConfigError(f"steps must be 0 to {STEP_COUNT_MAX}")
+        drawn = [each for each in FEATURES if each != "reach"]
+        if unknown := [each for each in self.without if each not in drawn]:
+            hint = f"one of: {', '.join(drawn)}"
+            raise ConfigError(f"without: cannot leave out {unknown[0]}", hint=hint)
+
+
+def pairs_of(features: Iterable[str]) -> list[str]:
+    """The names under which an outcome counts the pairs, such as `put + ttl`."""
+    return [" + ".join(pair) for pair in combinations(sorted(set(features), key=FEATURES.index), 2)]
+
+
+def pairs_report(counts: Mapping[str, int]) -> list[str]:
+    """A triangular table of the pairs among an outcome's `sometimes`; empty if it has none."""
+    pairs = pairs_of(FEATURES)
+    if not (met := [counts[each] for each in pairs if counts.get(each)]):
+        return []
+    width = max(2, len(str(max(met)))) + 1
+    lines = ["", f"{len(met)} of {len(pairs)} pairs of features met; memories on which they did:"]
+    for at, name in enumerate(FEATURES):
+        cells = (counts.get(f"{other} + {name}") or "." for other in FEATURES[:at])
+        lines.append(f"{at + 1:2} {name:13}{''.join(f'{x:>{width}}' for x in cells)}".rstrip())
+    return [*lines, " " * 16 + "".join(f"{at:{width}}" for at in range(1, len(FEATURES)))]

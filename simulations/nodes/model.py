@@ -1,0 +1,205 @@
+"""The reference model: what a node must answer, given the writes that it holds and the time.
+
+It restates the life-cycle rules of docs/memories.md by brute force. It imports nothing from hive,
+and unlike a node it still knows every erased text.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from typing import Final
+
+REMOVED: Final = "[removed]"
+
+
+@dataclass(frozen=True, slots=True, order=True, kw_only=True)
+class Write:
+    """One signed statement. Writes sort by time."""
+
+    stamp: int
+    id: str
+    kind: str
+    """`version`, `link`, `dispute`, `invalidation` or `forget`."""
+    org: str
+    namespace: str
+    targets: tuple[str, ...] = ()
+    """What it replaces, disputes, invalidates or forgets."""
+    origins: tuple[str, ...] = ()
+    """The cut-off writes of which it is a restored copy."""
+    text: str = ""
+    text_from: tuple[str, ...] = ()
+    """The earlier versions through which an edit inherited its text, nearest first."""
+    tags: tuple[str, ...] = ()
+    key: str | None = None
+    expires_at_ms: int = 0
+
+    def is_under(self, prefix: str) -> bool:
+        return not prefix or f"{self.namespace}/".startswith(f"{prefix}/")
+
+
+@dataclass(frozen=True, slots=True)
+class Holdings:
+    """What one node has received."""
+
+    logged: frozenset[Write]
+    cut_off: frozenset[Write] = frozenset()
+    bodiless: frozenset[Write] = frozenset()
+    """Logged writes whose bodies it is still fetching."""
+    held_back: frozenset[Write] = frozenset()
+    """Writes that a later policy voided. They have no effect, but their text is kept."""
+
+
+@dataclass(frozen=True, slots=True)
+class Memory:
+    """All three lists are oldest first."""
+
+    versions: list[Write]
+    history: list[Write]
+    """The versions that can still be read."""
+    heads: list[Write]
+    """The current versions: several after concurrent updates, none after the memory's end."""
+
+    @property
+    def current(self) -> Write | None:
+        return self.heads[-1] if self.heads else None
+
+
+class Model:
+    """The state of one node at one time."""
+
+    def __init__(self, holdings: Holdings, now_ms: int) -> None:
+        self.holdings, self.now_ms, self._logged = holdings, now_ms, sorted(holdings.logged)
+        self._by_id = {each.id: each for each in holdings.cut_off}
+        self._by_id |= {id: each for each in reversed(self._logged) for id in each.origins}
+        self._by_id |= {each.id: each for each in self._logged}
+        self._versions = sorted({each for each in self._by_id.values() if each.kind == "version"})
+        self._ancestors = {each: self._walk_back(each) for each in self._versions}
+
+        self.unrestored = holdings.cut_off.intersection(self._versions)
+
+        self._held = held = holdings.logged | holdings.cut_off | holdings.held_back
+        named = {id for each in self._logged if each.kind == "forget" for id in each.targets}
+        named |= {id for each in held if each.id in named for id in each.origins}
+        self.forgotten = {x for x in held if named & {x.id, *x.origins, *x.text_from}}
+        self.expired = {each for each in held if 0 < each.expires_at_ms <= now_ms}
+        for each in self.expired & holdings.logged:
+            self.expired |= self._ancestors[each]
+        self.erased = self.forgotten | self.expired
+        self.readable = holdings.logged - holdings.bodiless - self.erased
+        self.memories = [self._memory(versions) for versions in self._connected()]
+
+    def _targets(self, write: Write) -> list[Write]:
+        return [self._by_id[id] for id in write.targets if id in self._by_id]
+
+    def _walk_back(self, version: Write) -> set[Write]:
+        found, pending = set[Write](), self._targets(version)
+        while pending:
+            if (each := pending.pop()) not in found:
+                found.add(each)
+                pending += self._targets(each)
+        return found - {version}
+
+    def _connected(self) -> list[list[Write]]:
+        """Groups the versions that updates or a common key connect."""
+        groups: list[tuple[set[object], list[Write]]] = []
+        for each in self._versions:
+            names: set[object] = {each.id, *each.origins, *each.targets}
+            if each.key is not None and each in self.readable:
+                names.add((each.org, each.namespace, each.key))
+            members = [each]
+            for group in [group for group in groups if group[0] & names]:
+                groups.remove(group)
+                names, members = names | group[0], members + group[1]
+            groups.append((names, members))
+        return sorted(sorted(members) for _, members in groups)
+
+    def _replaced(self, versions: list[Write]) -> set[Write]:
+        versions = [each for each in versions if each in self.holdings.logged]
+        found = {earlier for each in versions for earlier in self._ancestors[each]}
+        for each in versions:
+            if each.targets and self.find(each.targets[0]) not in self.holdings.logged:
+                first = min(other for other in versions if other.targets[:1] == each.targets[:1])
+                found.update(other for other in versions if other < first)
+        return found
+
+    def _memory(self, versions: list[Write]) -> Memory:
+        history, replaced = [x for x in versions if x in self.readable], self._replaced(versions)
+        heads = [each for each in history if each not in replaced]
+        return Memory(versions, history, heads[-1:] if versions[0].key is not None else heads)
+
+    def find(self, id: str) -> Write | None:
+        """The write with this id, or its restored copy."""
+        return self._by_id.get(id)
+
+    def memory_of(self, id: str) -> Memory | None:
+        return next((each for each in self.memories if self._by_id.get(id) in each.versions), None)
+
+    def memory_at(self, org: str, namespace: str, key: str) -> Memory | None:
+        for each in self.memories:
+            if any((x.org, x.namespace, x.key) == (org, namespace, key) for x in each.history):
+                return each
+        return None
+
+    def listed(self) -> list[Write]:
+        return sorted(x for each in self.memories for x in each.heads if not is_removal(x))
+
+    def statements(self, *kinds: str) -> list[Write]:
+        return sorted(each for each in self.readable if each.kind in kinds)
+
+    def links(self) -> list[Write]:
+        ended = {x for each in self.statements("invalidation") for x in self._targets(each)}
+        return [each for each in self.statements("link") if each not in ended]
+
+    def concerning(self, person: str) -> list[Write]:
+        """What a subject erasure selects: links, and all versions of a memory if any matches."""
+        named = {each for each in self._held - self.erased if person in each.text}
+        versions = [x for each in self.memories if named & {*each.versions} for x in each.history]
+        return versions + [each for each in self.statements("link") if each in named]
+
+    def _about(self, version: Write, kind: str) -> Iterator[tuple[Write, Write]]:
+        """The statements about any version of a memory, each with the version that it names."""
+        for each in self.statements(kind):
+            for target in self._targets(each):
+                if self.memory_of(target.id) is self.memory_of(version.id):
+                    yield each, target
+
+    def _first_with_text(self, version: Write) -> str:
+        id = version.text_from[-1] if version.text_from else version.id
+        return self._by_id[id].id if id in self._by_id else id
+
+    def state(self, version: Write) -> str:
+        """The `state` of a current version."""
+        if is_removal(version):
+            return "removed"
+        source, memory = self._first_with_text(version), self.memory_of(version.id)
+        assert memory is not None
+        for ending, target in self._about(version, "invalidation"):
+            was_replaced = target in self._replaced([x for x in memory.versions if x < ending])
+            is_between = target < self._by_id.get(source, version) < ending
+            if source == self._first_with_text(target) or (was_replaced and is_between):
+                return "invalidated"
+        is_outdated = any(version in self._ancestors[each] for each in self.unrestored)
+        return "superseded" if is_outdated else "current"
+
+    def disputing_orgs(self, version: Write) -> list[str]:
+        return sorted({dispute.org for dispute, _ in self._about(version, "dispute")})
+
+    def kept_texts(self) -> set[str]:
+        """What may be in the node's files after an erasure pass."""
+        return {each.text for each in self._held - self.erased}
+
+    def tagged(self, tag: str) -> list[Memory]:
+        """What a forget by tag selects. For a removed memory, the version before counts too."""
+
+        def tested(heads: Iterable[Write]) -> Iterator[Write]:
+            for each in heads:
+                yield each
+                if is_removal(each):
+                    yield from (x for x in self._targets(each) if x in self.readable)
+
+        return [each for each in self.memories if any(tag in x.tags for x in tested(each.heads))]
+
+
+def is_removal(version: Write) -> bool:
+    return version.text == REMOVED and version.key is None

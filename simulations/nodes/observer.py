@@ -1,0 +1,113 @@
+"""Tells the model which deltas exist and which of them each node holds.
+
+This is the only part of the check that looks behind the API. It decodes each delta at its first
+commit, while it still has a body. It reads no index, and asks no node what is forgotten.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Final
+
+from hive.memory.bodies import ForgetBody, InvalidateBody, LinkBody, LinkBodyV2, content_of
+from hive.memory.delta import Delta
+from hive.memory.expiry import expires_at_ms, replaced_by
+from hive.memory.log import State
+from hive.memory.reissue import origins_of
+from hive.node.views import body_of
+from hive.protocol import ports
+from hive.wire.ids import DeltaId
+
+from .model import Holdings, Model, Write
+from .world import World
+
+REQUESTS: Final = "/subject-requests"
+"""The end of the namespaces in which hive keeps its own messages."""
+
+
+class Observer:
+    def __init__(self, world: World) -> None:
+        self.writes: dict[str, Write] = {}
+        """Every write of the run by id, in the order in which they were made."""
+        self.authored: list[tuple[str, Write, Holdings, int]] = []
+        """Each write with its node, what that node held just before, and the time."""
+        self.ever_set_aside: set[Write] = set()
+        """The writes that some node has kept as cut off or held back."""
+        self._world = world
+        self._holdings: dict[str, tuple[ports.StoreReader, Holdings]] = {}
+        for name, machine in world.machines.items():
+            machine.home.watchers.append(partial(self._before_commit, name))
+
+    def _before_commit(
+        self, node: str, store: ports.StoreReader, batch: Sequence[ports.Write]
+    ) -> None:
+        deltas = [each.delta for each in batch if isinstance(each, ports.PutDelta)]
+        deltas += [x for each in batch if isinstance(each, ports.PutRun) for x in each.run.deltas]
+        for delta in deltas:
+            if delta.id.hex() not in self.writes and (write := self._decode(node, delta)):
+                self.authored.append((node, write, self._read(node, store), self._world.now_ms))
+                self.writes[write.id] = write
+        self._holdings.pop(node, None)
+
+    def _decode(self, node: str, delta: Delta) -> Write | None:
+        header, body = delta.header, body_of(delta)
+        content, text = content_of(body), ""
+        targets: list[str] = []
+        if header.namespace.endswith(REQUESTS):
+            return None
+        if content:
+            kind, text, targets = "version", content.text, [x.hex() for x in replaced_by(header)]
+        elif isinstance(body, LinkBody | LinkBodyV2):
+            kind, text = "link", body.subject
+            if body.relation == "contradicts":
+                kind, targets = "dispute", [body.object]
+        elif isinstance(body, InvalidateBody):
+            kind, text, targets = "invalidation", body.reason, [body.target.hex()]
+        elif isinstance(body, ForgetBody):
+            kind, targets = "forget", [each.hex() for each in body.targets]
+        else:
+            return None
+        base = self.writes.get(targets[0]) if content and targets else None
+        return Write(
+            stamp=header.hlc,
+            id=delta.id.hex(),
+            kind=kind,
+            org=self._world.org_of(node),
+            namespace=header.namespace,
+            targets=tuple(targets),
+            origins=tuple(each.id.hex() for each in origins_of(header)),
+            text=text,
+            text_from=(base.id, *base.origins, *base.text_from)
+            if base and base.text == text
+            else (),
+            tags=content.tags if content else (),
+            key=content.key if content else None,
+            expires_at_ms=expires_at_ms(header),
+        )
+
+    def _read(self, node: str, store: ports.StoreReader) -> Holdings:
+        if node in self._holdings and self._holdings[node][0] is store:
+            return self._holdings[node][1]
+        logged, cut_off, bodiless, held_back = (set[Write]() for _ in range(4))
+        for write in self.writes.values():
+            id = DeltaId(bytes.fromhex(write.id))
+            if (held := store.delta(id)) is None:
+                if store.cut_off(id):
+                    cut_off.add(write)
+            elif held.state is State.VOID:
+                held_back.add(write)
+            else:
+                logged.add(write)
+                if held.state is State.LIVE and not (
+                    held.delta.body or ports.is_dropped(store, held)
+                ):
+                    bodiless.add(write)
+        found = Holdings(*map(frozenset, (logged, cut_off, bodiless, held_back)))
+        self.ever_set_aside |= cut_off | held_back
+        self._holdings[node] = store, found
+        return found
+
+    def model(self, node: str) -> Model:
+        """The model of a running node, now."""
+        return Model(self._read(node, self._world.node(node).store), self._world.now_ms)

@@ -1,0 +1,86 @@
+"""Checks erasure against the bytes in each node's files: passes, receipts and certificates."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+from hive.api.erasure.certificates import verify_certificate
+
+from .model import Write
+from .session import Session
+
+RECEIPT_COUNT: Final = 3
+"""`prove` asks for the receipts of this many forgotten writes, newest first."""
+_MARKER: Final = re.compile(rb"zq[0-9]{4,8}qz")
+
+
+def _markers(*texts: str) -> set[bytes]:
+    return set(_MARKER.findall(json.dumps(texts).encode()))
+
+
+def _unexpected(session: Session, node: str) -> dict[bytes, str]:
+    """The texts in a node's files, free pages included, that the model does not keep there."""
+    kept = _markers(*session.observer.model(node).kept_texts())
+    files = session.world.machines[node].home.image()
+    found = {x: name for name, content in files.items() for x in _MARKER.findall(content or b"")}
+    return {marker: name for marker, name in found.items() if marker not in kept}
+
+
+def check_files(session: Session, node: str) -> None:
+    """Call it after an erasure pass, with no write awaiting approval."""
+    left = [f"{x.decode()} in {name}" for x, name in sorted(_unexpected(session, node).items())]
+    session.expect("P11", node, "erased text in the files", left, [])
+
+
+async def check_proofs(session: Session, node: str, *, must_be_complete: bool = False) -> None:
+    """Asks a node for the certificates of its cases and for some receipts."""
+    for case in (await session.call(node, "subject_cases"))["cases"]:
+        since_ms = session.world.now_ms
+        found = await session.call(node, "subject_certificate", case=case["id"], wait_s=1)
+        certificate, model = found["certificate"], session.observer.model(node)
+        _check_certificate(session, node, certificate, since_ms)
+        if certificate["is_complete"]:
+            memories = filter(None, (model.memory_of(x["id"]) for x in certificate["entries"]))
+            left = sorted({x.id for each in memories for x in each.history})
+            session.expect("P11", node, "versions left despite a complete certificate", left, [])
+    model = session.observer.model(node)
+    own = [x for x in model.forgotten & model.holdings.logged if _is_gone(session, node, x)]
+    for write in sorted(own)[-RECEIPT_COUNT:]:
+        since_ms = session.world.now_ms
+        found = await session.call(node, "forget_status", id=write.id, wait_s=1)
+        _check_certificate(session, node, found["certificate"], since_ms)
+        memory = model.memory_of(write.id)
+        if must_be_complete and not (memory and set(memory.versions) - model.erased):
+            waiting = [(each["name"], each["state"]) for each in found["unconfirmed"]]
+            session.expect("P11", node, f"holders without a receipt: {write.id}", waiting, [])
+
+
+def _is_gone(session: Session, node: str, write: Write) -> bool:
+    """Whether a forget of this node's organisation names the write."""
+    forgets = session.observer.model(node).statements("forget")
+    return write.org == session.world.org_of(node) and any(write.id in x.targets for x in forgets)
+
+
+def _check_certificate(
+    session: Session, node: str, certificate: Mapping[str, Any], since_ms: int
+) -> None:
+    """A receipt speaks for the time of its signing, so only new ones are compared with files."""
+    problems = verify_certificate(certificate, None, session.world.now_ms)["problems"]
+    session.expect("P11", node, "invalid certificate", problems, [])
+    files: dict[str, dict[bytes, str]] = {}
+    for entry in certificate["entries"]:
+        if (write := session.observer.writes.get(entry["id"])) is None:
+            continue  # a pending write that was never made
+        session.touch([write], "prove")
+        for receipt in entry["receipts"]:
+            signer = certificate["nodes"][receipt["node"]]["name"]
+            if receipt["at_ms"] >= since_ms and signer in session.world.running:
+                if signer not in files:
+                    files[signer] = _unexpected(session, signer)
+                left = [files[signer][x] for x in _markers(write.text) if x in files[signer]]
+                if write in session.observer.model(signer).readable:
+                    left.append("its answers")
+                session.expect("P11", signer, f"text left despite a receipt: {write.id}", left, [])

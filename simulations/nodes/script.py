@@ -1,0 +1,143 @@
+"""The steps of a whole-node run, as lines of text that a case file stores.
+
+    4 acme-1 put in=acme/shared key=door ttl=2
+    9 acme-2 tag of=4 tag=red
+
+A line has a number, a node, a verb and its options. `of=4` is the id that step 4 wrote. A step
+whose target was never written is skipped, so every subset of a script is a script.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Final
+
+from hive.errors import ConfigError
+
+NODES: Final = ("acme-1", "acme-2", "bell-1", "cora-1")
+COMMON: Final = "commons/notes"
+"""All three organisations own and hold it. It starts without a policy."""
+GRANTED: Final = "acme/shared"
+"""acme writes, bell holds a copy, and cora reads it only with federation reach."""
+
+CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
+    "in": (COMMON, GRANTED),
+    "scope": ("ann", "bo"),
+    "key": ("door", "gate"),
+    "tag": ("red", "blue"),
+    "about": ("Mara", "Ivor"),
+    "if": ("absent", "current"),
+    "by": ("temp",),
+    "approval": ("forget", "supersede", "write"),
+    "first": ("newest",),
+}
+"""The values of each option. The others (`of`, `ttl`, `seconds`, `days`) are numbers."""
+
+VERBS: Final[Mapping[str, tuple[str, str]]] = {
+    "remember": ("in", "scope about tag ttl by"),
+    "put": ("in key", "scope about tag ttl by if"),
+    "update": ("of", "about ttl by"),
+    "tag": ("of tag", "ttl by"),
+    "remove": ("of", "by"),
+    "invalidate": ("of", "by"),
+    "dispute": ("of", "by"),
+    "link": ("in", "scope about by"),
+    "forget": ("of", "by"),
+    "forget-key": ("in key", "scope by"),
+    "forget-tag": ("in tag", "scope by"),
+    "forget-scope": ("in scope", "by"),
+    "erase-subject": ("about", ""),
+    "answer-requests": ("", ""),
+    "prove": ("", ""),
+    "policy": ("in", "approval"),
+    "approve": ("", "first"),
+    "reject": ("", "first"),
+    "read": ("", ""),
+    "crash": ("", ""),
+    "restart": ("", ""),
+    "partition": ("", ""),
+    "settle": ("", ""),
+    "snapshot": ("", ""),
+    "revert": ("", ""),
+    "revoke": ("", ""),
+    "restore": ("", ""),
+    "wait": ("seconds", ""),
+    "jump": ("days", ""),
+}
+"""The required options of each verb, and the optional ones."""
+
+_NUMBER: Final = re.compile(r"[0-9]{1,8}")
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    number: int
+    node: str
+    verb: str
+    options: Mapping[str, str] = field(default_factory=dict)
+
+    def __str__(self) -> str:
+        options = (f"{name}={value}" for name, value in self.options.items())
+        return " ".join((str(self.number), self.node, self.verb, *options))
+
+    @property
+    def org(self) -> str:
+        return self.node.partition("-")[0]
+
+    @property
+    def namespace(self) -> str:
+        """The namespace, with the scope's segment."""
+        return "/".join(self.options[name] for name in ("in", "scope") if name in self.options)
+
+    @property
+    def text(self) -> str:
+        """What the step writes. Its second word is in no other step's text."""
+        return f"note zq{self.number:04}qz {self.options.get('about', 'nobody')}"
+
+    @property
+    def optional(self) -> list[str]:
+        return [name for name in self.options if name in VERBS[self.verb][1].split()]
+
+
+def without(script: Sequence[Step], removed: Sequence[Step]) -> tuple[Step, ...]:
+    """The other steps. One that names a removed update gets that update's target instead."""
+    steps = [step for step in script if step not in removed]
+    for gone in reversed(removed):
+        for at, step in enumerate(steps):
+            if "of" in gone.options and step.options.get("of") == str(gone.number):
+                steps[at] = replace(step, options={**step.options, "of": gone.options["of"]})
+    return tuple(steps)
+
+
+def parse_step(line: str) -> Step:
+    """Raises `ConfigError`."""
+
+    def wrong(problem: str, hint: str) -> ConfigError:
+        return ConfigError(f"step {line[:100]!r}: {problem}", hint=hint)
+
+    words = line.split()
+    if len(words) < 3 or not _NUMBER.fullmatch(words[0]):
+        raise wrong("not a step", "write NUMBER NODE VERB, then any OPTION=VALUE")
+    number, node, verb, *rest = words
+    if node not in NODES:
+        raise wrong("unknown node", f"one of: {', '.join(NODES)}")
+    if verb not in VERBS:
+        raise wrong("unknown verb", f"one of: {', '.join(VERBS)}")
+    options = {name: value for name, _, value in (each.partition("=") for each in rest)}
+    required, optional = (each.split() for each in VERBS[verb])
+    if len(options) < len(rest) or not set(required) <= set(options) <= {*required, *optional}:
+        raise wrong("wrong options", f"{verb} needs {required} and also takes {optional}")
+    for name, value in options.items():
+        if not (value in CHOICES[name] if name in CHOICES else _NUMBER.fullmatch(value)):
+            raise wrong(f"invalid {name}", f"use {' or '.join(CHOICES.get(name, ['a number']))}")
+    return Step(int(number), node, verb, options)
+
+
+def parse_script(lines: list[str]) -> tuple[Step, ...]:
+    """Raises `ConfigError`."""
+    steps = tuple(map(parse_step, lines))
+    if len({step.number for step in steps}) < len(steps):
+        raise ConfigError("two steps have the same number", hint="give each its own")
+    return steps

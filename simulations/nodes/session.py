@@ -1,0 +1,92 @@
+"""What the clients and the checks of one run share."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from hashlib import sha256
+from typing import Any, Final
+
+from ..invariants.guarantees import Violation
+from .features import pairs_of
+from .model import Holdings, Model, Write
+from .observer import Observer
+from .world import World
+
+_ID: Final = re.compile(r"\b[0-9a-f]{64}\b")
+
+
+class Mismatch(Exception):
+    """A check failed. The text starts with the check's name and a colon."""
+
+    def __init__(self, promise: str, node: str, text: str) -> None:
+        super().__init__(text)
+        self.promise, self.node = promise, node
+
+
+@dataclass(slots=True)
+class Report:
+    violations: list[Violation] = field(default_factory=list)
+    checked: Counter[str] = field(default_factory=Counter)
+    counts: Counter[str] = field(default_factory=Counter)
+    """The steps, their outcomes, and the pairs of features that met."""
+    faults: Counter[str] = field(default_factory=Counter)
+    call_count: int = 0
+    virtual_us: int = 0
+    converged_us: int | None = None
+    digest: str = ""
+
+
+class Session:
+    def __init__(self, world: World, report: Report) -> None:
+        self.world, self.report, self.observer = world, report, Observer(world)
+        self.ids: dict[int, str] = {}
+        """What each step wrote, by its number."""
+        self.is_calm = True
+        """No fault has happened since the nodes last settled, so none may be unavailable."""
+        self.answers = sha256()
+        self._features: dict[Write, set[str]] = defaultdict(set)
+
+    async def call(self, node: str, operation: str, /, **arguments: Any) -> dict[str, Any]:
+        self.report.call_count += 1
+        return await self.world.call(node, operation, **arguments)
+
+    def expect(self, promise: str, node: str, check: str, found: object, expected: object) -> None:
+        """Raises `Mismatch` unless the values are equal."""
+        self.report.checked[promise] += 1
+        self.answers.update(json.dumps(found).encode())
+        if found == expected:
+            return
+        if isinstance(found, list) and isinstance(expected, list):
+            extra = [each for each in found if each not in expected]
+            lacking = [each for each in expected if each not in found]
+            found, expected = (extra, lacking) if extra or lacking else (found, expected)
+        name, _, about = check.partition(": ")
+        text = f"{name}: {about}{', ' * bool(about)}found {found}, expected {expected}"
+        raise Mismatch(promise, node, _ID.sub(lambda id: self.label(id[0]), text))
+
+    def label(self, id: str) -> str:
+        """`#4` for the id that step 4 wrote."""
+        if (write := self.observer.writes.get(id)) and write.origins:
+            return f"copy of {self.label(write.origins[-1])}"
+        return next((f"#{number}" for number, each in self.ids.items() if each == id), id[:8])
+
+    def touch(self, writes: Iterable[Write], *features: str) -> None:
+        """Records that features acted on these writes."""
+        for each in writes:
+            self._features[each].update(features)
+
+    def pairs(self) -> Counter[str]:
+        """For each pair of features, the number of memories and links on which both acted."""
+        writes = self.observer.writes.values()
+        whole = Model(Holdings(frozenset(x for x in writes if x.kind != "forget")), 0)
+        groups = [each.versions for each in whole.memories]
+        groups += [[each] for each in whole.statements("link")]
+        return Counter(
+            pair
+            for group in groups
+            for pair in pairs_of(name for each in group for name in self._features[each])
+        )
