@@ -93,7 +93,7 @@ class Environment:
         with (
             patch.object(scheduler, "_ALLOW_DETERMINISTIC_SCHEDULING", True),  # as pytest-trio does
             _replaced(trio.to_thread, "run_sync", _run_in_thread),
-            _replaced(trio.from_thread, "run", lambda *call: _CALL_LOOP.get()(partial(*call))),
+            _replaced(trio.from_thread, "run", _run_on_loop),
             _replaced(trio.from_thread, "check_cancelled", lambda: None),
         ):
             return context.run(lambda: trio.run(start, clock=self.clock))
@@ -110,6 +110,10 @@ def _replaced(module: object, name: str, simulated: Callable[..., Any]) -> Any:
 
 
 _CALL_LOOP: Final = ContextVar[Callable[[Callable[[], Awaitable[Any]]], Any]]("call_loop")
+
+
+def _run_on_loop(function: Callable[..., Awaitable[Any]], *args: object) -> Any:
+    return _CALL_LOOP.get()(partial(function, *args))
 
 
 async def _run_in_thread(

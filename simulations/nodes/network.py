@@ -200,7 +200,10 @@ class _Streams(TlsStreams):
                 await self._accept(end, source, handler)
 
         context = copy_context()  # the new task belongs to this node, not to the one that dials
-        start = partial(context.run, nursery.start_soon, accept)
+
+        def start(end: _StreamEnd, source: Address) -> None:
+            context.run(lambda: nursery.start_soon(accept, end, source))
+
         self._network.acceptors[address] = self._host, start
         try:
             task_status.started(address)
