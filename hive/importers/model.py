@@ -26,8 +26,9 @@ from hive.memory.metadata import DEPTH_MAX, is_json_value, parse_metadata
 
 IMPORT_ID: Final = "import_id"
 """The metadata key of a memory's id in the product that exported it."""
-_NOT_IMPORTED: Final = ("supersedes", "key", "expires_at_ms", *ATTRIBUTES)
-FIELDS: Final = tuple(each.name for each in fields(Content) if each.name not in _NOT_IMPORTED)
+_NOT_COMPARED: Final = ("supersedes", "key", "expires_at_ms", *ATTRIBUTES)
+FIELDS: Final = tuple(each.name for each in fields(Content) if each.name not in _NOT_COMPARED)
+"""The fields that identify an imported memory. Stored import marks depend on them."""
 
 ITEM_COUNT_MAX: Final = 2_000_000
 OUTPUT_CHARACTERS_MIN: Final = 64 * 1_024 * 1_024
@@ -57,11 +58,14 @@ class Item(Content):
 
     @classmethod
     def of(cls, content: Content) -> Item:
-        return cls(**{name: getattr(content, name) for name in FIELDS})
+        return cls(**{name: getattr(content, name) for name in (*FIELDS, *ATTRIBUTES)})
 
     def as_changes(self) -> dict[str, Any]:
         """Every field, as the operation `update` takes them."""
         values = {name: getattr(self, name) for name in FIELDS}
+        for name, stored in ATTRIBUTES.items():
+            if getattr(self, name) != stored.default:
+                values[name] = getattr(self, name)
         return values | {"tags": list(self.tags), "metadata": parse_metadata(self.metadata)}
 
     def as_argument(self) -> dict[str, Any]:
@@ -69,7 +73,9 @@ class Item(Content):
         return {
             name: value
             for name, value in self.as_changes().items()
-            if value or name in ("source", "tags") or (name == "confidence" and value == 0)
+            if value
+            or name in ("text", "source", "tags", *ATTRIBUTES)
+            or (name == "confidence" and value == 0)
         }
 
     def digest(self, where: str) -> str:
@@ -124,11 +130,12 @@ class Document:
                 "a value cannot be stored",
                 hint=f"use valid Unicode, finite numbers and at most {DEPTH_MAX} levels of nesting",
             )
-        if not text.strip():
+        is_verbatim = values.get("verbatim", False)
+        if not (is_verbatim or text.strip()):
             self.skip(values.get("source") or self.name, "the text is empty")
             return
         metadata = values.get("metadata", {})
-        for number, (_, piece) in enumerate(pieces(text)):
+        for number, (_, piece) in enumerate([(0, text)] if is_verbatim else pieces(text)):
             if number and IMPORT_ID in metadata:
                 values["metadata"] = metadata | {IMPORT_ID: f"{metadata[IMPORT_ID]}/{number}"}
             self.left_out.update(fit(values))

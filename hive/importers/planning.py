@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 from hive.importers.legacy import released_items
 from hive.importers.marks import Manifest, Marks, mark_of
 from hive.importers.model import FIELDS, Document, Edits, Item
+from hive.importers.numbers import readings
 from hive.memory.metadata import parse_metadata
 
 SIMILARITY_MIN: Final = 0.4
@@ -182,6 +183,12 @@ class Planner:
             for new in plan.added
             if (old := by_place.get((new.source, new.text))) and _completes(old.item, new)
         ]
+        by_file = {(each.item.source_name, each.item.text): each for each in stale}
+        pairs += [
+            (old, new)
+            for new in plan.added
+            if (old := by_file.get((new.source_name, new.text))) and _completes(old.item, new)
+        ]
         if edits is Edits.DOCUMENT:
             by_text = {each.item.text: each for each in stale}
             pairs += [(by_text[new.text], new) for new in plan.added if new.text in by_text]
@@ -214,8 +221,17 @@ def _completes(old: Item, new: Item) -> bool:
     return (
         set(old.tags) <= set(new.tags)
         and old.created_at_ms in (0, new.created_at_ms)
-        and all(metadata.get(key) == value for key, value in parse_metadata(old.metadata).items())
+        and all(
+            _is_same(value, metadata.get(key))
+            for key, value in parse_metadata(old.metadata).items()
+        )
     )
+
+
+def _is_same(old: object, new: object) -> bool:
+    """Also true for a table cell that one import read as text, and the other as a number."""
+    pairs = (old, new), (new, old)
+    return old == new or any(isinstance(text, str) and x in readings(text) for text, x in pairs)
 
 
 def _similar(stale: Sequence[Stored], added: Sequence[Item]) -> Iterable[tuple[Stored, Item]]:

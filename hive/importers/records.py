@@ -11,6 +11,7 @@ from hive.errors import ConfigError
 from hive.graph.model import format_time
 from hive.importers.model import Document
 from hive.importers.values import is_missing, nested, number_of, tags_of, typed
+from hive.memory.attributes import ATTRIBUTES
 from hive.memory.bodies import PRIORITY_MAX
 from hive.memory.metadata import is_json_value
 
@@ -38,6 +39,9 @@ def matches(record: Mapping[str, Any]) -> bool:
 def read(document: Document, record: Mapping[str, Any], place: str) -> None:
     values, others = split(document, record)
     if all(name in record for name in _PROVENANCE):  # hive's own output
+        for name, stored in ATTRIBUTES.items():
+            if type(others.get(name)) is type(stored.default):
+                values[name] = others.pop(name)
         document.left_out.update(f"field `{key}`" for key in others)
         others = {}
     add(document, values, others, place)
@@ -108,8 +112,7 @@ def record_of(memory: Mapping[str, Any]) -> dict[str, Any]:
     record |= {name: memory[name] for name in _PLAIN if memory[name]}
     if memory["confidence"] is not None:
         record["confidence"] = memory["confidence"]
-    if "key" in memory:
-        record["key"] = memory["key"]
+    record |= {name: memory[name] for name in ("key", *ATTRIBUTES) if name in memory}
     for name in ("created_at", "valid_from", "valid_until", "expires_at"):
         if time_ms := memory.get(f"{name}_ms"):
             record[name] = format_time(time_ms)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import csv
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
 from typing import Final
@@ -13,6 +13,7 @@ from typing import Final
 from hive.errors import ConfigError
 from hive.importers import records
 from hive.importers.model import Document, UnknownFormat, located
+from hive.importers.numbers import NumberColumn
 from hive.importers.text import lines_with_ends
 from hive.importers.values import is_missing
 
@@ -40,6 +41,11 @@ def read(document: Document, text: str) -> None:
     ]
     below = (row for row in _rows(document.name, text, delimiter) if row[0] > first)
     units = _units_line(list(islice(below, HEADER_ROW_MAX)))
+    numbers = {name: NumberColumn() for name in columns if records.field_of(name) is None}
+    for number, cells in _rows(document.name, text, delimiter) if numbers else ():
+        for name, cell in zip(columns, cells, strict=False):
+            if number > first and name in numbers:
+                numbers[name].observe(cell)
     for number, cells in _rows(document.name, text, delimiter):
         place = f"{document.name}:{number}"
         if number < first:
@@ -52,10 +58,24 @@ def read(document: Document, text: str) -> None:
                     raise ConfigError(f"more than {len(columns)} columns", hint=_QUOTE_HINT)
                 row = {name: cell for name, cell in zip(columns, cells, strict=False) if cell}
                 values, others = records.split(document, row)
+                found = _numbers_in(document, row, numbers)
                 if "text" not in values:
                     values["text"] = "\n".join(f"{name}: {cell}" for name, cell in row.items())
                     others = {}
-                records.add(document, values, others, place)
+                records.add(document, values, others | found, place)
+
+
+def _numbers_in(
+    document: Document, row: Mapping[str, str], columns: Mapping[str, NumberColumn]
+) -> dict[str, float]:
+    found = {}
+    for name, cell in row.items():
+        value = columns[name].value(cell) if name in columns else cell
+        if value is None:
+            document.left_out[f"an ambiguous number in `{name}`, kept as text"] += 1
+        elif not isinstance(value, str):
+            found[name] = value
+    return found
 
 
 def _units_line(rows: Sequence[_Row]) -> int | None:

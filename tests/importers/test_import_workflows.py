@@ -15,6 +15,7 @@ from click.testing import CliRunner
 from cli.main import main
 from cli.session import Session
 from hive import connect
+from hive.importers.numbers import NumberColumn
 
 CASES = Path(__file__).parents[3] / "shared" / "cases" / "input"
 NUMBERS = itertools.count()
@@ -310,3 +311,44 @@ def test_exporting_a_misspelt_namespace_is_an_error(space):
     assert done.exit_code != 0
     assert "nothing to export" in done.stderr
     assert not Path("out.jsonl").exists()
+
+
+def test_an_export_keeps_memories_unindexed_and_verbatim(space):
+    origin, texts = f"{space.name}-origin", ["", " cafe\u0301 checkpoint\n"]
+    for text in texts:
+        space.client.remember(text, indexed=False, verbatim=True, namespace=origin)
+    run(space.home, "export", "-n", origin, "-o", "flags.jsonl")
+    assert [space.load("flags.jsonl")["imported"] for _ in range(2)] == [2, 0]
+    assert space.texts() == texts
+    assert space.client.search("checkpoint", prefix=space.name)["hits"] == []
+
+
+@pytest.mark.parametrize(
+    ("cells", "values"),
+    [
+        (["1250.5", "-7", "open", "1.5e-3", ".5"], [1250.5, -7, "open", 0.0015, 0.5]),
+        (["1,250", "7.5"], [1250, 7.5]),
+        (["1.250", "7,5"], [1250, 7.5]),
+        (["1,250", "7"], [None, 7]),
+        (["1.250", "1.5", "2,5"], [None, 1.5, 2.5]),
+        *(([code, "12"], [code, "12"]) for code in ("01067", "+4930", "1" * 16, "192.168.100.200")),
+        (["nan", "1e+999", "12e4", "-"], ["nan", "1e+999", "12e4", "-"]),
+    ],
+)
+def test_the_whole_column_decides_how_a_number_is_read(cells, values):
+    column = NumberColumn()
+    for cell in cells:
+        column.observe(cell)
+    assert list(map(column.value, cells)) == values
+
+
+@pytest.mark.parametrize("header", ["text,amount", "order,amount"])
+def test_numbers_of_a_table_are_filtered_and_replace_earlier_text(space, monkeypatch, header):
+    rows = "large,1250.50\nsmall,7\n"
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr(NumberColumn, "value", lambda self, cell: cell)
+        space.load("orders.csv", f"{header}\n{rows}")
+    assert space.load("orders.csv", f"{header}\nnew,20\n{rows}")["updated"] == 2
+    assert len(space.memories()) == 3
+    (found,) = space.client.memories(prefix=space.name, where={"amount": {"$gt": 100}})
+    assert found["metadata"] == {"amount": 1250.5}
