@@ -7,7 +7,7 @@ exist, it accepts any expiry, and it never sees a retry that finds its write alr
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from hive.api.drafts import refused
 from hive.errors import NotPermitted, StateError
@@ -15,18 +15,30 @@ from hive.memory.authoring import Draft
 from hive.memory.delta import ACTION_OF, Kind
 from hive.memory.expiry import expires_at_ms, expiry_in
 from hive.node.monitoring.writes import with_nodes
+from hive.node.node import Node
 from hive.policy.decisions import ALLOW, DENY, Decision
 from hive.protocol.commands import Declined
 from hive.protocol.durability.commands import CheckWrite
 from hive.protocol.refusals import LAW_DENIED, NOT_COVERED, Refusal
+from hive.trust.chain import Chain
 from hive.wire.ids import DeltaId
 
-if TYPE_CHECKING:
-    from hive.api.call import Call
+
+class Writer(Protocol):
+    """What the checks use of a `Call`."""
+
+    node: Node
+    now_ms: int
+    durability: str
+
+    @property
+    def chain(self) -> Chain: ...
+
+    def allows(self, action: int, namespace: str) -> bool: ...
 
 
 async def require_admissible(
-    call: Call, namespace: str, drafts: Sequence[Draft], *, is_restore: bool = False
+    call: Writer, namespace: str, drafts: Sequence[Draft], *, is_restore: bool = False
 ) -> None:
     """Raises a `HiveError` if the drafts must not be passed to ingress."""
     if call.node.is_copy:
@@ -40,7 +52,7 @@ async def require_admissible(
     await _require_holders(call, namespace, drafts)
 
 
-def require_repeatable(call: Call, namespace: str, kinds: Sequence[int]) -> None:
+def require_repeatable(call: Writer, namespace: str, kinds: Sequence[int]) -> None:
     """Raises `Refused` unless the agent could make a write of one of these kinds now.
 
     The need for approval does not count, so that the retry of an approved write finds it.
@@ -52,18 +64,18 @@ def require_repeatable(call: Call, namespace: str, kinds: Sequence[int]) -> None
         raise refused(Declined(Refusal(LAW_DENIED if decisions else NOT_COVERED, detail)))
 
 
-def decide(call: Call, kind: int, namespace: str) -> Decision:
+def decide(call: Writer, kind: int, namespace: str) -> Decision:
     """What the policies say about a write by the acting agent."""
     node = call.node
     return node.access.decide_write(call.chain, kind, namespace, node.own.region, call.now_ms)
 
 
-def decide_expiry(call: Call, namespace: str) -> Decision:
+def decide_expiry(call: Writer, namespace: str) -> Decision:
     """An expiry is a forget in advance, so it needs a policy that allows forgets outright."""
     return decide(call, Kind.FORGET, namespace)
 
 
-def _require_expirable(call: Call, namespace: str, drafts: Sequence[Draft]) -> None:
+def _require_expirable(call: Writer, namespace: str, drafts: Sequence[Draft]) -> None:
     if not call.node.access.policies.of(namespace):
         return
     if draft := next((each for each in drafts if _sets_expiry(call, each)), None):
@@ -75,7 +87,7 @@ def _require_expirable(call: Call, namespace: str, drafts: Sequence[Draft]) -> N
             )
 
 
-def _sets_expiry(call: Call, draft: Draft) -> bool:
+def _sets_expiry(call: Writer, draft: Draft) -> bool:
     """False for a version that keeps or postpones the expiry of the one that it replaces."""
     if not (at_ms := expiry_in(draft.parents)):
         return False
@@ -85,7 +97,7 @@ def _sets_expiry(call: Call, draft: Draft) -> bool:
     return not (replaced and 0 < expires_at_ms(replaced) <= at_ms)
 
 
-def _require_interest(call: Call, namespace: str, drafts: Sequence[Draft]) -> None:
+def _require_interest(call: Writer, namespace: str, drafts: Sequence[Draft]) -> None:
     """Refuses a write outside a strict interest, except a forget in a namespace stored here."""
     if not call.node.settings.is_outside_strict_interest(namespace):
         return
@@ -98,7 +110,7 @@ def _require_interest(call: Call, namespace: str, drafts: Sequence[Draft]) -> No
         )
 
 
-async def _require_holders(call: Call, namespace: str, drafts: Sequence[Draft]) -> None:
+async def _require_holders(call: Writer, namespace: str, drafts: Sequence[Draft]) -> None:
     """Checks the class and the lag bound. Forgets are exempt: an outage must not stop erasure."""
     if not call.node.writes.depends_on_replicas(namespace, call.durability):
         return

@@ -73,12 +73,10 @@ class MemoryOptions(WriteOptions, MemoryFields, total=False):
     if_version: str | None
 
 
-class UpdateOptions(Acting, MemoryChanges, total=False):
+class UpdateOptions(Place, MemoryChanges, total=False):
     """Options of `update`."""
 
     if_current: bool
-    namespace: str | None
-    scope_id: str | Sequence[str] | None
 
 
 class SearchOptions(Place, HistoryFilters, total=False):

@@ -29,7 +29,8 @@ def segment_of(id: str) -> str:
         raise ValueError("an id cannot be empty")
     if _PLAIN.fullmatch(id):
         return id
-    escaped = "u." + _TO_ESCAPE.sub(lambda byte: b"_%02x" % byte[0][0], id.encode()).decode()
+    start = id[:SEGMENT_LENGTH_MAX].encode()  # a longer id is hashed in any case
+    escaped = "u." + _TO_ESCAPE.sub(lambda byte: b"_%02x" % byte[0][0], start).decode()
     if len(escaped) <= SEGMENT_LENGTH_MAX:
         return escaped
     return "h." + base64.b32encode(hashlib.sha256(id.encode()).digest()[:20]).decode().lower()

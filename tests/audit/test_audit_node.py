@@ -327,3 +327,15 @@ def test_an_embedded_client_records_and_a_full_store_refuses_only_audited_reads(
     with connect(home.path) as hive:
         assert hive.get(id)["text"] == "Ada has otitis"
         assert len(hive.call("audit_reads", id=id, count=10_000)["reads"]) == answered + 1
+
+
+def test_an_error_that_quotes_content_is_withheld_if_it_cannot_be_recorded(served, monkeypatch):
+    async def fail(*_, **__):
+        raise ResourceError("cannot be recorded")
+
+    taken = {"name": "X", "aliases": ["AQ"], "namespace": SPACE}
+    with pytest.raises(ConfigError, match="Quince"):
+        served.operator.call("entity_register", **taken)
+    monkeypatch.setattr("hive.api.audit.recording._record", fail)
+    with pytest.raises(ResourceError):
+        served.operator.call("entity_register", **taken)

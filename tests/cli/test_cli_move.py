@@ -13,7 +13,7 @@ from hive.api.call import Call
 from hive.client.client import Client, connect
 from hive.client.embedded import Embedded
 from hive.errors import NotFound, StateError, StoreError
-from hive.moving import switch, transfer
+from hive.moving import copying, switch, transfer
 from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.home import Home, initialise
@@ -344,3 +344,27 @@ def test_a_home_of_a_release_moves(release, company, tmp_path):
     assert laptop.ask("show", id)["namespace"] == f"{into}/home"
     laptop.ask("export", "--originals", "-o", bundle := str(tmp_path / "originals.bundle"))
     assert laptop.ask("verify", bundle)["totals"] == {"valid": 1}
+
+
+def test_a_move_cannot_set_an_expiry_that_the_policy_forbids(company, laptop):
+    laptop.ask("remember", "first")
+    laptop.ask("remember", SECRET, "--ttl", "3600")
+    command, into = invited(company)
+    source = f'namespace = "{into}"\n[approval]\napprovers = ["acme"]\nactions = ["forget"]'
+    company.call("policy_propose", source=source, approve=True)
+    assert "cannot have an expiry" in laptop.type(*command, "--yes").stderr
+    assert texts(company) == []
+
+
+def test_a_move_keeps_the_old_home_until_its_copies_are_durable(company, laptop, monkeypatch):
+    laptop.ask("remember", SECRET)
+    command, into = invited(company)
+    source = f'namespace = "{into}"\ndurability = "quorum:2"'
+    company.call("policy_propose", source=source, approve=True)
+    with monkeypatch.context() as impatient:
+        impatient.setattr(copying, "DURABLE_WAIT_S", 0)
+        assert "not yet durable" in laptop.type(*command, "--yes").stderr
+    with connect(laptop.home) as old:
+        assert [each["namespace"] for each in old.memories()] == ["home"]
+    laptop.ask(*command, "--yes")
+    assert texts(company) == [SECRET]

@@ -68,7 +68,7 @@ def test_a_filter_reaches_a_holder_in_the_oldest_kind_of_question(where, kind):
 @pytest.mark.parametrize("steps", [(), (0,) * 6, (0, 2, 0, 0, 0, 0)])
 def test_steps_that_do_not_fit_the_conditions_are_malformed(steps):
     with pytest.raises(MalformedFrame):
-        replace(question(EITHER), steps=steps).filter(frozenset())
+        replace(question(EITHER), postfix=steps).filter(frozenset())
 
 
 @pytest.mark.parametrize(

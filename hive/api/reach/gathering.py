@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import filterfalse
 from typing import Annotated, Final, Literal
 
 import trio
@@ -86,7 +87,9 @@ class Gathering:
     def _note(self, gathered: Gathered) -> None:
         own, labels = self._call.node.own, NodeLabels(self._call.node.trust)
         names = {own.peer: own.name} | {each.peer: each.chain.name for each in gathered.outcomes}
-        self.local_namespaces = gathered.local_namespaces
+        self.local_namespaces = tuple(
+            filterfalse(self._call.scope.hides, gathered.local_namespaces)
+        )
         self._selection, before = {}, dict(self._prefixes)
         for prefix, branch in gathered.branches.items():
             is_answered = STATUS_OF.get(branch.reason) == ANSWERED

@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from hive.client.requests import to_json
 from hive.client.signing.checks import CHECKS, RequestCheck, mismatch
 from hive.client.signing.key_file import AgentKey
-from hive.errors import ConfigError, HiveError, MalformedFrame, Refused, StateError
+from hive.errors import ConfigError, HiveError, MalformedFrame, NotPermitted, Refused, StateError
 from hive.memory.authoring import Unsigned, recompose
 from hive.memory.delta import Delta, parse_delta_untrusted
 from hive.node import clocks
@@ -117,7 +117,7 @@ class Signer:
             if position and position.unconfirmed and first.previous != position.id:
                 try:
                     stored = yield "signing_commit", {"batches": position.unconfirmed}
-                except Refused as error:
+                except (NotPermitted, Refused) as error:
                     error.hint += " This refuses an earlier signed write, which must come first; "
                     error.hint += _reset_hint(first.namespace)
                     raise

@@ -114,7 +114,7 @@ class WhereQuestion(RecallQuestion):
         fields = asdict(plain) | {"where": where, "key_prefix": filter.key_prefix}
         if len(where) == len(clauses):
             return cls(**fields)
-        return OrQuestion(**fields, steps=tuple(map(_step, clauses)))
+        return OrQuestion(**fields, postfix=tuple(map(_step, clauses)))
 
     def clauses(self) -> tuple[Clause, ...]:
         return tuple(map(_unpacked, self.where))
@@ -129,7 +129,7 @@ class WhereQuestion(RecallQuestion):
 class OrQuestion(WhereQuestion):
     """A recall whose filter has `$or`. Nodes that do not know this kind answer `unsupported`."""
 
-    steps: Annotated[
+    postfix: Annotated[
         tuple[int, ...],
         Array(Integer(-CONDITION_COUNT_MAX, CONDITION_COUNT_MAX), 2 * CONDITION_COUNT_MAX),
     ] = ()
@@ -138,10 +138,10 @@ class OrQuestion(WhereQuestion):
 
     def clauses(self) -> tuple[Clause, ...]:
         """Raises `MalformedFrame` if the steps do not fit the conditions."""
-        if self.steps.count(0) != len(self.where):
+        if self.postfix.count(0) != len(self.where):
             raise MalformedFrame("the filter's steps do not use each condition once")
         conditions, stack = map(_unpacked, self.where), list[Clause]()
-        for step in self.steps:
+        for step in self.postfix:
             if (count := abs(step)) > len(stack):
                 raise MalformedFrame("a step of the filter joins more clauses than precede it")
             if count:
