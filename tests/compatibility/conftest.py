@@ -1,11 +1,7 @@
-import tarfile
-import time
-
 import pytest
 
-from hive.node.home import Home
 from tests.compatibility import walkthrough
-from tests.compatibility.release import FIXTURES, RELEASES, recorded
+from tests.compatibility.release import RELEASES, keep_places, recorded, shift_clock, unpack
 
 
 @pytest.fixture(params=RELEASES)
@@ -23,9 +19,7 @@ def expected(commit):
 @pytest.fixture
 def files(commit, tmp_path, monkeypatch):
     """Unpacks the files that the release made, and changes into their folder."""
-    with tarfile.open(FIXTURES / commit / "files.tar.xz") as archive:
-        archive.extraction_filter = lambda member, path: member  # keyrings need their modes
-        archive.extractall(tmp_path)
+    unpack(commit, "files", tmp_path)
     monkeypatch.chdir(tmp_path)
     return tmp_path
 
@@ -33,11 +27,9 @@ def files(commit, tmp_path, monkeypatch):
 @pytest.fixture
 def set_age(files, expected, monkeypatch):
     """Sets the wall clock back to the day on which the files were made, as their records expire."""
-    real = time.time_ns  # noqa: TID251 (the clock that is shifted)
 
     def set_days(days):
-        offset = int((expected["made_at"] + 1 + days * 86_400) * 1e9) - real()
-        monkeypatch.setattr(time, "time_ns", lambda: real() + offset)
+        shift_clock(monkeypatch.setattr, expected["made_at"] + 1 + days * 86_400)
 
     set_days(0)
     return set_days
@@ -45,14 +37,7 @@ def set_age(files, expected, monkeypatch):
 
 @pytest.fixture
 def in_place(expected, monkeypatch):
-    """Makes the unpacked homes count as the originals; hive detects a copy by its inode."""
-    real = Home.place
-
-    def place(home, data=None):
-        made = expected.get(home.path.name)
-        return bytes.fromhex(made["place"]) if made else real(home, data)
-
-    monkeypatch.setattr(Home, "place", place)
+    keep_places(monkeypatch.setattr, expected)
 
 
 @pytest.fixture

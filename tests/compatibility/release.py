@@ -2,22 +2,27 @@
 
 import json
 import os
+import runpy
 import shlex
 import subprocess
 import sys
+import tarfile
 import time
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from functools import cache
+from importlib import import_module
 from pathlib import Path
 
+from hive.node.home import Home
 from hive.testbed.loopback import free_addresses
 
-PROTOCOL_4, PROTOCOL_5, PROTOCOL_6 = "13ec74d", "dfe5b32", "dcc2cc0"
-RELEASES = {PROTOCOL_4: 4, PROTOCOL_6: 6}
+PROTOCOL_4, PROTOCOL_5, PROTOCOL_6, PROTOCOL_7 = "13ec74d", "dfe5b32", "dcc2cc0", "7acadb5"
+RELEASES = {PROTOCOL_4: 4, PROTOCOL_6: 6, PROTOCOL_7: 7}
 """The pinned commits, oldest first, with the newest wire protocol of each."""
 ROOT = Path(__file__).parents[2]
 FIXTURES = Path(__file__).parent / "fixtures"
+_REAL_TIME_NS = time.time_ns  # noqa: TID251 (the clock that is shifted)
 
 
 @dataclass(frozen=True)
@@ -42,6 +47,15 @@ class Build:
         """Runs `hive LINE --json` and returns the parsed output."""
         return json.loads(self.python("-m", "hive.cli", *shlex.split(line), "--json", **options))
 
+    def client_package(self):
+        """Generates a release's `hive_client`, and returns the folder to put on PYTHONPATH."""
+        sources = runpy.run_path(self.path / "hive/client/hatch_build.py")["sources"]
+        folder = self.path / "client"
+        for name, text in sources(self.path / "hive").items():
+            (folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (folder / name).write_text(text)
+        return folder
+
 
 CURRENT = Build()
 
@@ -57,6 +71,30 @@ def recorded(commit, name):
     return json.loads((FIXTURES / commit / f"{name}.json").read_bytes())
 
 
+def unpack(commit, archive, folder):
+    """Unpacks files that `make_fixtures.py` had a release make."""
+    with tarfile.open(FIXTURES / commit / f"{archive}.tar.xz") as files:
+        files.extraction_filter = lambda member, path: member  # keyrings need their modes
+        files.extractall(folder)
+
+
+def shift_clock(patch, unix_s):
+    """Lets this process's wall clock run from that time. `patch` works like `setattr`."""
+    offset = int(unix_s * 1e9) - _REAL_TIME_NS()
+    patch(time, "time_ns", lambda: _REAL_TIME_NS() + offset)
+
+
+def keep_places(patch, expected):
+    """Makes unpacked homes count as the originals; hive detects a copy by its inode."""
+    real = Home.place
+
+    def place(home, data=None):
+        made = expected.get(home.path.name)
+        return bytes.fromhex(made["place"]) if made else real(home, data)
+
+    patch(Home, "place", place)
+
+
 def has_history(commit):
     command = ["git", "cat-file", "-e", commit]
     return (ROOT / ".git").exists() and subprocess.run(command, cwd=ROOT).returncode == 0
@@ -64,7 +102,7 @@ def has_history(commit):
 
 def check_out(folder, commit):
     """Unpacks the release into `folder`, laid out as it is when installed."""
-    parts = ["hive", "cli", "simulations", "examples"]
+    parts = ["hive", "cli", "simulations", "examples", "docs"]
     archive = subprocess.check_output(["git", "archive", commit, *parts], cwd=ROOT)
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
     for package in ("cli", "simulations"):
@@ -134,6 +172,18 @@ def federation(build, folder, orgs=("acme", "bell")):
         yield made
 
 
+@contextmanager
+def running(home, commit, recording):
+    """Runs the current node on an unpacked home, at the time when the release stopped."""
+    command = [sys.executable, "-P", __file__, commit, recording, "up", "--home", home]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as node:
+        try:
+            assert "is up" in node.stdout.readline()
+            yield
+        finally:
+            node.terminate()
+
+
 def eventually(condition, seconds=90):
     """Polls until `condition()` is true and returns its value."""
     deadline = time.perf_counter() + seconds
@@ -141,3 +191,10 @@ def eventually(condition, seconds=90):
         assert time.perf_counter() < deadline, f"not true after {seconds} s"
         time.sleep(0.3)
     return value
+
+
+if __name__ == "__main__":  # the process of `running`
+    made = recorded(*sys.argv[1:3])
+    shift_clock(setattr, made["made_at"] + 1)
+    keep_places(setattr, made)
+    import_module("hive.cli.main").main(sys.argv[3:])

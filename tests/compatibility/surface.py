@@ -8,6 +8,7 @@ import dis
 import inspect
 import json
 import pkgutil
+import re
 import sys
 from contextlib import suppress
 from importlib import import_module
@@ -62,7 +63,25 @@ def commands():
 
 
 def names():
-    """The public names that each module defines."""
+    """The names that the release offers, by module.
+
+    Since 7acadb5 the manual lists them. Earlier releases offered every name without an underscore.
+    """
+    return _listed_names() or _defined_names()
+
+
+def _listed_names():
+    """Without the adapters, which need their frameworks: `adapter_items.py` calls those."""
+    page = Path(hive.__file__).parents[1] / "docs/python-api.md"
+    section = page.read_text().partition("## Public names")[2] if page.exists() else ""
+    found = {}
+    for module, listed in re.findall(r"^\| `(hive[\w.]*)` \|(.*)", section, re.MULTILINE):
+        if ".adapters." not in module:
+            found.setdefault(module, []).extend(re.findall(r"`(\w+)`", listed))
+    return found
+
+
+def _defined_names():
     root = Path(hive.__file__).parent
     found = {}
     for path in sorted(root.rglob("*.py")):
@@ -110,12 +129,12 @@ def members():
 
     "a b= *c" stands for `a`, an optional `b` and the keyword `c`; None for an attribute.
     """
-    found = {}
+    found, is_listed = {}, bool(_listed_names())
     for module, public in names().items():
         facts = found[module] = {}
         for name in public:
             value = getattr(import_module(module), name)
-            if getattr(value, "__module__", None) != module:
+            if getattr(value, "__module__", None) != module and not is_listed:
                 continue
             if inspect.isfunction(value):
                 facts[name] = " ".join(_parameters(value))
@@ -228,6 +247,9 @@ def api():
         add(f"tool {name}", tool.definition.input_schema, tool.definition.output_schema)
     for name in tools.tools("core"):
         add(f"core tool {name}", {}, {})
+    if "lean" in tools.PROFILES:
+        for name, tool in import_module("hive.server.mcp.lean").lean_tools().items():
+            add(f"lean tool {name}", tool.input_schema, {})
     return found
 
 

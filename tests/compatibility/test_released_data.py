@@ -4,12 +4,13 @@ from pathlib import Path
 
 import pytest
 
-from hive import connect
-from tests.compatibility.release import PROTOCOL_6, since
+from hive import HiveError, NotFound, connect
+from tests.compatibility.release import PROTOCOL_6, PROTOCOL_7, since
 from tests.postgres.postgres_world import is_in_files, sql
 
 pytestmark = pytest.mark.usefixtures("set_age")
 governed = pytest.mark.parametrize("commit", since(PROTOCOL_6))
+upgraded = pytest.mark.parametrize("commit", since(PROTOCOL_7))
 PROSE = {"time_attested_by"}
 
 
@@ -96,7 +97,6 @@ def test_governance_policies_graph_and_tokens_survive(hive, in_place, expected):
     hive("governance verify --home ruled")
     assert hive("recall cough --agent doctor --home ruled")["hits"]
     assert "cough" not in str(hive("recall cough --agent legal --home ruled")["hits"])
-    assert hive("remember otter --namespace org/spare --agent legal --home ruled")["id"]
     Path("new.toml").write_text('namespace = "org/new"')
     assert hive("policy propose new.toml --approve --home ruled")["state"] == "active"
     with connect("ruled", token=expected["token"]) as client:
@@ -109,6 +109,7 @@ def test_a_stored_rule_that_can_never_match_is_reported_and_may_be_kept(hive, in
         return {each["code"]: each["detail"] for each in hive("doctor --home ruled")["findings"]}
 
     assert 'rule "dead"' in findings()["dead_rule"]
+    assert hive("remember otter --namespace org/spare --agent legal --home ruled")["id"]
     source = Path("spare.toml").read_text()
     Path("spare.toml").write_text(source + "retention_days = 9")
     kept = hive("policy propose spare.toml --approve --home ruled")
@@ -116,6 +117,75 @@ def test_a_stored_rule_that_can_never_match_is_reported_and_may_be_kept(hive, in
     Path("spare.toml").write_text(source.replace('"legal"', '"org/legal"'))
     hive("policy propose spare.toml --approve --home ruled")
     assert "dead_rule" not in findings()
+
+
+def assert_upgraded_reads(hive, home, expected, *, without=()):
+    for line, output in expected["upgraded_reads"].items():
+        if line not in without:
+            assert_includes(hive(f"{line} --home {home}"), output, line)
+
+
+@upgraded
+def test_upgraded_home_keeps_its_keys_read_log_cases_and_credentials(hive, in_place, expected):
+    assert_upgraded_reads(hive, "upgraded", expected)
+    with connect("upgraded") as client:
+        assert [rule["name"] for rule in client.workload_list()["rules"]] == ["pods"]
+        assert not client.search("otter")["hits"]  # it is unindexed
+        assert client.remember("More bees", agent="bo", namespace="org/users/bo")["sequence"] == 2
+        with pytest.raises(HiveError, match="retired"):
+            client.remember("This quarter", namespace="org/chat")
+    with connect("upgraded", agent="notary", key="notary.key") as notary:
+        assert notary.remember("Lot 8 was sold")["sequence"] == 2
+
+
+@upgraded
+def test_stored_expiry_takes_effect(in_place, expected, set_age):
+    (memory,) = expected["upgraded_reads"]["""list --where '{"floor": 3}'"""]["memories"]
+    set_age(2)
+    with connect("upgraded") as client, pytest.raises(NotFound):
+        client.get(memory["id"])
+
+
+@upgraded
+@pytest.mark.parametrize("home", ["upgraded", "pruned"])
+def test_checkpoint_and_paged_seal_load(hive, in_place, expected, home):
+    with connect(home) as client:
+        assert client.status()["replica_digest"] == expected[home]["digest"]
+        assert_includes(client.policy_history(), expected["upgraded_reads"]["policy history"])
+        kept = {key: expected[home]["governance"][key] for key in ("protocol", "first", "archive")}
+        assert_includes(client.governance_status(), kept)
+    hive(f"export --namespace org/sealed/b -o new.bundle --home {home}")
+    assert b"seal-page" in Path("new.bundle").read_bytes()
+    assert hive("verify new.bundle")["totals"] == {"valid": 1}
+
+
+@upgraded
+def test_exported_proofs_verify(hive, expected):
+    for name in ("reads.hive", "certificate.json", "sealed.bundle", "originals.bundle"):
+        assert_includes(hive(f"verify {name}"), expected[f"verify {name}"], name)
+    hive("governance verify second.log --after first.log")
+
+
+@upgraded
+def test_moved_home_keeps_its_originals(hive, in_place):
+    assert hive("recall laptop --home moved")["hits"][0]["text"] == "A note from the laptop"
+    hive("export --originals -o new.bundle --home moved")
+    assert hive("verify new.bundle")["totals"] == {"valid": 1}
+
+
+@upgraded
+def test_encrypted_backup_restores_a_home(hive, expected):
+    hive("restore encrypted.backup --home restored --backup-passphrase-fd")
+    hive("keys recover upgraded.keys --home restored --backup-passphrase-fd")
+    assert_upgraded_reads(hive, "restored", expected, without=["token list"])
+
+
+@governed
+def test_governed_home_can_be_upgraded(hive, in_place, expected, monkeypatch):
+    for name in ("HIVE_UDP_PORT", "HIVE_TLS_PORT"):  # the command starts the node
+        monkeypatch.setenv(name, "0")
+    assert hive("upgrade --yes --home ruled")["upgraded"]
+    assert_includes(hive("log --home ruled"), expected["ruled"]["log"])
 
 
 @pytest.fixture
@@ -146,3 +216,17 @@ def test_postgres_copy_rebuilds_a_lost_home(hive, expected, postgres_copy):
     texts = {entry["text"] for entry in hive("log --home rebuilt")["entries"]}
     assert texts >= {entry["text"] for entry in expected["ruled"]["log"]["entries"]}
     assert_includes(hive("policy history --home rebuilt"), expected["reads"]["policy history"])
+
+
+@pytest.mark.slow
+@upgraded
+def test_postgres_tables_with_keys_are_continued(
+    hive, in_place, expected, postgres_url, monkeypatch
+):
+    sql(postgres_url, Path("upgraded.sql").read_text())
+    monkeypatch.setenv("HIVE_POSTGRES_URL", postgres_url)
+    hive("postgres sync --home upgraded")
+    assert_upgraded_reads(hive, "upgraded", expected)
+    hive("remember 'Ann drinks water' --key drink --scope-id ann@example.org --home upgraded")
+    (hit,) = hive("search drinks --home upgraded")["hits"]
+    assert hit["text"] == "Ann drinks water"

@@ -11,6 +11,7 @@ from tests.compatibility.release import (
     CURRENT,
     PROTOCOL_4,
     PROTOCOL_6,
+    PROTOCOL_7,
     RELEASES,
     Build,
     recorded,
@@ -102,6 +103,7 @@ def test_documented_function_accepts_its_released_arguments(commit, name):
             pytest.param(PROTOCOL_6, name, marks=pytest.mark.slow)
             for name in ("knowledge_graph", "private_statistics", "share_over_mcp")
         ),
+        pytest.param(PROTOCOL_7, "disputed_finding", marks=pytest.mark.slow),
     ],
 )
 def test_released_example_runs_unchanged(files, name):

@@ -7,7 +7,15 @@ import pytest
 from hive import HiveError, StateError, connect
 from simulations.benchmarks.fixtures.homes import found_homes
 from tests.cli.shell import done
-from tests.compatibility.release import CURRENT, PROTOCOL_6, RELEASES, Federation, eventually, since
+from tests.compatibility.release import (
+    CURRENT,
+    PROTOCOL_6,
+    PROTOCOL_7,
+    RELEASES,
+    Federation,
+    eventually,
+    since,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -50,8 +58,9 @@ def test_rolling_upgrade_replicates_both_ways(release, protocol, released_federa
     wait_until_connected()
     assert [each["version"] for each in nodes.hive("bell", "peers")["peers"]] == [protocol]
     nodes.hive("bell", "agent issue scribe")
-    revoked = nodes.hive("bell", "revoke scribe --reason retired --yes")
-    assert [each["state"] for each in revoked["holders_unanswered"]] == ["old_protocol"]
+    revoked = nodes.hive("bell", "revoke scribe --reason retired --yes --wait 60")
+    unanswered = [each["state"] for each in revoked["holders_unanswered"]]
+    assert unanswered == (["old_protocol"] if protocol < 7 else [])
     remember("acme", "ferry four")
     remember("bell", "ferry five")
     nodes.hive("acme", f"forget {apart}")
@@ -70,8 +79,14 @@ def test_rolling_upgrade_replicates_both_ways(release, protocol, released_federa
         assert joined["org"] == node
 
 
-@pytest.mark.parametrize("release", since(PROTOCOL_6), indirect=True)
-def test_a_released_node_votes_signs_receipts_and_answers_queries(release, tmp_path, monkeypatch):
+@pytest.mark.parametrize(
+    ("release", "protocol"),
+    [(each, RELEASES[each]) for each in since(PROTOCOL_6)],
+    indirect=["release"],
+)
+def test_a_released_node_votes_signs_receipts_and_answers_queries(
+    release, protocol, tmp_path, monkeypatch
+):
     def call(org, operation, **arguments):
         with connect(org, opens_store=False) as client:
             return client.call(operation, **arguments)
@@ -96,16 +111,18 @@ def test_a_released_node_votes_signs_receipts_and_answers_queries(release, tmp_p
             call(org, "remember", text="The heron is back", namespace=f"{org}/open")
         best = call("acme", "recall", text="is the heron back?", reach="federation")["hits"][0]
         assert (best["copy_count"], best["corroboration"], best["match"]) == (2, 2, "strong")
-        # A released holder serves disputes, which are plain links to it, but no other evidence.
+        # A holder of protocol 6 serves disputes, as plain links, but no other evidence.
         far = {"text": "otter", "reach": "federation", "prefix": "bell"}
         (otter,) = call("acme", "recall", **far)["hits"]
         dispute = {"subject": "a mink", "relation": "contradicts", "object": otter["id"]}
         call("bell", "link", namespace="bell/open", **dispute)
         answer = call("acme", "recall", **far)
         assert [each["reason"] for each in answer["hits"][0]["disputed_by"]] == ["a mink"]
-        assert "older holder" in answer["evidence_incomplete"]
+        assert ("older holder" in answer.get("evidence_incomplete", "")) == (protocol < 7)
         # The release's command line and client, against the current node.
         assert release.hive("recall otter --home acme")["hits"]
+        if protocol >= 7:
+            return
 
         # The upgrade goes through the log, once the released voter runs this release too.
         with pytest.raises(StateError, match="bell/bell runs an older release"):
@@ -182,3 +199,41 @@ def test_a_released_node_carries_keys_and_expires_memories_once_upgraded(
     nodes.stop("bell")
     with pytest.raises(AssertionError, match="needs protocol 7"):
         release.hive("list --home bell", cwd=nodes.folder)
+
+
+@pytest.mark.parametrize("release", since(PROTOCOL_7), indirect=True)
+def test_a_released_node_stays_a_full_member_after_hive_upgrade(release, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    found_homes(tmp_path, ("acme", "bell"))
+    with Federation(tmp_path, {}) as nodes:
+        nodes.start("acme")
+        nodes.start("bell", release)
+        with connect("acme") as acme, connect("bell") as bell:
+            eventually(lambda: acme.status()["peers"]["connected"])
+            done("governance enable --voter acme --voter bell --dir acme-founder --home acme")
+            eventually(lambda: bell.governance_status()["nodes"] == 2)
+            assert acme.upgrade(wait_s=90)["upgraded"]
+            eventually(lambda: bell.governance_status()["protocol"] == 7)
+            assert_versions_and_erasures_replicate(acme, bell)
+            assert_versions_and_erasures_replicate(bell, acme)
+
+
+def assert_versions_and_erasures_replicate(writer, reader):
+    def seen():
+        return [(each["text"], each["tags"]) for each in reader.memories(prefix="commons")]
+
+    key = {"key": "gate", "namespace": "commons"}
+    first = writer.remember("gate code 1111", **key)["id"]
+    writer.update(writer.remember("gate code 2222", **key)["id"], tags=["gates"])
+    eventually(lambda: seen() == [("gate code 2222", ["gates"])])
+    assert reader.get(first)["text"] == "gate code 2222"
+    writer.forget([first])
+    eventually(lambda: not reader.subject_find(term="gate code")["entries"] and not seen())
+    for node in (writer, reader):
+        node.compact()
+    eventually(lambda: len(writer.forget_status(id=first)["confirmed"]) == 2)
+
+    writer.remember("gate code 3333", **key)
+    eventually(seen)
+    writer.remember("gate code 4444", ttl_s=1, **key)
+    eventually(lambda: not seen())

@@ -14,11 +14,11 @@ import httpx2
 from click.testing import CliRunner
 
 from hive.testbed.loopback import free_addresses
-from tests.compatibility.release import PROTOCOL_4, PROTOCOL_6, eventually
+from tests.compatibility.release import PROTOCOL_4, PROTOCOL_6, PROTOCOL_7, eventually
 
 PASSPHRASE = "correct horse battery staple"
 
-# {id} is the id of the latest memory, {a} and {b} are addresses. A line that ends in
+# {id} is the id of the latest memory, {a} to {c} are addresses. A line that ends in
 # --backup-passphrase-fd gets a descriptor from the runner.
 FEDERATION = """
 found card --org acme --namespace acme --namespace commons --dir acme-founder -o acme.card
@@ -169,7 +169,100 @@ purge --dry-run --home ruled
 resume-writes --dry-run --home ruled
 keys backup ruled.keys --home ruled --backup-passphrase-fd
 """
-SESSIONS = {PROTOCOL_4: FEDERATION, PROTOCOL_6: GOVERNED}
+
+# `NAME:KEY = LINE` keeps that key of the output as {NAME}. LEAN lines go to MCP's lean profile.
+UPGRADED = """
+init --home upgraded --org org --region eu-west --listen {a}
+up --home upgraded --detach --http {b}
+governance enable --home upgraded
+remember 'Ann drinks tea' --key drink --scope-id ann@example.org --if-absent --home upgraded
+upgrade --dry-run --home upgraded
+upgrade --yes --home upgraded
+remember 'Ann drinks coffee' -k drink --scope-id ann@example.org --if-version {id} --home upgraded
+get --key drink --scope-id ann@example.org --home upgraded
+history --key drink --scope-id ann@example.org --home upgraded
+remember 'The lift code is 2468' --ttl 86400 --metadata '{{"floor": 3}}' --home upgraded
+list --where '{{"floor": 3}}' --home upgraded
+remember ' raw otter ' --key raw --verbatim --unindexed --home upgraded
+remember 'A draft' --key draft --home upgraded
+forget --key draft --home upgraded
+finding = remember 'Valve nine holds at 12 bar' --key valve --home upgraded
+remember 'Run valve nine at full pressure' --parent {finding} --home upgraded
+remember 'Run valve nine at full pressure' --home upgraded
+agent issue checker --allow org=remember,recall,link --home upgraded
+confirm {finding} --home upgraded
+dispute {finding} --because 'it leaked' --agent checker --home upgraded
+recall 'valve nine' --home upgraded
+lineage {finding} --dependents --home upgraded
+watch 'valve nine' --from-start --count 1 --home upgraded
+mcp context valve --home upgraded
+agent issue-many names.txt --private org/users --tokens --home upgraded
+remember 'Bo keeps bees' --agent bo --namespace org/users/bo --home upgraded
+keys reseed --home upgraded
+key:public_key = agent keygen notary.key
+agent issue notary --allow org/deeds=remember,recall --public-key {key} --home upgraded
+agent list --limit 2 --home upgraded
+workload add pods {rule} --subject 'spiffe://example.org/pod/*' --home upgraded
+workload add jobs {rule} --subject 'spiffe://example.org/job/*' --home upgraded
+workload remove jobs --home upgraded
+workload list --home upgraded
+remember 'Ada has an ear infection' --namespace org/patients --home upgraded
+policy propose patients.toml --approve --home upgraded
+recall infection --prefix org/patients --agent checker --home upgraded
+list --namespace org/patients --agent bo --home upgraded
+audit reads {id} --home upgraded
+audit log org/patients --home upgraded
+audit log org/patients -o reads.hive --home upgraded
+audit access org/patients --home upgraded
+verify reads.hive
+remember 'Last quarter' --namespace org/chat --home upgraded
+policy retire org/chat --dry-run --home upgraded
+policy retire org/chat --yes --home upgraded
+remember 'Call Anna Schmidt' --home upgraded
+subject find 'Anna Schmidt' --home upgraded
+subject export 'Anna Schmidt' -o anna.json --home upgraded
+subject erase 'Anna Schmidt' --dry-run --home upgraded
+case:case = subject erase 'Anna Schmidt' --reason ticket --yes --home upgraded
+compact --home upgraded
+subject certificate {case} -o certificate.json --home upgraded
+verify certificate.json
+subject cases --home upgraded
+subject requests --home upgraded
+cut-off list --home upgraded
+cut-off restore --all --dry-run --home upgraded
+cut-off drop --all --dry-run --home upgraded
+token task run-42 --prefix org/tasks --home upgraded
+token create --home upgraded
+POST /v1/remember text='Gate two is shut' key=gate scope_id=cy
+POST /v1/get key=gate scope_id=cy
+POST /v1/destination scope_id=cy
+POST /v1/dependents id={finding}
+TOOL memory_get key=valve
+LEAN memory_store content='Valve six is new'
+LEAN memory_recall query='valve nine'
+LEAN memory_get id={finding}
+LEAN memory_link subject=Cy relation=owns object=Gate
+code:invite = invite corp --kind org --home upgraded
+print:fingerprint = join {code} --no-wait --home corp
+org approve corp --fingerprint {print} --home upgraded
+org grant corp --assertion audited=true --home upgraded
+org list --home upgraded
+org expel corp --yes --wait 1 --home upgraded
+init --home moved
+remember 'A note from the laptop' --home moved
+invite ann --writer -o ann.invite --home upgraded
+join ann.invite --move --dry-run --home moved
+join ann.invite --move --yes --listen {c} --home moved
+export --originals -o originals.bundle --home moved
+verify originals.bundle
+down --home upgraded
+repair --dry-run --home upgraded
+backup early.backup --home upgraded --backup-passphrase-fd
+"""
+SESSIONS = {PROTOCOL_4: FEDERATION, PROTOCOL_6: GOVERNED, PROTOCOL_7: UPGRADED}
+WORKLOAD_RULE = (
+    "--issuer spiffe://example.org --keys ../keys.json --audience hive --allow org=recall"
+)
 
 # Reads of the home `ruled` whose values, not only keys, must survive an upgrade.
 GOVERNED_READS = """
@@ -185,7 +278,26 @@ kg resolve 'Acme Ltd'
 token list
 """.strip().splitlines()
 
+# The same for the home `upgraded`.
+UPGRADED_READS = """
+audit log org/patients --reader checker
+audit log org/patients --outcome denied
+get --key drink --scope-id ann@example.org
+history --key drink --scope-id ann@example.org
+get --key raw
+get --key valve
+list --where '{"floor": 3}'
+list --namespace org/sealed
+policy history
+subject cases
+token list
+""".strip().splitlines()
+
 INPUTS = {
+    "names.txt": "bo\ncy\n",
+    "keys.json": """{"keys": [{"kty": "OKP", "crv": "Ed25519", "kid": "1", "use": "jwt-svid",
+"x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}""",
+    "patients.toml": 'namespace = "org/patients"\naudit_reads = true\n',
     "pumps.md": "# Pumps\n\nPump two hums.\n\n## Spares\n\nSeals are in store B.\n",
     "health.toml": """
 namespace = "org/health"
@@ -228,13 +340,14 @@ def hive(line):
 
 
 def request(line, address, token):
-    """Sends a GET, POST or TOOL line, and returns the body under its status code."""
+    """Sends a GET, POST, TOOL or LEAN line, and returns the body under its status code."""
     method, path, *pairs = shlex.split(line)
     body = dict(pair.split("=", 1) for pair in pairs)
-    if method == "TOOL":
+    is_lean = method == "LEAN"
+    if method in ("TOOL", "LEAN"):
         call = {"name": path, "arguments": body}
         body = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": call}
-        method, path = "POST", "/mcp"
+        method, path = "POST", "/mcp?profile=lean" if is_lean else "/mcp"
     response = httpx2.request(
         method,
         f"http://{address}{path}",
@@ -243,6 +356,8 @@ def request(line, address, token):
         timeout=60,
         trust_env=False,
     )
+    if is_lean:  # its results are JSON inside a text
+        return json.loads(response.json()["result"]["content"][0]["text"])
     return {str(response.status_code): response.json()}
 
 
@@ -250,19 +365,20 @@ def run(session):
     """Runs a session in the current folder; returns each line's output."""
     for name, text in INPUTS.items():
         Path(name).write_text(text)
-    values = dict(zip("ab", free_addresses(2), strict=True))
+    values = dict(zip("abc", free_addresses(3), strict=True), rule=WORKLOAD_RULE)
     outputs, running = {}, []
     try:
         for line in session.strip().splitlines():
             name, _, command = line.format(**values).rpartition(" = ")
             if line.startswith("peers"):
                 eventually(lambda: hive("status --home acme")["peers"]["connected"])
-            if line.startswith(("GET", "POST", "TOOL")):
+            if line.startswith(("GET", "POST", "TOOL", "LEAN")):
                 outputs[line] = request(command, values["b"], values["secret"])
             else:
                 outputs[line] = hive(command)
             if name:
-                values[name] = outputs[line]["id"]
+                name, _, key = name.partition(":")
+                values[name] = outputs[line][key or "id"]
             match line.split():
                 case ["remember" | "update", *_]:
                     values["id"] = outputs[line]["id"]

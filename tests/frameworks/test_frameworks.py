@@ -14,11 +14,13 @@ import pytest
 
 from examples import two_organisations
 from hive import connect
+from tests.compatibility.release import PROTOCOL_7, running, since, unpack
 from tests.custody.key_stores import require
 
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[2]
+RELEASED_PROGRAM = ROOT / "tests/compatibility/adapter_items.py"
 UV = (sys.executable, "-m", "uv", "--quiet")
 HIVE = (sys.executable, "-P", "-m", "hive.cli")
 NO_TELEMETRY = {
@@ -122,6 +124,19 @@ def test_an_adapter_keeps_its_contract(python, home, name, tmp_path):
 )
 def test_an_example_runs_in_its_framework(python, home, name, expected, tmp_path):
     assert expected in run(python, ROOT / f"examples/frameworks/{name}.py", home, cwd=tmp_path)
+
+
+@pytest.mark.parametrize("commit", since(PROTOCOL_7))
+def test_the_adapters_read_and_delete_the_items_of_a_release(python, commit, tmp_path):
+    unpack(commit, "adapters", tmp_path)
+    with running(tmp_path / "items", commit, "adapters"):
+        run(python, RELEASED_PROGRAM, "items", "read", "delete", cwd=tmp_path)
+
+
+@pytest.mark.parametrize("release", since(PROTOCOL_7), indirect=True)
+def test_released_adapters_work_with_the_current_node(python, home, release):
+    client = str(release.client_package())
+    run(python, RELEASED_PROGRAM, home, "write", "read", "delete", PYTHONPATH=client)
 
 
 def test_agents_of_two_organisations_share_a_finding(python, tmp_path):
