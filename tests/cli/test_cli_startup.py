@@ -23,6 +23,11 @@ print(json.dumps([list(sys.modules), len(compiled)]))
 """
 
 
+def test_the_http_server_starts_without_the_mcp_sdk():
+    program = "import sys, hive.server.http.listener; sys.exit('mcp' in sys.modules)"
+    subprocess.run([sys.executable, "-c", program], check=True)
+
+
 def test_recall_without_a_node_loads_and_compiles_little(tmp_path, pytestconfig):
     home = tmp_path / "home"
     hive.initialise(home)

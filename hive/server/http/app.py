@@ -19,9 +19,8 @@ from hive.errors import ConfigError, NotFound
 from hive.server.http import changes, monitoring, oauth, operations, reference
 from hive.server.http.guard import Guard
 from hive.server.http.idempotency import IdempotencyKeys
+from hive.server.http.mcp_route import open_mcp_route
 from hive.server.http.problems import Rejected, problem
-from hive.server.http.shedding import mark_idle
-from hive.server.mcp.streamable import McpEndpoint
 
 PUBLIC: Final = ("", "docs", "openapi.json", "healthz", "readyz", ".well-known")
 """First path segments that need no agent's token."""
@@ -37,8 +36,6 @@ async def open_app(api: Api) -> AsyncIterator[ASGIApp]:
         exception_handlers={HTTPException: _no_route, RequestValidationError: _invalid},
         telemetry={"tracing": False, "metrics": False, "logs": False},
     )
-    mcp = McpEndpoint(api, mark_idle)
-    app.routes.extend(Route(path, mcp, methods=["POST"]) for path in ("/mcp", "/mcp/"))
     with closing(IdempotencyKeys(api.node.home.path, api.node.log)) as keys:
         endpoint = operations.endpoint(api, keys)
 
@@ -61,7 +58,8 @@ async def open_app(api: Api) -> AsyncIterator[ASGIApp]:
         app.include_router(monitoring.router(api))
         app.include_router(oauth.router(api))
         app.include_router(reference.router())
-        async with mcp.running():
+        async with open_mcp_route(api) as mcp:
+            app.routes[:0] = [Route(path, mcp, methods=["POST"]) for path in ("/mcp", "/mcp/")]
             yield dispatch
 
 
