@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
@@ -11,6 +10,7 @@ import trio
 
 from hive.api.pacing import paced_map, to_base64
 from hive.errors import ConfigError, StateError
+from hive.lazy_dataclass import dataclass
 from hive.memory.bundle import (
     DELTA_COUNT_MAX,
     FILE_BYTES_MAX,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Any, Final, NotRequired, TypedDict, TypeVar, cast
 
 import trio
@@ -18,6 +17,7 @@ from hive.api.reach.gathering import Reach
 from hive.api.results import Change, Changes, Entry, Provenance, Warned
 from hive.api.schema import Range
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.memory.bodies import ForgetBody, LinkBody, LinkBodyV2, searchable_text
 from hive.memory.delta import Kind
 from hive.memory.log import Held

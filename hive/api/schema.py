@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import date, timedelta
 from types import NoneType, UnionType
 from typing import (
@@ -25,6 +25,7 @@ from typing import (
     is_typeddict,
 )
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.attributes import Stored
 from hive.memory.metadata import DEPTH_MAX, is_json_value, is_text
 

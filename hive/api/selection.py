@@ -7,13 +7,14 @@ Holders therefore need not know about it.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final, cast
 
 from hive.api.call import Call
 from hive.api.graph.evidence import add_evidence
 from hive.api.pacing import paced_map
 from hive.api.results import Memory, ReachReport
+from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import Hit, Recall, Recalled
 
 DEPTH_MAX: Final = 1_000

@@ -6,13 +6,14 @@ import json
 import sys
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import date, datetime, timedelta
 from pathlib import Path
 from typing import Any, Final, TypeAlias
 
 from hive.api.errors import from_plain
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 
 Token: TypeAlias = str | Callable[[], str]
 """A bearer token. For a URL, also a function that is called for each request, as JWTs expire."""

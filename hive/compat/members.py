@@ -92,9 +92,9 @@ def apply(module: ModuleType, member: str, target: str) -> None:
         adapt = _overloaded if keyword == "..." else _wrapped
         setattr(owner, name, adapt(getattr(owner, name), target))
     elif keyword:
-        function = vars(owner).get(name) or getattr(owner, name)
-        if isinstance(function, Renamed):  # wrap only the old name of a renamed method
-            function = getattr(owner, name)
+        function: Any = vars(owner).get(name)
+        if not isinstance(function, classmethod | staticmethod):
+            function = getattr(owner, name)  # also an inherited, renamed or deferred method
         setattr(owner, name, _accepting(function, keyword, target))
     else:
         setattr(owner, name, Replaced(target) if ":" in target else Renamed(target))

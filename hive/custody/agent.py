@@ -11,11 +11,11 @@ import base64
 import hashlib
 import socket
 import struct
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from hive.custody.signer import CustodyUnavailable, MissingKey, require_genuine
+from hive.lazy_dataclass import dataclass
 from hive.trust.keys import ED25519, SIGNATURE_BYTES, PublicKey, is_sound, signing_bytes
 from hive.wire.ids import Digest
 

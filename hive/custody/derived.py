@@ -11,10 +11,10 @@ from __future__ import annotations
 
 import hmac
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Final
 
 from hive.custody.signer import HeldKey
+from hive.lazy_dataclass import dataclass
 from hive.trust.keys import Ed25519Key
 
 SEEDS: Final = "seeds"

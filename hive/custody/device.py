@@ -25,7 +25,7 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from contextlib import suppress
 from contextvars import ContextVar
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 from typing import Final, Protocol, Self, TypeVar
 
@@ -41,6 +41,7 @@ from hive.custody.signer import (
     require_genuine,
 )
 from hive.errors import ConfigError, HiveError, StoreError
+from hive.lazy_dataclass import dataclass
 from hive.trust.keys import ED25519, P256, PublicKey, from_point, low_s, signing_bytes
 from hive.wire.ids import ZERO_DIGEST, Digest
 

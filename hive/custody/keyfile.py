@@ -10,7 +10,6 @@ from __future__ import annotations
 import os
 import stat
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Final, TypeAlias
 
@@ -19,6 +18,7 @@ from hive.custody.folder import MARK, UNLOCK_FILE
 from hive.custody.location import URI_BYTES_MAX
 from hive.custody.signer import CorruptKeyFile, ExposedKeys, WrongPassphrase
 from hive.errors import MalformedFrame, StateError, StoreError
+from hive.lazy_dataclass import dataclass
 from hive.trust.armour import ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.keys import ED25519, P256, SEED_BYTES, PublicKey
 from hive.trust.secrets_at_rest import (

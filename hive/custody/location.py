@@ -9,11 +9,11 @@ from __future__ import annotations
 import ipaddress
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Final
 from urllib.parse import quote, unquote, urlsplit
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 
 FILE: Final = "file"
 PKCS11: Final = "pkcs11"

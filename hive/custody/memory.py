@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from hive.custody.signer import HeldKey, KeyExists, check_name, key_of, missing, not_staged
+from hive.lazy_dataclass import dataclass
 from hive.trust.keys import ED25519, PublicKey
 
 

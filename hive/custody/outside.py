@@ -8,7 +8,6 @@ signature by `SSH_AUTH_SOCK`, so that a key may be asked for once the person has
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Final
 
@@ -24,6 +23,7 @@ from hive.custody.signer import (
     missing,
 )
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.trust.armour import armour, unarmour
 from hive.trust.keys import PublicKey
 from hive.wire.codec import Text

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -18,6 +17,7 @@ from hive.custody.folder import UNLOCK_FILE
 from hive.custody.keyfile import read_private, recovery_hint, write_private
 from hive.custody.signer import CorruptKeyFile, Entropy
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 
 SEALED: Final = "file-sealed"
 UNLOCK: Final = "file-unlock"

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, Protocol, TypeAlias
 
 from hive.errors import ConfigError, NotPermitted, StateError, StoreError
 from hive.errors import CustodyUnavailable as CustodyUnavailable
+from hive.lazy_dataclass import dataclass
 from hive.trust.keys import ED25519, Ed25519Key, P256Key, PublicKey, SigningKey, verify_bytes
 from hive.wire.ids import Digest
 

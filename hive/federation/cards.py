@@ -6,12 +6,13 @@ The private keys stay in the founder's keyring as `root`, `org` and `issuer`.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.custody.file import FileKeyring
 from hive.custody.signer import Entropy, Keyring
 from hive.errors import ConfigError, MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.trust.armour import armour, unarmour
 from hive.trust.capability import (

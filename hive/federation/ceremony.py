@@ -14,7 +14,6 @@ damage is detected.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Annotated, Final, cast
 
 from hive.custody.file import all_signers
@@ -33,6 +32,7 @@ from hive.federation.file import (
     write_revocation,
 )
 from hive.federation.seal_files import read_pages, without_pages, write_pages
+from hive.lazy_dataclass import dataclass
 from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.envelope import ENVELOPE_BYTES_MAX, Signed, parse_body_untrusted, sign_record
 from hive.trust.head_tree import HeadPage

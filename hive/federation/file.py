@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from typing import Annotated, Final, TypeVar, cast
 
 from hive.custody.signer import Keyring
 from hive.errors import MalformedFrame, NotPermitted, StateError
 from hive.federation.cards import ISSUER_KEY, ORG_KEY
 from hive.federation.seal_files import verified_pages, without_pages
+from hive.lazy_dataclass import dataclass
 from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, Capability
 from hive.trust.checks import precedence

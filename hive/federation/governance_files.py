@@ -8,13 +8,14 @@ from __future__ import annotations
 import base64
 import binascii
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated, BinaryIO, Final
 
 from hive.custody.signer import Keyring
 from hive.errors import MalformedFrame, ProtocolViolation, StateError
 from hive.federation.cards import ROOT_KEY
 from hive.federation.file import read_envelopes
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.certificates import ChainVerifier
 from hive.protocol.consensus.charter import SignedCharter
 from hive.protocol.consensus.entries import Certified, Number

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import base64
 import re
-from dataclasses import dataclass
 from typing import Annotated, Final
 
 from hive.errors import MalformedFrame
 from hive.federation.cards import Card
+from hive.lazy_dataclass import dataclass
 from hive.trust.armour import unarmour
 from hive.trust.capability import (
     CAPABILITY_COUNT_MAX,

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.custody.signer import Entropy, Keyring
@@ -39,6 +39,7 @@ from hive.federation.file import (
 from hive.federation.invites import Names, Namespaces
 from hive.federation.renewal import propose_succession, require_holders
 from hive.federation.rights import Rights
+from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.capability import NAME_BYTES_MAX, covers_namespace

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.trust.capability import ASSERTION_COUNT_MAX, NAME_BYTES_MAX, REGION_COUNT_MAX
 from hive.trust.envelope import Signed
 from hive.trust.records import RECORD_BYTES_MAX, IssuerRecord, OrgRecord

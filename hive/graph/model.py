@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from typing import Final, Literal, NamedTuple
 
 from hive.errors import ConfigError, DeltaTooLarge
+from hive.lazy_dataclass import dataclass
 from hive.memory.bodies import NAME_TEXT_BYTES_MAX, LinkBody, LinkBodyV2
 
 Direction = Literal["out", "in", "both"]

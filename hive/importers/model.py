@@ -7,7 +7,7 @@ import json
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field, fields
+from dataclasses import field, fields
 from enum import Enum, auto
 from pathlib import Path
 from typing import Any, Final, cast
@@ -20,6 +20,7 @@ from hive.importers.dates import DateReader
 from hive.importers.limits import fit
 from hive.importers.text import pieces
 from hive.importers.values import time_of
+from hive.lazy_dataclass import dataclass
 from hive.memory.attributes import ATTRIBUTES
 from hive.memory.bodies import Content
 from hive.memory.metadata import DEPTH_MAX, is_json_value, parse_metadata

@@ -12,13 +12,14 @@ import re
 from bisect import bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Final, NamedTuple
 
 from hive.importers.legacy import released_items
 from hive.importers.marks import Manifest, Marks, mark_of
 from hive.importers.model import FIELDS, Document, Edits, Item
 from hive.importers.numbers import readings
+from hive.lazy_dataclass import dataclass
 from hive.memory.metadata import parse_metadata
 
 SIMILARITY_MIN: Final = 0.4

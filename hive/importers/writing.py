@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING, Any, Final
 
 from hive.errors import NotFound, NotPermitted, Refused, StateError
@@ -13,6 +13,7 @@ from hive.importers.links import BATCH_COUNT, link_argument
 from hive.importers.marks import Marks, mark_of
 from hive.importers.model import Document, Item, destination
 from hive.importers.planning import Plan, Planner, Stored, marks_of
+from hive.lazy_dataclass import dataclass
 from hive.memory.bodies import (
     REMOVED,
     TEXT_BYTES_MAX,

@@ -7,9 +7,9 @@ Times are wall milliseconds on the axis of *valid time*; 0 means open.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.attributes import ATTRIBUTES
 from hive.memory.delta import BODY_BYTES_MAX, SALT_BYTES, Kind
 from hive.memory.metadata import METADATA_BYTES_MAX

@@ -12,10 +12,11 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 from typing import Final, TypeVar
 
 from hive.errors import DeltaTooLarge, MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import DELTA_BYTES_MAX, Delta, parse_delta_untrusted
 from hive.memory.evidence import DeltaReport, judge_deltas, proven_forks
 from hive.memory.fork import ForkProof, parse_fork_untrusted

@@ -9,13 +9,13 @@ consecutive deltas of one chain, each of which travels alone with its audit path
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import IntEnum
 from functools import lru_cache
 from hashlib import sha256
 from typing import Annotated, Final, NamedTuple
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.trust.capability import (
     ALL_ACTIONS,
     ENTITY,

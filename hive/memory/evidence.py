@@ -11,10 +11,11 @@ is in the evidence too.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final, TypeAlias
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.memory.authority import has_authority
 from hive.memory.bodies import Body, ForgetBody, fields_of, parse_body_untrusted, searchable_text
 from hive.memory.delta import ACTION_OF, PERMANENT_KINDS, Delta, Kind, commitment_of

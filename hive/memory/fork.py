@@ -6,10 +6,11 @@ fork has one encoding. Anybody who can resolve the leaves verifies it offline.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import DELTA_BYTES_MAX, Delta, parse_delta_untrusted
 from hive.wire.codec import Fields, Octets, decode_untrusted, encode
 from hive.wire.ids import Digest, digest

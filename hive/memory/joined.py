@@ -13,10 +13,11 @@ covered as a whole by one receipt. Its deltas can be taken apart into envelopes 
 from __future__ import annotations
 
 import hashlib
-from dataclasses import dataclass, fields, replace
+from dataclasses import fields, replace
 from operator import attrgetter, lt
 from typing import Final, NamedTuple, cast
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import (
     BATCH_COUNT_MAX,
     BODY_BYTES_MAX,

@@ -10,9 +10,9 @@ from __future__ import annotations
 import hashlib
 from collections import deque
 from collections.abc import Sequence
-from dataclasses import dataclass
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.memory.bundle import (
     LINEAGE_MAGIC,
     MAGIC,

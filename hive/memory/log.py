@@ -7,9 +7,9 @@ admitted; a delta continues the chain when its sequence is one above the head's 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import Enum, IntEnum
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import Delta, Header
 from hive.wire.clock import Hlc
 from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest, Inception

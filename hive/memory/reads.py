@@ -7,9 +7,9 @@ as they do to the memories; retention does not. No entry has a field for content
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Final, Protocol
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import BODY_BYTES_MAX, SALT_BYTES, Header, Kind
 from hive.trust.capability import NAME_BYTES_MAX, NAMESPACE_BYTES_MAX
 from hive.trust.chain import Chain

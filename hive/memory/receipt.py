@@ -9,10 +9,10 @@ the time-dependent steps with these inputs and never with its own now.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from functools import lru_cache
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import BATCH_COUNT_MAX, EPOCH_COUNT_MAX, PATH_COUNT_MAX, RECEIPT_BYTES_MAX
 from hive.trust.keys import SIGNATURE_BYTES
 from hive.wire import merkle

@@ -8,10 +8,11 @@ paths if it was signed in a batch. To check the deltas of a run separately, spli
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Any, Final, Protocol
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import (
     PERMANENT_KINDS,
     Claim,

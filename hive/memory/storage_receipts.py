@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Annotated, Any, Final
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.memory.bundle import RECORD_COUNT_MAX, admit_all
 from hive.memory.copies import LMDB, Copy, require_class, shortfall
 from hive.trust.capability import NAME_BYTES_MAX, NAMESPACE_BYTES_MAX

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import Delta
 from hive.memory.terms import TERM_BYTES_MAX
 from hive.trust.secrets_at_rest import NONCE_BYTES

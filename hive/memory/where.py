@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.memory.metadata import METADATA_BYTES_MAX
 
 PATH_BYTES: Final = 8

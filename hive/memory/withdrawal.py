@@ -6,9 +6,9 @@ So it gives a node no way to remove more than a fork does, and the fork stays on
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import HEADER_BYTES_MAX, Header
 from hive.memory.fork import ForkProof, parse_fork_untrusted
 from hive.trust.keys import SIGNATURE_BYTES

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Any, Final
 
 from hive.api.admin.moving import Survey
 from hive.errors import ConfigError, NotPermitted
 from hive.federation.invites import ORG, WRITER, OrgInvite, read_token
+from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace
 from hive.node.identity.agent_table import CLIENT
 from hive.node.views import View

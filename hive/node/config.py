@@ -10,12 +10,12 @@ import dataclasses
 import os
 import tomllib
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from hive.custody import outside
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.node.layout import absent as absent
 from hive.policy.rules import CapabilityRules

@@ -6,13 +6,12 @@ is present only while its agent is active (see `hive.node.identity.agents`).
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from hive.custody.derived import SEEDS, DerivedKeys
 from hive.custody.device import DeviceSigner
 from hive.custody.file import FileKeyring
 from hive.custody.outside import OutsideKeys
 from hive.custody.signer import HeldKey, Keyring, Signer
+from hive.lazy_dataclass import dataclass
 from hive.trust.keys import PublicKey
 from hive.wire.ids import Digest
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.trust.capability import NAME_BYTES_MAX, NAMESPACE_BYTES_MAX
 from hive.trust.chain import Chain
 from hive.trust.keys import SIGNATURE_BYTES

@@ -7,10 +7,11 @@ raises `LocalError` and changes nothing, so of two competing decisions the log's
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.errors import NotFound, NotPermitted, StateError
+from hive.lazy_dataclass import dataclass
 from hive.policy.actions import Action, Party, Proposal, Quorum, Vote
 from hive.policy.model import ACTION_NAMES, Policy, PolicyError
 from hive.policy.regions import NOWHERE

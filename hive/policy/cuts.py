@@ -13,9 +13,10 @@ Policies that were active before the federation was upgraded share one cut, made
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated
 
+from hive.lazy_dataclass import dataclass
 from hive.trust.head_tree import HeadRoot
 from hive.wire.codec import Array, Integer, Octets
 from hive.wire.ids import DIGEST_BYTES, Inception

@@ -7,11 +7,11 @@ import re
 import tomllib
 import unicodedata
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from difflib import get_close_matches
 from functools import lru_cache
 from typing import Any, Final, TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.bodies import NAME_TEXT_BYTES_MAX
 from hive.memory.copies import CLASS_PATTERN
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace

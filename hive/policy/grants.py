@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final, NamedTuple
+
+from hive.lazy_dataclass import dataclass
 
 RHO_UNITS: Final = 10**6
 DELTA_UNITS: Final = 10**15

@@ -11,11 +11,12 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, field
 from functools import cached_property
 from typing import Any, Final
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import Kind
 from hive.policy.grants import Grant
 from hive.policy.regions import intersect

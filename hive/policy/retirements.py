@@ -8,9 +8,10 @@ holds these once. Packing loses nothing: `unpack` returns the same actions in th
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.policy.actions import SOURCE_BYTES_MAX, Action, ActionId, Party, Proposal
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.codec import Integer, Octets, Text

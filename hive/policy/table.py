@@ -9,10 +9,11 @@ at most two epochs in force. Old versions stay, because a delta is judged by the
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import cached_property
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import prefixes_of
 from hive.policy.actions import WriteRef
 from hive.policy.cuts import Cuts

@@ -13,11 +13,12 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from itertools import takewhile
 from typing import Final
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.memory.authoring import Draft, Pen, Unsigned, compose, sign_off
 from hive.memory.bodies import MemoryBody
 from hive.memory.delta import ACTION_OF, BATCH_COUNT_MAX, SALT_BYTES, Kind, commitment_of

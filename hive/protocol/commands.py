@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from hive.lazy_dataclass import dataclass
 from hive.memory.authoring import Draft, Unsigned
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.log import Held

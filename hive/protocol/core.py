@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Protocol
 
+from hive.lazy_dataclass import dataclass
 from hive.policy.table import PolicyTable
 from hive.protocol import refusals
 from hive.protocol.events import Effect, SendFrame, SignAs

@@ -7,9 +7,10 @@ messages travel in sealed datagrams, so an idle link needs no stream.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final, NewType, TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.run import Run
 from hive.protocol.commands import Answer, Command
 from hive.protocol.machine import SignatureMade, Ticked, Token, Verified, Verify

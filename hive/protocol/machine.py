@@ -8,9 +8,9 @@ effects. Their results come back as events with the same token, an integer that 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import NamedTuple, NewType, Protocol, TypeVar
 
+from hive.lazy_dataclass import dataclass
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import Digest, PeerId
 

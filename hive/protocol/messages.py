@@ -7,9 +7,9 @@ between authenticated peers; the deltas and records inside are verified by their
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import DELTA_BYTES_MAX
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.envelope import ENVELOPE_BYTES_MAX

@@ -7,10 +7,10 @@ in order and atomically, and they are durable when the driver sends `Stored`.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
 from typing import Final, NewType, Protocol, TypeAlias, TypeVar
 
 from hive.errors import DamagedMetadata, MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.memory.authority import OrgOf, may_amend, org_in
 from hive.memory.delta import PERMANENT_KINDS, Delta, Header, Kind
 from hive.memory.log import Head, Held, State

@@ -7,9 +7,10 @@ safely relay duplicates, deltas out of order or an author's fork.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import Enum
 from typing import Final
+
+from hive.lazy_dataclass import dataclass
 
 
 class Fault(Enum):

@@ -18,7 +18,6 @@ import re
 import unicodedata
 import zlib
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from functools import cache
 from itertools import filterfalse, pairwise
 from typing import Final
@@ -27,6 +26,7 @@ import numpy as np
 import tantivy
 from numpy.typing import NDArray
 
+from hive.lazy_dataclass import dataclass
 from hive.search.function_words import ENGLISH_WORDS, UNSPACED_WORDS
 from hive.search.languages import (
     CODES,

@@ -8,7 +8,6 @@ fills, and a forgotten vector is overwritten before it is marked deleted.
 from __future__ import annotations
 
 import errno
-from dataclasses import dataclass
 from pathlib import Path
 
 import hnswlib
@@ -16,6 +15,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.search.columns import Columns
 from hive.search.snapshots import SnapshotBroken, sync_file
 

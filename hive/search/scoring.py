@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cached_property
 from itertools import accumulate
 from typing import Final
@@ -21,6 +21,7 @@ from typing import Final
 import numpy as np
 from numpy.typing import NDArray
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.ranking import SCORE_SCALE, RankingConfig, inverse_document_frequency
 from hive.search.analysis import LANGUAGE_TERMS, QueryTerms, terms, variant_terms

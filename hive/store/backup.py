@@ -12,7 +12,7 @@ import shutil
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import islice
 from pathlib import Path
 from typing import Final
@@ -21,6 +21,7 @@ import lmdb
 
 from hive import system
 from hive.errors import StateError, StoreError
+from hive.lazy_dataclass import dataclass
 from hive.memory.log import State
 from hive.protocol.limits.quota import NOTHING_COUNTED
 from hive.protocol.policy.retirement import PURGING, tombstone, tombstones

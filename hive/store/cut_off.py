@@ -14,12 +14,13 @@ receipts wait for the pass, exactly as for a body in a log.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import islice, takewhile
 from struct import Struct, error
 from typing import Final, Protocol
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.memory.authority import OrgOf
 from hive.memory.delta import Delta, Header, commitment_of, parse_delta_untrusted
 from hive.memory.reissue import origins_of

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import islice
 from typing import assert_never
 
 from hive.errors import HiveError, StateError
+from hive.lazy_dataclass import dataclass
 from hive.memory.authority import org_in
 from hive.memory.delta import Delta, Kind, commitment_of
 from hive.memory.log import Continuation, Head, Held, State, continuation, head_after

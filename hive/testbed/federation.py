@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from pathlib import Path
 from typing import Final
 
@@ -15,6 +15,7 @@ from hive.federation.cards import make_card, make_keys
 from hive.federation.ceremony import combine_ceremony, propose_founding, sign_ceremony
 from hive.federation.file import Founded, read_federation
 from hive.federation.governance_files import CharterFile
+from hive.lazy_dataclass import dataclass
 from hive.node import clocks, config
 from hive.node.first_node import initialise_member, open_founder
 from hive.node.home import Home

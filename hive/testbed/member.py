@@ -8,13 +8,14 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import field
 from pathlib import Path
 from typing import Any, Final
 
 from hive.client.client import Client
 from hive.client.remote import Remote
 from hive.errors import HiveError
+from hive.lazy_dataclass import dataclass
 from hive.node.home import Home
 
 START_S: Final = 60.0

@@ -7,8 +7,9 @@ that no org can push out the others by numbers.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from hive.lazy_dataclass import dataclass
 from hive.transport.addresses import Address
 from hive.transport.packets import TAG_BYTES
 from hive.transport.replay import ReplayWindow

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.transport.addresses import Address, crowder_among, oldest_of_most, subnet_of
 from hive.transport.contacts import KeyPair
 from hive.transport.datagram_config import DatagramConfig

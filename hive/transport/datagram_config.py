@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final, Self
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 
 PAGE_COUNT_MAX: Final = 64

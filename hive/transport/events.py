@@ -6,10 +6,10 @@ price.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
 from typing import NamedTuple, TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.machine import Ticked
 from hive.transport.addresses import Address
 from hive.trust.sealing import DatagramKey

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections import deque
 from contextlib import suppress
-from dataclasses import dataclass
 
 import trio
 
 from hive.errors import MalformedFrame, ProtocolViolation, StateError, TransportError
+from hive.lazy_dataclass import dataclass
 from hive.transport.addresses import Address
 from hive.transport.stream_config import StreamConfig
 from hive.wire.clock import SECOND_US

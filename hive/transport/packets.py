@@ -20,11 +20,11 @@ records inside are opaque here and are decoded by `hive.trust.envelope`.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from struct import Struct
 from typing import Final
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.transport.cookies import COOKIE_BYTES
 from hive.trust.sealing import BOX_OVERHEAD_BYTES, NONCE_BYTES, open_box, seal
 from hive.wire.ids import PeerId

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
 from typing import Protocol, TypeAlias
 
 import trio
 
+from hive.lazy_dataclass import dataclass
 from hive.transport.addresses import Address
 from hive.transport.frames import FrameStream
 from hive.trust.keys import PublicKey

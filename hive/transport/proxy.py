@@ -10,7 +10,7 @@ import base64
 import re
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from typing import Final, Self
 from urllib.parse import unquote_to_bytes, urlsplit
@@ -18,6 +18,7 @@ from urllib.parse import unquote_to_bytes, urlsplit
 import trio
 
 from hive.errors import ConfigError, TransportError
+from hive.lazy_dataclass import dataclass
 from hive.transport.addresses import Address, format_address, is_numeric, parse_seed
 
 RESPONSE_BYTES_MAX: Final = 16_384

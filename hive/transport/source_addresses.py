@@ -13,9 +13,9 @@ from __future__ import annotations
 import socket
 import sys
 from collections import deque
-from dataclasses import dataclass
 from typing import Final, TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.limits.bounded import BoundedMap
 from hive.transport.addresses import Address
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final, Self
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.trust.records import SEAL_BYTES_MAX
 from hive.wire.clock import SECOND_US
 from hive.wire.framing import FRAME_BYTES_MAX, PREFIX_BYTES

@@ -14,13 +14,14 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import count
 from typing import Final
 
 import trio
 
 from hive.errors import MalformedFrame, ProtocolViolation, RemoteError, TransportError
+from hive.lazy_dataclass import dataclass
 from hive.transport.addresses import PORT_MAX, Address
 from hive.transport.frames import FrameStream
 from hive.transport.turnstile import Places

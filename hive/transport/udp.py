@@ -12,13 +12,13 @@ import socket
 import sys
 from collections import Counter
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
 from enum import StrEnum
 from typing import TypeAlias
 
 import trio
 
 from hive.errors import ConfigError, TransportError
+from hive.lazy_dataclass import dataclass
 from hive.transport.addresses import Address, format_address
 from hive.transport.packets import DATAGRAM_BYTES_MAX
 from hive.transport.source_addresses import Source, track

@@ -8,9 +8,10 @@ does not cover `org/europe`.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.wire.codec import INTEGER_MAX, Array, Integer, Text
 from hive.wire.ids import NAMESPACE_BYTES_MAX as NAMESPACE_BYTES_MAX
 from hive.wire.schema import Part, part

@@ -30,9 +30,9 @@ reigns, so that the order of arrival does not matter.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.trust import checks, links
 from hive.trust.capability import Capability
 from hive.trust.envelope import Signed

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import cast
 
+from hive.lazy_dataclass import dataclass
 from hive.trust.envelope import Signed
 from hive.trust.records import OrgRecord, RevocationRecord, RootRecord
 from hive.trust.revocation import RETIRED, ROTATED

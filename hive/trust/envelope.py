@@ -7,11 +7,11 @@ that one set of signatures has one encoding.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import Annotated, Final, Generic, TypeVar
 from weakref import WeakValueDictionary
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.trust.head_tree import HeadPage
 from hive.trust.keys import SIGNATURE_BYTES, PublicKey, SigningKey, verify
 from hive.trust.paged_seals import SealPage

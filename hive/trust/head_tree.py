@@ -18,10 +18,10 @@ from __future__ import annotations
 
 from bisect import bisect_right, insort
 from collections.abc import Iterable
-from dataclasses import dataclass
 from itertools import pairwise
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.trust.records import HEAD_COUNT_MAX, SealEntry
 from hive.wire import merkle
 from hive.wire.codec import Integer, Octets, encode

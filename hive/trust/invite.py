@@ -12,11 +12,12 @@ import hashlib
 from collections import OrderedDict
 from collections.abc import Iterable
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import StrEnum
 from typing import Annotated, Final, TypeAlias
 
 from hive.errors import ConfigError, MalformedFrame, StateError
+from hive.lazy_dataclass import dataclass
 from hive.trust.armour import armour, unarmour
 from hive.trust.capability import CAPABILITY_COUNT_MAX, NAME_BYTES_MAX, REGION_COUNT_MAX, Capability
 from hive.trust.envelope import ENVELOPE_BYTES_MAX

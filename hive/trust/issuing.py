@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from typing import Final
 
 from hive.errors import NotPermitted
+from hive.lazy_dataclass import dataclass
 from hive.trust.capability import ACTIONS, FOREVER_MS, Capability, are_within, covers_namespace
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.keys import PublicKey, SigningKey

@@ -8,7 +8,6 @@ is signed is always `SIGNING_LABEL ‖ 0 ‖ label ‖ 0 ‖ digest`, 32 bytes u
 from __future__ import annotations
 
 import hashlib
-from dataclasses import dataclass
 from functools import lru_cache
 from typing import Annotated, Final, Protocol
 
@@ -19,6 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, utils
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from nacl.exceptions import BadSignatureError
 
+from hive.lazy_dataclass import dataclass
 from hive.trust.libsodium import ffi, lib
 from hive.wire.codec import Integer, Octets, encode
 from hive.wire.ids import Digest, digest

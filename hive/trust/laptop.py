@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from hive.lazy_dataclass import dataclass
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, Capability, without_assertions
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.issuing import (

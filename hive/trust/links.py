@@ -5,9 +5,9 @@ Facts only, one `match` a question; `checks` compares a record with them.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final, Protocol
 
+from hive.lazy_dataclass import dataclass
 from hive.trust import records
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, ISSUE_AGENT, Capability
 from hive.trust.envelope import Signed

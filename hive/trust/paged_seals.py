@@ -10,10 +10,11 @@ from __future__ import annotations
 from bisect import bisect_right, insort
 from collections import OrderedDict
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, fields
+from dataclasses import fields
 from struct import Struct
 from typing import Annotated, Final, NamedTuple
 
+from hive.lazy_dataclass import dataclass
 from hive.trust.head_tree import HeadPage, HeadRoot, build_tree
 from hive.trust.records import SEAL_KEEPS_COPY, PagedRevocation, RevocationRecord, SealEntry
 from hive.wire.codec import Octets

@@ -10,10 +10,10 @@ empty in generation 0. In a later generation it is the id of a record of the gen
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from functools import lru_cache
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.trust.capability import (
     ASSERTION_COUNT_MAX,
     CAPABILITY_COUNT_MAX,

@@ -10,9 +10,9 @@ generation, whenever that is signed; any other end leaves the identity its next 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.trust.envelope import Signed
 from hive.trust.head_tree import seal_root
 from hive.trust.paged_seals import SealPages, root_of

@@ -10,10 +10,10 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import Annotated, Final, TypeAlias
 
 from hive.errors import MalformedFrame, StateError
+from hive.lazy_dataclass import dataclass
 from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.envelope import Signature, Signed, parse_body_untrusted
 from hive.trust.keys import SIGNATURE_BYTES, PublicKey, SigningKey, is_sound, verify

@@ -10,10 +10,10 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 from hive.errors import StateError
+from hive.lazy_dataclass import dataclass
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.issuing import renewal_of
 from hive.trust.keys import PublicKey, SigningKey

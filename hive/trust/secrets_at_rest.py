@@ -6,12 +6,12 @@ sealed, so a box can be opened by whoever knows the passphrase, years later.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Final
 
 import nacl.bindings as sodium
 from nacl.exceptions import CryptoError
 
+from hive.lazy_dataclass import dataclass
 from hive.wire.codec import Integer
 from hive.wire.schema import Part, part
 

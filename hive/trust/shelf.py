@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable
-from dataclasses import dataclass
 from itertools import islice
 from typing import Final, NamedTuple, TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.trust import links
 from hive.trust.checks import begins_ms
 from hive.trust.envelope import Signed

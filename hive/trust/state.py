@@ -12,11 +12,11 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from itertools import takewhile
 from typing import ClassVar, cast
 
 from hive.errors import ConfigError, MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.trust import links
 from hive.trust.archive import RecordArchive, parse_stored
 from hive.trust.chain import STEPS, Chain, Step, judge, walk

@@ -15,7 +15,6 @@ signature vouches for the binding. Serials are digests, so the same leaf is the 
 from __future__ import annotations
 
 import datetime
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, Protocol
 
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
@@ -29,6 +28,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from hive.errors import ConfigError, MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.trust.keys import ED25519, P256, Ed25519Key, P256Key, PublicKey, is_sound
 from hive.trust.records import IssuerRecord, NodeRecord
 from hive.wire.codec import encode

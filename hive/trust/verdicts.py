@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final, TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.trust.envelope import Signed
 from hive.wire.ids import RecordId
 from hive.wire.schema import Record

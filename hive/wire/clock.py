@@ -8,9 +8,10 @@ that a remote stamp is merged only after its signature verified and never from m
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import NewType
+
+from hive.lazy_dataclass import dataclass
 
 MonotonicUs = NewType("MonotonicUs", int)
 WallUs = NewType("WallUs", int)

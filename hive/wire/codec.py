@@ -13,12 +13,13 @@ and walks only what that refuses: a header of 16 fields is checked in the time o
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, Final, Protocol, TypeAlias
 
 import msgpack
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 
 Plain: TypeAlias = "int | bytes | str | bool | Sequence[Plain]"
 

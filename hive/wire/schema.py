@@ -10,10 +10,10 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Annotated, Any, ClassVar, Self, TypeVar, get_args, get_origin, get_type_hints
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.wire.codec import Array, Constant, Fields, Shape, decode_typed, encode, is_canonical
 from hive.wire.ids import Digest, digest
 

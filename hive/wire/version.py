@@ -6,8 +6,9 @@ federation is upgraded node by node. The floor rises when no node below it is le
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
+
+from hive.lazy_dataclass import dataclass
 
 VERSION_MAX: Final = 255
 

@@ -7,7 +7,6 @@ deltas up to there stay valid. A proposal is signed in a ceremony, and any node 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import Final, TypeAlias, cast
 
 from hive.api.admin.agents import admit_own
@@ -15,6 +14,7 @@ from hive.custody.signer import Signer
 from hive.errors import ConfigError, NotPermitted, StateError
 from hive.federation.ceremony import propose_revocation
 from hive.federation.file import issuers_of, newest, orgs_of, what_rests_under
+from hive.lazy_dataclass import dataclass
 from hive.memory.log import Head
 from hive.node import clocks, signing
 from hive.node.issuer.head_collector import WAIT_S

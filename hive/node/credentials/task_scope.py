@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
 from hive.errors import NotPermitted
+from hive.lazy_dataclass import dataclass
 from hive.trust.capability import NAMESPACE_BYTES_MAX, RECALL, covers_namespace
 from hive.trust.chain import Chain
 from hive.trust.issuing import names_of

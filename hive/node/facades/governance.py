@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
 from typing import Final
 
 import trio
 
+from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.runtime.driver import Driver
 from hive.protocol.consensus.entries import Certified, Voter

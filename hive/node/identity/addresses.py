@@ -13,13 +13,13 @@ from __future__ import annotations
 import math
 import socket
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Final
 
 import trio
 
 from hive.custody.signer import Signer
+from hive.lazy_dataclass import dataclass
 from hive.node.config import NodeConfig
 from hive.node.identity.records import peer_record
 from hive.node.logs import Log

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from hive.lazy_dataclass import dataclass
 from hive.node.sqlite_file import SqliteFile
 from hive.trust.records import AgentRecord
 from hive.wire.ids import Inception

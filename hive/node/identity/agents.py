@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from dataclasses import dataclass
 from typing import Final, NamedTuple, cast
 
 import trio
@@ -18,6 +17,7 @@ import trio
 from hive.custody.file import StoredKey
 from hive.custody.signer import HeldKey
 from hive.errors import ConfigError, HiveError, StateError, StoreError
+from hive.lazy_dataclass import dataclass
 from hive.node import signing
 from hive.node.home import AGENT_PREFIX, require_agent_name
 from hive.node.identity.agent_table import (

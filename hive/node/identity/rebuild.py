@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -19,6 +19,7 @@ import trio
 
 from hive.custody.file import FileKeyring
 from hive.errors import DAMAGE_HINTS, ConfigError, HiveError, StateError, StoreError
+from hive.lazy_dataclass import dataclass
 from hive.node import clocks, config
 from hive.node.home import AGENT_PREFIX, NODE, Home, first_settings
 from hive.node.identity.records import newest_record, node_search

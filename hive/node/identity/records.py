@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import Final, Self
 
 from hive.custody.file import FileKeyring
 from hive.custody.signer import Signer
 from hive.errors import DAMAGED_HINT, ConfigError, StateError, StoreError
+from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.home import DATAGRAM, NODE, PLACE_META, Home, datagram_key, software_key
 from hive.node.issuer.messages import (

@@ -6,9 +6,9 @@ and rotation by the new key. Replies carry records and the public TLS certificat
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.trust.envelope import ENVELOPE_BYTES_MAX, Signed
 from hive.trust.head_tree import HeadPage
 from hive.trust.keys import SIGNATURE_BYTES, PublicKey

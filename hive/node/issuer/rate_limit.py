@@ -6,10 +6,10 @@ they survive a restart.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
 
 from hive.errors import ConfigError, NotPermitted
+from hive.lazy_dataclass import dataclass
 from hive.trust.checks import begins_ms
 from hive.trust.links import org_of
 from hive.trust.records import DAY_MS, AgentRecord, NodeRecord

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 from typing import Final
 
 from hive.federation.renewal import ends_of
+from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.monitoring import custody
 from hive.node.monitoring.writes import default_writes

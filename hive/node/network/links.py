@@ -16,12 +16,12 @@ from __future__ import annotations
 import socket
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
 from typing import Final, Self
 
 import trio
 
 from hive.errors import ConfigError, HiveError, RemoteError, ResourceError
+from hive.lazy_dataclass import dataclass
 from hive.node.network.origins import DIRECT, ends_reply
 from hive.protocol import events as ev
 from hive.transport.frames import FrameStream, StreamPeer, seconds

@@ -7,7 +7,7 @@ A former member gets its own revocation as the answer to anything that it asks.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
 import trio
@@ -16,6 +16,7 @@ from hive.custody.signer import Signer
 from hive.errors import HiveError, MalformedFrame, NotPermitted, TransportError
 from hive.federation.file import what_rests_under
 from hive.federation.requests import CLOCK_SKEW_MS_MAX, Request, Vote
+from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.issuer.client import exchange
 from hive.node.issuer.messages import EnrolmentReply

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
 import trio
@@ -38,6 +38,7 @@ from hive.federation.requests import (
     member,
 )
 from hive.federation.rights import Rights
+from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.orgs.messages import LISTED_BYTES_MAX, OPEN_COUNT_MAX, TO_INVITER, TO_JOINER
 from hive.protocol.core import Core

@@ -5,10 +5,10 @@ They use anonymous streams, as enrolment does, so a node that predates them just
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Final
 
 from hive.federation.requests import REQUEST_BYTES_MAX, TERMS_BYTES_MAX
+from hive.lazy_dataclass import dataclass
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
 from hive.trust.keys import SIGNATURE_BYTES
 from hive.trust.records import RECORD_BYTES_MAX, SEAL_BYTES_MAX

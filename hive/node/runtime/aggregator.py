@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from importlib import import_module
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Final
@@ -16,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from hive.errors import HiveError
+from hive.lazy_dataclass import dataclass
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.follower import StoreFollower
 from hive.protocol.aggregates.holder import Compute, Computed

@@ -15,9 +15,10 @@ from __future__ import annotations
 
 from collections import Counter, OrderedDict, deque
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final, TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.network.origins import DIRECT, ends_reply
 from hive.node.runtime.scheduling import Flow

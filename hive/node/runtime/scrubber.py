@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
 import trio
 
 from hive.errors import DAMAGE_HINTS, REBUILD_HINT, HiveError, StoreError
+from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.runtime.driver import Driver
 from hive.protocol.persistence.damage import DAMAGE_COUNT_MAX, Damage, find_damage

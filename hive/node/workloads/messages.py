@@ -8,9 +8,9 @@ the stream.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.node.workloads.rules import RULE_COUNT_MAX, TEXT_BYTES_MAX, Rule
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
 from hive.trust.keys import SIGNATURE_BYTES

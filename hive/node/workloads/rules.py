@@ -9,11 +9,12 @@ from __future__ import annotations
 import base64
 import ipaddress
 import re
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated, Final
 from urllib.parse import urlsplit
 
 from hive.errors import ConfigError, StateError
+from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.trust.capability import CAPABILITY_COUNT_MAX, Capability
 from hive.wire.codec import Array, Flag, Integer, Text, encode

@@ -8,9 +8,10 @@ does not change.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.policy.grants import Loss
 from hive.protocol.aggregates.budgets import PrivacyBudgets
 from hive.protocol.aggregates.messages import (

@@ -8,9 +8,9 @@ voucher is accepted once.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.policy.grants import Grant, Loss
 from hive.policy.table import PolicyTable, overlaps
 from hive.protocol.aggregates.messages import Charge, Namespace, Voucher

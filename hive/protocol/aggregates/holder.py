@@ -18,10 +18,11 @@ number of times for free, with a request that is then declined.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import is_namespace
 from hive.policy.decisions import ALLOW
 from hive.policy.grants import Grant, Loss

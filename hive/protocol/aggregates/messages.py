@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.bodies import NAME_TEXT_BYTES_MAX, TAG_BYTES_MAX, TAG_COUNT_MAX
 from hive.memory.namespaces import is_namespace
 from hive.policy.grants import LABEL_COUNT_MAX, RHO_MAX, RHO_MIN, RHO_UNITS, Loss

@@ -9,9 +9,10 @@ restarts, and by stream only if that gets no answer.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final, TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.policy.epochs import UNKNOWN_EPOCH, epoch_root
 from hive.protocol.component import ANY_VERSION, Component, Cost
 from hive.protocol.core import Core, Effects

@@ -8,11 +8,11 @@ delay, so a withheld page costs little. Every node serves the pages that it has.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from itertools import islice
 from typing import Annotated, Final, Protocol
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.machine import Token

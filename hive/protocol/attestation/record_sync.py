@@ -9,10 +9,11 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final, TypeAlias
 
 from hive.errors import ConfigError, MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.protocol.attestation.freshness_gossip import FreshnessGossip
 from hive.protocol.attestation.revocation_paging import RevocationPaging
 from hive.protocol.commands import AdmitRecords, Command, RecordsTaken

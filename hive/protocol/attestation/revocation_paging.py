@@ -7,9 +7,9 @@ it checks the whole list against the issuers' statements, as it does with a shor
 from __future__ import annotations
 
 from bisect import bisect_right
-from dataclasses import dataclass
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import SendFrame

@@ -8,9 +8,9 @@ that a copy exists.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.attestation.head_pages import HeadPages
 from hive.protocol.attestation.record_sync import RecordSync
 from hive.protocol.component import Component

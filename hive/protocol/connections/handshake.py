@@ -13,10 +13,10 @@ its signed address, so that a relay cannot stay in the path.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import Final
 
 from hive.errors import ConfigError, MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.protocol.core import Core, Effects, OwnNode
 from hive.protocol.discovery.contact import ADDRESSES_MAX, Address, Contact, subnet_of
 from hive.protocol.discovery.records import PeerRecord, SignedRecord, open_untrusted

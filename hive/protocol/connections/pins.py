@@ -8,9 +8,9 @@ opens it, from behind a NAT), and is repeated on the stream in case the datagram
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import DISSEMINATION, SendDatagram

@@ -19,10 +19,11 @@ organisations to meet each other; `holder_links` then chooses among the contacts
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final, Protocol
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import prefixes_of
 from hive.protocol.connections.handshake import Handshakes
 from hive.protocol.core import Core, Effects, TokenOwner

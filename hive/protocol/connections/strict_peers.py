@@ -8,8 +8,7 @@ versions must elect the same super-peers. Its neighbours link to other cells the
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from hive.lazy_dataclass import dataclass
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.wire.clock import Now

@@ -11,10 +11,10 @@ Until the log is upgraded, a command lists each anchor. After that it holds only
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from functools import partial
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.anchors import (
     ANCHOR,
     CLOSE,

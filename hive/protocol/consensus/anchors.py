@@ -14,10 +14,11 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated, ClassVar, Final
 
 from hive.errors import DamagedMetadata
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.entries import PAYLOAD_BYTES_MAX, Command, Id, Number
 from hive.protocol.consensus.ledger import Ledger
 from hive.protocol.consensus.storage import PREFIX, R, Storage

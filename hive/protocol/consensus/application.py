@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Container
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final, TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.entries import Command
 from hive.trust.chain import Chain
 from hive.trust.envelope import Signed

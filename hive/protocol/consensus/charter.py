@@ -8,10 +8,10 @@ does not rotate the root keys.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import Annotated, Final
 
 from hive.errors import ConfigError, StateError
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.entries import (
     CHARTER_BYTES_MAX,
     Certified,

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from functools import cached_property, lru_cache
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.quorum import VOTER_COUNT_MAX, Configuration
 from hive.trust.capability import NAME_BYTES_MAX
 from hive.trust.keys import SIGNATURE_BYTES, PublicKey, verify

@@ -10,9 +10,9 @@ still remove deltas.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.log import Head
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.protocol.consensus.anchors import (

@@ -7,10 +7,11 @@ entries, and fetch those that a snapshot skipped. Other nodes prune them (see `h
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.errors import DamagedMetadata, MalformedFrame, ProtocolViolation, StoreError
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.application import Application, Applied, Outcome
 from hive.protocol.consensus.certificates import verify_certificate
 from hive.protocol.consensus.charter import Charter, SignedCharter

@@ -6,9 +6,10 @@ lacks, and an issuer knows every node that it enrolled.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.application import Application, Applied, Outcome, Validation
 from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.entries import Command, Id, Identity, Name, Number

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Final, TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.charter import SignedCharter
 from hive.protocol.consensus.entries import (
     PAYLOAD_BYTES_MAX,

@@ -7,11 +7,12 @@ any two quorums share an honest voter. With `faults` = 0 that is a majority.
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import Enum
 from typing import Annotated, Final, TypeAlias
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.wire.codec import INTEGER_MAX, Array, Integer, Octets
 from hive.wire.ids import PEER_ID_BYTES, PeerId
 from hive.wire.schema import Part, part

@@ -17,10 +17,10 @@ Three things differ from the paper:
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from enum import Enum
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.entries import Entry, Number
 from hive.protocol.consensus.messages import (

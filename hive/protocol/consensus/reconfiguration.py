@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.errors import LocalError
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.application import Application, Applied, Validation
 from hive.protocol.consensus.charter import VOTERS, Charter, SignedCharter, verify_charter
 from hive.protocol.consensus.config import GovernanceConfig

@@ -8,10 +8,11 @@ involved.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import partial
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.application import Done, Outcome
 from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.entries import COMMAND_LABEL, PAYLOAD_BYTES_MAX, Command

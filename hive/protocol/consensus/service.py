@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Final
 
 from hive.errors import LocalError, MalformedFrame, ProtocolViolation
+from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import Answer, Command
 from hive.protocol.component import Component, Cost
 from hive.protocol.connections.pins import StreamPins

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Final, TypeAlias, TypeVar
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.ports import DropMeta, PutMeta, StoreReader, noted
 from hive.wire.ids import Digest, PeerId
 from hive.wire.schema import Record, label_of_untrusted

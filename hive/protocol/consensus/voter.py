@@ -8,11 +8,12 @@ voters, so a new leader already has them and followers notice a leader that igno
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from typing import Final, Protocol
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.application import RETRY, Validation
 from hive.protocol.consensus.certificates import is_endorsed
 from hive.protocol.consensus.config import GovernanceConfig

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Self
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.wire.clock import HOUR_US, MILLISECOND_US, SECOND_US
 
 DATAGRAM_BYTES_MAX = 1_090

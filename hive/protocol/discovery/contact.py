@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import ipaddress
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import lru_cache
 from typing import Annotated, Final, Self
 
 from kademlia.node import Node
 
+from hive.lazy_dataclass import dataclass
 from hive.wire.codec import Integer, Text, decode_untrusted, encode
 from hive.wire.ids import PEER_ID_BYTES, Inception, PeerId
 from hive.wire.schema import Part, part

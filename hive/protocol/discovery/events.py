@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.discovery.contact import Address, Contact
 from hive.protocol.discovery.records import DiscoveryRecord, SignedRecord
 from hive.protocol.machine import Received, Send, Ticked, Token, Verified, Verify

@@ -22,10 +22,11 @@ node and peer records, and keeps restricted namespaces out of the global DHT.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import assert_never
 
 from hive.errors import MalformedFrame, StateError
+from hive.lazy_dataclass import dataclass
 from hive.protocol.discovery.bucket import ID_BITS, Bucket
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import Contact

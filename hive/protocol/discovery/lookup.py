@@ -33,13 +33,14 @@ allows at the estimated network size, because an attacker must have found them b
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from heapq import nsmallest
 from itertools import islice
 from typing import Final
 
 from kademlia.node import Node
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.discovery.bucket import ID_BITS
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import Contact, split_pointer_untrusted, to_integer

@@ -13,10 +13,10 @@ they cannot be used for amplification. Before that, the transport's 3x limit app
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Annotated, ClassVar, TypeAlias
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.protocol.discovery.config import DATAGRAM_BYTES_MAX
 from hive.protocol.discovery.contact import POINTER_BYTES_MAX, POINTER_BYTES_MIN
 from hive.protocol.discovery.records import KEY_BYTES, SignedRecord

@@ -8,10 +8,11 @@ nodes of a network can be found as it grows.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
 from hive.errors import StateError
+from hive.lazy_dataclass import dataclass
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.records import Opened
 from hive.wire.clock import SECOND_US, Now

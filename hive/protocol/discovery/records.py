@@ -8,10 +8,10 @@ namespaces never enter the global DHT (see `scoped`).
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Protocol, TypeAlias
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.protocol.discovery.contact import ADDRESSES_MAX, Address
 from hive.wire.codec import INTEGER_MAX, Integer, Octets, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES, PEER_ID_BYTES, Digest, Inception, RecordId, digest, peer_id

@@ -18,10 +18,11 @@ once. Requests are idempotent. An exchange fails after `tries_max` transmissions
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 from heapq import heappop, heappush
 from typing import Final, Generic, TypeVar
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.messages import Request, encode_message
 from hive.protocol.limits.bounded import BoundedMap

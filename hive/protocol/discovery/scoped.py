@@ -13,9 +13,10 @@ through one `ScopedDiscovery` per admissible set, which adds three rules:
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import Contact
 from hive.protocol.discovery.events import (

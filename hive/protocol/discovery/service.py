@@ -8,11 +8,11 @@ signer, organisation, capacity and sequence number, and finally the signature.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from itertools import count
 from typing import assert_never
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import Contact, to_integer
 from hive.protocol.discovery.messages import (

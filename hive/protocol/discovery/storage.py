@@ -8,11 +8,11 @@ so a flood of keys cannot push out the records that this node is responsible for
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from enum import IntEnum
 
 from kademlia.storage import IStorage
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import to_integer
 from hive.protocol.discovery.records import Opened

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 
 MEBIBYTE = 1_024 * 1_024

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.machine import Received, Send, Ticked
 from hive.wire.ids import PeerId
 

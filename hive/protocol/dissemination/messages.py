@@ -5,9 +5,9 @@ An id is the first 16 bytes of a delta id. A namespace is named only to peers th
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import DELTA_BYTES_MAX
 from hive.protocol.messages import DELTA_COUNT_MAX
 from hive.trust.capability import NAMESPACE_BYTES_MAX

@@ -5,8 +5,9 @@ from __future__ import annotations
 import heapq
 from collections import OrderedDict
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.dissemination.config import TreeConfig
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId

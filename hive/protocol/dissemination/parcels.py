@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.messages import HOPS_MAX, Push
 from hive.protocol.dissemination.payloads import Payload

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.dissemination.config import TreeConfig
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.dissemination.config import ViewConfig
 from hive.protocol.dissemination.events import Place
 from hive.wire.clock import MonotonicUs

@@ -8,9 +8,10 @@ add to the load that delays the receipts.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.copies import LMDB, LOCAL, Copy, copies_needed, shortfall
 from hive.memory.storage_receipts import PAGE_COUNT, SignedReceipt, StorageReceipt
 from hive.protocol.commands import Command

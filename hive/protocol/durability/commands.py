@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from hive.lazy_dataclass import dataclass
 from hive.memory.storage_receipts import SignedReceipt
 from hive.protocol.commands import Answer, BackgroundCommand
 from hive.wire.ids import DeltaId

@@ -9,10 +9,10 @@ log heads.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from itertools import islice
 from typing import Annotated, Final, NamedTuple
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.copies import LMDB, Copy, shortfall
 from hive.memory.log import Head
 from hive.memory.storage_receipts import ID, PAGE_COUNT, Ids, StorageReceipt

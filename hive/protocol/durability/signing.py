@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.copies import LMDB
 from hive.memory.delta import commitment_of
 from hive.memory.log import State

@@ -8,11 +8,12 @@ are not cached. A batch of local runs then waits for one receipt, which several 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from itertools import islice
 from typing import TypeAlias
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.memory.bodies import ForgetBody, parse_body_untrusted
 from hive.memory.delta import Delta, Kind
 from hive.memory.log import State

@@ -7,10 +7,10 @@ fetches again. Entries are keyed by delta and sender, so a forged copy cannot di
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import TypeAlias
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.protocol.ingress.verdicts import Arrival
 from hive.protocol.limits.bounded import SharedMap
 from hive.wire.clock import SECOND_US

@@ -9,10 +9,11 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import islice
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import BATCH_COUNT_MAX
 from hive.memory.log import State
 from hive.memory.receipt import Receipt, ReceiptProof

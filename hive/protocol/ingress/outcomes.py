@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import Header
 from hive.memory.fork import ForkProof
 from hive.memory.run import Run

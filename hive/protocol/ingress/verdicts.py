@@ -8,10 +8,11 @@ alone.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final, TypeAlias
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import Delta, Header, Kind
 from hive.memory.receipt import ReceiptProof, parse_receipt_untrusted
 from hive.memory.run import Run, UndecodedRun

@@ -12,10 +12,10 @@ allowance of the same size, so an organisation at its quota can still forget.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeAlias
 
 from hive.errors import ConfigError, MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import Delta, Kind
 from hive.memory.log import Held
 from hive.memory.run import Alone, Run

@@ -18,12 +18,12 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
-from dataclasses import dataclass
 from enum import Enum
 from functools import lru_cache
 from typing import Final, NamedTuple, Self
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.protocol.limits.token_bucket import Rate, TokenBucket
 from hive.wire.clock import SECOND_US, MonotonicUs
 from hive.wire.ids import Inception, PeerId

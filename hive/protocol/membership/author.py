@@ -7,8 +7,7 @@ nack cannot wait for the next interval, so it triggers signing immediately.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from hive.lazy_dataclass import dataclass
 from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.protocol.machine import Sign, Token
 from hive.protocol.membership.cell import Cell

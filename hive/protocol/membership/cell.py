@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, fields
+from dataclasses import fields
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.protocol.machine import Send, Token
 from hive.protocol.membership.config import SwimConfig

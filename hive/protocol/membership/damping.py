@@ -8,9 +8,9 @@ arithmetic is in integers so that it is the same on every platform.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.membership.config import SwimConfig
 from hive.wire.ids import PeerId
 

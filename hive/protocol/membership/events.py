@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.machine import Received, Send, Sign, SignatureMade, Ticked, Verified, Verify
 from hive.protocol.membership.place import Place
 from hive.wire.ids import Inception, PeerId

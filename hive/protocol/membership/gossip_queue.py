@@ -6,9 +6,9 @@ Simulation traces depend on this order.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.membership.messages import Signed
 from hive.wire.ids import PeerId
 

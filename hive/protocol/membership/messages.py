@@ -8,11 +8,11 @@ each statement carries its inclusion path so that it can be verified alone.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import IntEnum
 from typing import Annotated, Final, TypeAlias
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.wire import merkle
 from hive.wire.codec import Array, Integer, Octets, decode_typed, is_canonical
 from hive.wire.ids import DIGEST_BYTES, PEER_ID_BYTES, Digest, PeerId

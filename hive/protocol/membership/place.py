@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import IntEnum
 
+from hive.lazy_dataclass import dataclass
 from hive.wire.interning import interned
 
 

@@ -6,10 +6,10 @@ messages are therefore neither signed nor forwarded.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Final, TypeAlias
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.protocol.membership.messages import PAYLOAD_BYTES_MAX
 from hive.protocol.membership.place import Level
 from hive.wire.codec import Array, Integer, Octets

@@ -17,10 +17,10 @@ elected ones count as its representatives.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TypeAlias
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.protocol.machine import (
     Send,
     Sign,

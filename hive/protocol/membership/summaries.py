@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.membership.place import Level, Place
 from hive.protocol.membership.ring_messages import TOKENS_MAX, InterestTold, Outline

@@ -10,9 +10,9 @@ logarithms are fixed-point, so every platform computes the same timeout.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from functools import lru_cache
 
+from hive.lazy_dataclass import dataclass
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 

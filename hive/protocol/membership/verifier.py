@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final, TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Check, Token, Verify
 from hive.protocol.membership.cell import Cell

@@ -9,8 +9,9 @@ from __future__ import annotations
 import hashlib
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.membership.events import Introduction
 from hive.protocol.membership.messages import BUCKET_DIGEST_BYTES, BUCKETS, Entry, Signed, Standing
 from hive.wire.clock import MonotonicUs

@@ -14,12 +14,12 @@ like any unknown one. Passes start only while freshness statements confirm the c
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from itertools import islice
 from struct import Struct
 from typing import Final
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import Answer, Command
 from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.core import Core, Effects

@@ -8,11 +8,12 @@ store, so they can run in any thread.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import lru_cache
 from typing import Final, NamedTuple
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.memory.bodies import ForgetBody
 from hive.memory.delta import Delta, Kind, commitment_of
 from hive.memory.log import Held, State

@@ -6,8 +6,7 @@ organisation keeps what its own agents wrote, and everything in namespaces that 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import Answer, Command
 from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.core import Core, Effects

@@ -12,10 +12,10 @@ show that its clock is ahead. Extending retention restores nothing.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Final
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import PERMANENT_KINDS, Delta, Header
 from hive.memory.expiry import expires_at_ms, has_expired, has_expiring
 from hive.memory.log import State

@@ -14,9 +14,10 @@ record such a claim for `hive doctor`, so that their operator can decide.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import Delta
 from hive.memory.log import State
 from hive.protocol.component import Component, Cost

@@ -9,10 +9,10 @@ when every node has reported, or after `OPEN_MS_MAX`.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from itertools import chain, islice
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.policy.actions import Action
 from hive.policy.approvals import Approvals
 from hive.policy.cuts import Cut

@@ -7,9 +7,10 @@ head that does not exist yet, and fill in the positions before it later.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.policy.cuts import Cut
 from hive.protocol.attestation.head_pages import HeadPages
 from hive.protocol.consensus.anchors import blinded

@@ -9,9 +9,10 @@ never each rely on the other's copy. A node of the same organisation is used if 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.log import Head, Held, State
 from hive.policy.regions import admits
 from hive.protocol.component import Component, Cost

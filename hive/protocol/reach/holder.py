@@ -9,10 +9,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import partial
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import Delta
 from hive.memory.namespaces import is_namespace
 from hive.memory.reads import Read

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Container
-from dataclasses import dataclass
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import DELTA_BYTES_MAX
 from hive.memory.namespaces import prefixes_of
 from hive.trust.capability import NAMESPACE_BYTES_MAX

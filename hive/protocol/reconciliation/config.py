@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.protocol.messages import DELTA_COUNT_MAX
 from hive.protocol.reconciliation.messages import (
     BUCKET_COUNT_MAX,

@@ -14,9 +14,9 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.log import Head
 from hive.protocol.ports import LINE_BYTES, StoreReader
 from hive.protocol.reconciliation.messages import SHORT_BYTES, SLOT_COUNT

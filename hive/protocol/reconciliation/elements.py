@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final
 
 import numpy as np
 from numpy.typing import NDArray
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.ports import LINE_BYTES, StoreReader
 from hive.protocol.reconciliation.digests import (
     PAGE,

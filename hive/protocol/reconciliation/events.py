@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from hive.lazy_dataclass import dataclass
 from hive.protocol.machine import Received, Send, Ticked
 from hive.wire.clock import Hlc
 from hive.wire.ids import PeerId

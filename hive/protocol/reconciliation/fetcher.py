@@ -20,9 +20,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import Enum
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.ports import StoreReader
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.messages import (

@@ -19,12 +19,12 @@ integers or correctly rounded by IEEE 754, so every platform produces the same s
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
 
 import numpy as np
 from numpy.typing import NDArray
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.reconciliation.short_ids import Numbers, is_among
 
 SYMBOL_BYTES: Final = 12

@@ -7,10 +7,10 @@ hints; full ids decide. A list of fixed-size items is sent as one byte string.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Final
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.protocol.messages import WantDeltas
 from hive.protocol.reconciliation.iblt import SYMBOL_BYTES
 from hive.trust.capability import NAMESPACE_BYTES_MAX

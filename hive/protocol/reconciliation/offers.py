@@ -9,8 +9,9 @@ the oldest offer to the organisation that has the most is evicted.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.limits.bounded import SharedMap
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.wire.clock import MonotonicUs

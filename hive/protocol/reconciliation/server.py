@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import Delta
 from hive.memory.log import Held, State
 from hive.protocol.limits.token_bucket import Rate, TokenBucket

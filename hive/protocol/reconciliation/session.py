@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.reconciliation.elements import Window
 from hive.protocol.reconciliation.messages import SessionMessage
 from hive.wire.clock import MonotonicUs

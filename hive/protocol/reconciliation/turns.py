@@ -8,7 +8,7 @@ another, however many namespaces it has, and every namespace is eventually compa
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from hive.lazy_dataclass import dataclass
 
 
 @dataclass(frozen=True, slots=True)

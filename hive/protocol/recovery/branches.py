@@ -8,10 +8,10 @@ again.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Annotated, Final
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import DELTA_BYTES_MAX, Delta, commitment_of, parse_delta_untrusted
 from hive.memory.receipt import Receipt, parse_receipt_untrusted
 from hive.protocol.component import Component, Cost

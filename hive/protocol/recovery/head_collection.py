@@ -23,10 +23,11 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Annotated, Final, NamedTuple
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import (
     DELTA_BYTES_MAX,
     HEADER_BYTES_MAX,

@@ -7,10 +7,11 @@ answer must pass every ingress check, but does not count as a duplicate, because
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import islice
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.log import State
 from hive.protocol.commands import Answer, Command
 from hive.protocol.component import Component

@@ -7,10 +7,11 @@ verified: a false entry can only delay an upgrade, and the operator can exclude 
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import islice
 from typing import Annotated, Final, Literal, TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import Answer, BackgroundCommand, Command
 from hive.protocol.component import Component, Cost
 from hive.protocol.connections.pins import StreamPins

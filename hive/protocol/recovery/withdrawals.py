@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import cache, partial
 from typing import Annotated, Final
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.memory.withdrawal import SignedWithdrawal, Withdrawal, Withdrawn
 from hive.protocol.attestation.fork_proofs import ForkProofs
 from hive.protocol.component import Component, Cost

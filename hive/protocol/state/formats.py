@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from hive.lazy_dataclass import dataclass
 from hive.wire.version import NEW_FORMATS, OWN, Versions
 
 

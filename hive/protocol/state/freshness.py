@@ -14,10 +14,10 @@ one interval old; if all such statements look much older, the local clock is ahe
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 from hive.trust.checks import has_begun
 from hive.trust.envelope import Signed
 from hive.trust.records import FreshnessRecord

@@ -12,10 +12,10 @@ a cut clears both caches.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from typing import Final
 
 from hive.errors import MalformedFrame
+from hive.lazy_dataclass import dataclass
 from hive.memory.bodies import ForgetBody
 from hive.memory.delta import Delta, Kind, commitment_of
 from hive.memory.log import Head, Held, State, head_after

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from hive.errors import StoreError
+from hive.lazy_dataclass import dataclass
 from hive.memory.log import Held, State
 from hive.store.lmdb.blocks import count_in, is_block, place_of, run_in
 from hive.store.lmdb.entries import EntryReader

@@ -7,10 +7,10 @@ then show that the indexes hold nothing else.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import Any, Final
 
 from hive.errors import HiveError
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import Header, commitment_of
 from hive.memory.log import Head, Held, State
 from hive.store.lmdb.blocks import place_of, row_at

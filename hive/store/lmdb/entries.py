@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import hashlib
 import struct
-from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
 from hive.errors import MalformedFrame, StoreError
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import Delta, Header, Proof
 from hive.memory.log import Held, State
 from hive.memory.receipt import Receipt

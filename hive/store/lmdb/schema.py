@@ -30,13 +30,14 @@ their own table, so erasing one leaves its header in place.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, fields
+from dataclasses import fields
 from struct import Struct
 from typing import Any, Final
 
 import lmdb
 
 from hive.errors import StoreError
+from hive.lazy_dataclass import dataclass
 from hive.memory.authority import OrgOf, org_in
 from hive.memory.log import Head
 from hive.protocol.ports import Forget, KeptFork

@@ -15,7 +15,7 @@ import threading
 import weakref
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import field
 from pathlib import Path
 from typing import Any, Final
 
@@ -23,6 +23,7 @@ import lmdb
 
 from hive import system
 from hive.errors import ConfigError, HiveError, StateError, StoreError
+from hive.lazy_dataclass import dataclass
 from hive.memory.delta import DELTA_BYTES_MAX
 from hive.protocol.ports import Write, delta_count
 from hive.store.errors import fault_of, full

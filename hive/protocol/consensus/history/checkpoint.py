@@ -8,10 +8,10 @@ The newcomer accepts that checkpoint, or a later one from those voters or their 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Final
 
 from hive.errors import ProtocolViolation
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.entries import Certified, Entry, Id, Number
 from hive.protocol.consensus.ledger import Ledger
 from hive.protocol.consensus.storage import PREFIX

@@ -6,10 +6,11 @@ A former voter keeps the history until a current voter shows that it has fetched
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import count
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.entries import Number
 from hive.protocol.consensus.ledger import Ledger

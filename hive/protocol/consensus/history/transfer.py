@@ -6,9 +6,10 @@ keeps the two snapshots that it last offered, so a download survives a new check
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.entries import Certified, Id, Number
 from hive.protocol.consensus.ledger import STATE_BYTES_MAX, Ledger

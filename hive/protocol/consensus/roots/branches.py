@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.anchors import Anchor, overlaps
 from hive.protocol.consensus.entries import Number
 from hive.protocol.consensus.roots.table import BRANCH_HEAD_COUNT_MAX, Branch

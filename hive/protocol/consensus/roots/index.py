@@ -13,9 +13,10 @@ therefore has one span, plus one for each time that it was anchored late.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.anchors import (
     ANCHORS_PER_STEP,
     Anchor,

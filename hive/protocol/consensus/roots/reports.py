@@ -8,9 +8,9 @@ rewrites one old branch. The work of one report is bounded.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.anchors import Anchor
 from hive.protocol.consensus.roots.branches import Branches, BranchHeads, root_of
 from hive.protocol.consensus.roots.index import FETCH_ATTEMPTS_MAX, RootIndex

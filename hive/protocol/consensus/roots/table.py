@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.entries import Command, Id, Identity, Number
 from hive.protocol.consensus.ledger import STATE_BYTES_MAX
 from hive.trust.capability import CAPABILITY_COUNT_MAX, NAMESPACE_BYTES_MAX
