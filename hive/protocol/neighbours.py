@@ -67,6 +67,9 @@ class Neighbours(Component):
         for peer in unreachable:
             effects += self._directories.tell(ContactUnreachable(peer), now)
         for known in ended:
+            if self._record_sync.owes_notice(known.peer):  # sending it needs the contact's keys
+                self.handshakes.change_count += 1  # the next pass retires it
+                continue
             if not self.core.trust.is_revoked(known.chain):
                 self.bootstrap.remember_former(known)
             effects += self.retire(known.peer, now)

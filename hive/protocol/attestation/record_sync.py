@@ -30,6 +30,7 @@ from hive.protocol.events import (
     small_talk,
 )
 from hive.protocol.limits.bounded import BoundedMap, SharedMap
+from hive.protocol.machine import Token
 from hive.protocol.messages import (
     ID_COUNT_MAX,
     IDS_PER_CHECK,
@@ -43,6 +44,7 @@ from hive.protocol.messages import (
 from hive.protocol.persistence.truncation import Truncation
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import Write
+from hive.protocol.refusals import Refusal
 from hive.trust.archive import RecordArchive
 from hive.trust.chain import Chain
 from hive.trust.checks import begins_ms
@@ -167,6 +169,8 @@ class RecordSync(Component):
         self._sent: BoundedMap[tuple[PeerId, RecordId], None] = BoundedMap(SENT_COUNT_MAX)
         """(Peer, record) pairs: the peer was sent this signer of agent records, with its chain."""
         self._requests: BoundedMap[PeerId, _Request] = BoundedMap(REQUEST_COUNT_MAX)
+        self._notices: dict[Token, list[PeerId]] = {}
+        """The peers that are sent their own revocation once that `Store` is durable."""
         self.agents: dict[Inception, RecordId] = {}
         self.sessions: dict[Inception, RecordId] = {}
 
@@ -254,7 +258,21 @@ class RecordSync(Component):
         store = self._write_queue.store(self.core.tokens.fresh(), tuple(taken.writes))
         if request is not None:
             self._write_queue.decline_on_failure(store.token, request)
+        if revoked := [each.peer for each in taken.effects if isinstance(each, RetireContact)]:
+            self._notices[store.token] = [peer for peer in revoked if peer in self.core.connected]
         return [store, *taken.effects]
+
+    def owes_notice(self, peer: PeerId) -> bool:
+        """Whether the peer's revocation is still being committed, and has not been sent to it."""
+        return any(peer in peers for peers in self._notices.values())
+
+    def stored(self, token: Token, now: Now) -> Effects:
+        self._notices.pop(token, None)
+        return []
+
+    def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
+        self._notices.pop(token, None)
+        return []
 
     def _pass_on(self, taken: Taken, sender: PeerId | None, now: Now) -> Effects:
         effects = self._freshness_gossip.heard(taken.statements, sender, now)
