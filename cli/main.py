@@ -68,6 +68,8 @@ _LOCATIONS: Final = {
 """`module:attribute` in `commands/`, for each command that is not at `NAME:NAME`."""
 GC_THRESHOLD: Final = 10_000
 """Allocations between collections. At the default, start-up scans its imports many times over."""
+_FIRST_GC_THRESHOLD: Final = 500_000
+"""More than the imports allocate, so that a short command ends without any collection."""
 
 
 class LazyGroup(click.Group):
@@ -76,7 +78,8 @@ class LazyGroup(click.Group):
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         """Runs as a program, with process-wide settings that a library must leave alone."""
         os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # idle BLAS threads spin
-        gc.set_threshold(GC_THRESHOLD)
+        gc.set_threshold(_FIRST_GC_THRESHOLD)
+        gc.callbacks.append(lambda *_: gc.set_threshold(GC_THRESHOLD))
         atexit.register(gc.freeze)  # no collection of memory that is about to be released
         return super().__call__(*args, **kwargs)
 

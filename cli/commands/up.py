@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 from contextlib import suppress
@@ -114,6 +115,7 @@ def run(
                 found["locked"] = [uri for uri, place in devices.items() if lacks_secret(place)]
             _tell(ready_fd, found)
 
+    gc.collect()  # the first collection is long, and must not pause a running node
     try:
         trio.run(partial(node_up, home, settings, passphrase, control=servers, ready=ready))
     except (BaseExceptionGroup, HiveError) as raised:
