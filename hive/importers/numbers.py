@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Final
 
 DIGIT_COUNT_MAX: Final = 15
@@ -22,6 +22,13 @@ _CODE: Final = re.compile(rf"[0+][0-9]+|[0-9]{{{DIGIT_COUNT_MAX + 1},}}|[0-9]+(\
 """A postcode, a telephone number, a long id, a version or an IP address."""
 _ADDRESS: Final = re.compile(r"[0-9]{1,3}(\.[0-2][0-9]{2}){3}")
 """An IP address that also reads as a number with thousands separators."""
+_DECORATED: Final = re.compile(r"[-+(]?[$€£¥]? ?-?[0-9][0-9., ]{0,30}[-)%$€£¥]?")
+"""An amount with a currency, a percentage or an accountant's negative."""
+_TO_ASCII: Final = {
+    **{ord(each) + 0xFEE0: each for each in "0123456789.,-+"},  # full width
+    **dict.fromkeys(map(ord, "\u00a0\u202f\u2009"), ""),  # spaces between thousands
+    0x2212: "-",
+}
 
 
 class NumberColumn:
@@ -30,8 +37,10 @@ class NumberColumn:
     def __init__(self) -> None:
         self._points = list(_NOTATIONS)
         self._is_code = False
+        self._prefers_point = True
 
     def observe(self, cell: str) -> None:
+        cell = cell.translate(_TO_ASCII)
         if _ADDRESS.fullmatch(cell):
             self._is_code = True
         elif fitting := [point for point, pattern in _NOTATIONS.items() if pattern.fullmatch(cell)]:
@@ -39,19 +48,28 @@ class NumberColumn:
         elif _CODE.fullmatch(cell):
             self._is_code = True
 
+    @staticmethod
+    def reconcile(columns: Collection[NumberColumn], delimiter: str) -> None:
+        """Gives undecided columns the notation of the others. Semicolons suggest decimal commas."""
+        decided = {x._points[0] for x in columns if len(x._points) == 1 and not x._is_code}
+        for each in columns:
+            each._prefers_point = delimiter != ";" and not decided
+            if len(decided) == 1 and len(each._points) > 1:
+                each._points = list(decided)
+
     def value(self, cell: str) -> str | float | None:
-        """The number, or else the text. None for a number that has two readings, as `1,250` has."""
-        if self._is_code or not (possible := readings(cell)):
+        """The number, or else the text. None for a number that is unclear, as `1,250` or `$5`."""
+        if self._is_code:
             return cell
-        if not self._points:
-            return possible[0] if len(possible) == 1 else None
-        found = readings(cell, self._points)
-        return found[0] if len(found) == 1 or "," not in cell else None
+        if not (found := readings(cell, self._points or _NOTATIONS)):
+            return None if _DECORATED.fullmatch(cell) else cell
+        is_usual = self._prefers_point and self._points and "," not in cell
+        return found[0] if len(found) == 1 or is_usual else None
 
 
 def readings(cell: str, points: Iterable[str] = ".,") -> list[float]:
     """The different numbers that a cell can mean with these decimal separators."""
-    found: list[float] = []
+    found, cell = list[float](), cell.translate(_TO_ASCII)
     for point in points:
         if _NOTATIONS[point].fullmatch(cell):
             text = cell.replace("," if point == "." else ".", "").replace(",", ".")

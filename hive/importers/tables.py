@@ -46,6 +46,7 @@ def read(document: Document, text: str) -> None:
         for name, cell in zip(columns, cells, strict=False):
             if number > first and name in numbers:
                 numbers[name].observe(cell)
+    NumberColumn.reconcile(numbers.values(), delimiter)
     for number, cells in _rows(document.name, text, delimiter):
         place = f"{document.name}:{number}"
         if number < first:
@@ -72,7 +73,7 @@ def _numbers_in(
     for name, cell in row.items():
         value = columns[name].value(cell) if name in columns else cell
         if value is None:
-            document.left_out[f"an ambiguous number in `{name}`, kept as text"] += 1
+            document.left_out[f"an unclear number in `{name}`, kept as text"] += 1
         elif not isinstance(value, str):
             found[name] = value
     return found

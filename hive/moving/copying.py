@@ -171,7 +171,7 @@ class Copier:
             for first in range(0, len(ids), ITEM_COUNT_MAX):
                 await await_durable(call, ids[first : first + ITEM_COUNT_MAX])
         except NotYetDurable as error:
-            error.hint = "start enough nodes that replicate the destination, then repeat the move"
+            error.hint = "start enough nodes that replicate the destination"
             raise
 
     def _originals(self) -> Iterator[Delta]:

@@ -329,7 +329,8 @@ def test_an_export_keeps_memories_unindexed_and_verbatim(space):
         (["1250.5", "-7", "open", "1.5e-3", ".5"], [1250.5, -7, "open", 0.0015, 0.5]),
         (["1,250", "7.5"], [1250, 7.5]),
         (["1.250", "7,5"], [1250, 7.5]),
-        (["1,250", "7"], [None, 7]),
+        (["1,250", "7", "$5", "(5)"], [None, 7, None, None]),
+        (["\u22121\u00a0250,5", "\uff17"], [-1250.5, 7]),
         (["1.250", "1.5", "2,5"], [None, 1.5, 2.5]),
         *(([code, "12"], [code, "12"]) for code in ("01067", "+4930", "1" * 16, "192.168.100.200")),
         (["nan", "1e+999", "12e4", "-"], ["nan", "1e+999", "12e4", "-"]),
@@ -352,3 +353,9 @@ def test_numbers_of_a_table_are_filtered_and_replace_earlier_text(space, monkeyp
     assert len(space.memories()) == 3
     (found,) = space.client.memories(prefix=space.name, where={"amount": {"$gt": 100}})
     assert found["metadata"] == {"amount": 1250.5}
+
+
+def test_other_columns_decide_an_ambiguous_number_or_it_is_reported(space):
+    assert space.load("a.csv", "text;count;price\nbolts;12.000;7,5\n")["left_out"] == {}
+    assert "unclear number" in str(space.load("b.csv", "text;count\nnuts;12.000\n")["left_out"])
+    assert [each["metadata"]["count"] for each in space.memories()] == [12_000, "12.000"]
