@@ -175,10 +175,12 @@ class Clients:
                 continue  # written by a restore
             is_blind = step and step.verb == "put" and "if" not in step.options
             if write.kind == "version" and write.targets and not is_blind:
-                memory = Model(holdings, at_ms).memory_of(write.targets[0])
+                model = Model(holdings, at_ms)
+                memory, base = model.memory_of(write.targets[0]), model.find(write.targets[0])
+                why = "forgotten" if base in model.forgotten else "replaced or expired"
                 heads = [id for x in (memory.heads if memory else ()) for id in (x.id, *x.origins)]
                 stale = [id for id in write.targets[:1] if id not in heads]
-                self._session.expect("L1", node, "update of an ended version", stale, [])
+                self._session.expect("L1", node, f"update of a {why} version", stale, [])
 
 
 def _fields(write: Write, request: Request) -> dict[str, object]:
