@@ -6,7 +6,9 @@ checking it: then read the diff.
 
 from __future__ import annotations
 
+import fcntl
 import gc
+import os
 from collections.abc import Callable
 from functools import cache
 from pathlib import Path
@@ -52,6 +54,10 @@ LONGEST_FILES = (
 """A file runs on one worker, so these start first instead of keeping one worker busy at the end."""
 
 
+def pytest_configure():
+    gc.set_threshold(50_000)  # at the default of 700, collections take up to a sixth of the time
+
+
 def pytest_collection_modifyitems(items):
     items.sort(key=lambda item: item.path.name not in LONGEST_FILES)
 
@@ -89,12 +95,20 @@ def script(request: pytest.FixtureRequest) -> Script:
 @pytest.fixture(scope="session")
 def build_of(tmp_path_factory):
     """Returns the `Build` of a commit. It needs git history, so mark the test as slow."""
+    root = tmp_path_factory.getbasetemp()
+    if "PYTEST_XDIST_WORKER" in os.environ:  # the workers share a checkout, and its bytecode
+        root = root.parent
 
     @cache
     def build(commit):
         if not releases.has_history(commit):
             pytest.skip(f"commit {commit} is not in this copy's git history")
-        return releases.check_out(tmp_path_factory.mktemp(commit), commit)
+        with open(root / f"{commit}.lock", "w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            if not (root / commit).exists():
+                (root / commit).mkdir()
+                releases.check_out(root / commit, commit)
+        return releases.Build(root / commit)
 
     return build
 

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from hive.node.home import Home
 from hive.testbed.loopback import free_addresses
+from tests.forking import forking_hive
 
 PROTOCOL_4, PROTOCOL_5, PROTOCOL_6, PROTOCOL_7 = "13ec74d", "dfe5b32", "dcc2cc0", "7acadb5"
 RELEASES = {PROTOCOL_4: 4, PROTOCOL_6: 6, PROTOCOL_7: 7}
@@ -31,12 +32,14 @@ class Build:
 
     path: Path | None = None
 
-    def python(self, *arguments, cwd=None, stdin=""):
+    def python(self, *arguments, **options):
         """Runs Python with this version as `hive`, requires success and returns stdout."""
+        return self._run([sys.executable, "-P", *map(str, arguments)], **options)
+
+    def _run(self, command, cwd=None, stdin=""):
         env = {name: value for name, value in os.environ.items() if not name.startswith("HIVE_")}
         if self.path:
             env["PYTHONPATH"] = str(self.path)
-        command = [sys.executable, "-P", *map(str, arguments)]
         done = subprocess.run(
             command, cwd=cwd, env=env, input=stdin, capture_output=True, text=True, timeout=300
         )
@@ -45,7 +48,8 @@ class Build:
 
     def hive(self, line, **options):
         """Runs `hive LINE --json` and returns the parsed output."""
-        return json.loads(self.python("-m", "hive.cli", *shlex.split(line), "--json", **options))
+        command = [forking_hive(self.path), *shlex.split(line), "--json"]
+        return json.loads(self._run(command, **options))
 
     def client_package(self):
         """Generates a release's `hive_client`, and returns the folder to put on PYTHONPATH."""
@@ -102,7 +106,7 @@ def has_history(commit):
 
 def check_out(folder, commit):
     """Unpacks the release into `folder`, laid out as it is when installed."""
-    parts = ["hive", "cli", "simulations", "examples", "docs"]
+    parts = ["hive", "cli", "simulations", "examples"] + ["docs"] * (commit in since(PROTOCOL_7))
     archive = subprocess.check_output(["git", "archive", commit, *parts], cwd=ROOT)
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
     for package in ("cli", "simulations"):
@@ -175,8 +179,8 @@ def federation(build, folder, orgs=("acme", "bell")):
 @contextmanager
 def running(home, commit, recording):
     """Runs the current node on an unpacked home, at the time when the release stopped."""
-    command = [sys.executable, "-P", __file__, commit, recording, "up", "--home", home]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as node:
+    command = [sys.executable, "-m", __name__, commit, recording, "up", "--home", home]
+    with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as node:
         try:
             assert "is up" in node.stdout.readline()
             yield

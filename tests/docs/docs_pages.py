@@ -12,7 +12,6 @@ import os
 import re
 import shlex
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -46,36 +45,6 @@ def script(page):
         code if kind == "sh" else f"python -W error -c {shlex.quote(code)}"
         for kind, code in blocks(page, "sh", "python")
     )
-
-
-@contextlib.contextmanager
-def forking_hive():
-    """Yields a folder with a `hive` command that starts quickly; see `fork_server.py`."""
-    program = str(Path(__file__).with_name("fork_server.py"))
-    with (
-        tempfile.TemporaryDirectory() as folder,
-        socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener,
-    ):
-        listener.bind(f"{folder}/socket")
-        listener.listen()
-        call = shlex.join([sys.executable, "-IS", program, "call", f"{folder}/socket"])
-        Path(folder, "hive").write_text(f'#!/bin/sh\nexec {call} "$@"\n')
-        Path(folder, "hive").chmod(0o700)
-        with subprocess.Popen(
-            [sys.executable, "-P", program, "serve", str(listener.fileno())],
-            # Pipes, so that Python does not take a command's streams for seekable.
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            pass_fds=[listener.fileno()],
-            env={**os.environ, "OPENBLAS_NUM_THREADS": "1"},
-        ) as server:
-            listener.close()
-            try:
-                yield folder
-            finally:
-                server.kill()
-                print(server.communicate()[1].decode(), file=sys.stderr)
 
 
 class Shell:

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
-import sys
 
 import pytest
-from docs_pages import PAGES, ROOT, SLOW, Shell, forking_hive, script
+from docs_pages import PAGES, ROOT, SLOW, Shell, script
+
+from tests.forking import forking_hive
 
 CEREMONIES = ROOT / "docs" / "ceremonies.md"
 EXPECTED_OUTPUT = {
@@ -22,20 +23,11 @@ EXPECTED_OUTPUT = {
 }
 
 
-@pytest.fixture(scope="module")
-def programs():
-    if sys.platform != "linux":
-        yield []
-        return
-    with forking_hive() as folder:
-        yield [folder]
-
-
 @pytest.fixture
-def shell(tmp_path, programs, request):
+def shell(tmp_path, request):
     """The README runs the installed command, so that its start-up is tested too."""
     is_readme = request.node.name.endswith("[README]")
-    with Shell(tmp_path, *([] if is_readme else programs)) as opened:
+    with Shell(tmp_path, *([] if is_readme else [str(forking_hive().parent)])) as opened:
         yield opened
 
 

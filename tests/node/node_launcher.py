@@ -9,6 +9,7 @@ process only enrols. It prints "ready PID", "failed PID {error}" and "gone PID C
 from __future__ import annotations
 
 import ctypes
+import gc
 import json
 import os
 import resource
@@ -22,6 +23,7 @@ from typing import Any
 import trio
 from node_world import Skew
 
+from hive.api.registry import operations
 from hive.custody.passphrase import VARIABLE, Passphrase, from_environment
 from hive.errors import HiveError
 from hive.node import clocks, node
@@ -137,6 +139,9 @@ def main() -> None:
     os.set_blocking(wake, False)
     signal.set_wakeup_fd(wake, warn_on_full_buffer=False)
     signal.signal(signal.SIGCHLD, lambda *_: None)
+    operations()  # imports them once for all nodes
+    gc.set_threshold(10_000)  # as in `hive up`
+    gc.freeze()
     say("launcher")
     pending = b""
     while True:

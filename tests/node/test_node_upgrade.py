@@ -8,7 +8,8 @@ import json
 import re
 import shutil
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -33,7 +34,7 @@ Start = Callable[[Versions, str], Process]
 def build(folder: Path, versions: Versions) -> Path:
     """A copy of this source that speaks these versions."""
     source = Path(hive.__file__).parent
-    shutil.copytree(source, folder / "hive", ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copytree(source, folder / "hive")  # with bytecode, so only the edited file is compiled
     module = folder / "hive" / "wire" / "version.py"
     said = f"OWN: Final = Versions({versions.floor}, {versions.newest})"
     text, count = re.subn(r"^OWN: Final = .*$", said, module.read_text(), flags=re.MULTILINE)
@@ -47,18 +48,26 @@ def realm(tmp_path: Path) -> Realm:
     return found(tmp_path)
 
 
+@pytest.fixture(scope="module")
+def launcher_of(tmp_path_factory) -> Iterator[Callable[[Versions], Launcher]]:
+    with ExitStack() as stack:
+
+        def launcher(versions: Versions) -> Launcher:
+            folder = build(tmp_path_factory.mktemp("build"), versions)
+            return stack.enter_context(closing(Launcher(folder)))
+
+        yield cache(launcher)
+
+
 @pytest.fixture
-def start(realm: Realm, tmp_path: Path) -> Iterator[Start]:
+def start(realm: Realm, launcher_of) -> Iterator[Start]:
     """Starts the first node of an organisation in the build that speaks these versions."""
     with ExitStack() as stack:
         starting = {}
 
         def run(versions: Versions, org: str) -> Process:
             if versions not in starting:
-                name = f"build-{versions.floor}-{versions.newest}"
-                launcher = Launcher(build(tmp_path / name, versions))
-                stack.callback(launcher.close)
-                starting[versions] = stack.enter_context(processes(launcher))
+                starting[versions] = stack.enter_context(processes(launcher_of(versions)))
             return starting[versions](realm.homes[f"{org}-1"])
 
         for org in ("acme", "bell", "corp"):

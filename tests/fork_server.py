@@ -1,11 +1,12 @@
 """A `hive` command that forks from a process which has already imported hive.
 
-Imports are most of a command's CPU time, and the manual has hundreds of commands. Each is still a
+Imports are most of a command's CPU time, and the tests run hundreds of commands. Each is still a
 process of its own, with the caller's arguments, environment, folder, descriptors and signals.
 
-Usage: fork_server.py serve FD | fork_server.py call SOCKET ARGUMENT...
+Usage: fork_server.py serve FD PYTHON | fork_server.py call SOCKET ARGUMENT...
 """
 
+import gc
 import marshal
 import os
 import select
@@ -33,6 +34,9 @@ def call(path, *arguments):
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as server:
         server.connect(path)
         socket.send_fds(server, [marshal.dumps(request)], descriptors)
+        for each in descriptors:
+            if each > 2:  # or a pipe would stay open after the command has closed it
+                os.close(each)
         pid = int(server.recv(16))
         for number in FORWARDED:
             signal.signal(number, lambda number, _: os.kill(pid, number))
@@ -40,15 +44,23 @@ def call(path, *arguments):
     sys.exit(code if code >= 0 else 128 - code)
 
 
-def serve(descriptor):
+def serve(descriptor, python):
+    """Serves until stdin closes. Commands get `python` as their `sys.executable`."""
     from importlib import import_module
+    from importlib.util import find_spec
 
-    for name in ("cli.main", "cli.session", "client.embedded", "server.control"):
+    gc.disable()
+    for name in ("cli.main", "cli.session", "client.embedded", "node.control"):
         import_module(f"hive.{name}")
-    import_module("hive.api.registry").operations()
+    if find_spec("hive.api"):  # release 0.1 has none
+        import_module("hive.api.registry").operations()
+    gc.freeze()
+    gc.enable()
+    sys.executable = python
+    print("ready", flush=True)
     listener = socket.socket(fileno=int(descriptor))
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
-    while True:
+    while 0 not in select.select([0, listener], [], [])[0]:
         caller, _ = listener.accept()
         if os.fork() == 0:
             listener.close()
