@@ -14,31 +14,28 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from contextvars import copy_context
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import trio
 
-from hive.errors import TransportError
+from hive.errors import ConfigError, TransportError
 from hive.node.network.sockets import Sockets
 from hive.transport.addresses import Address, format_address
-from hive.transport.contexts import ALPN_PREFIX
-from hive.transport.frames import FrameStream, seconds
+from hive.transport.frames import seconds
 from hive.transport.loopback import LoopbackCarrier, LoopbackNetwork
 from hive.transport.ports import StreamHandler
 from hive.transport.stream_config import StreamConfig
-from hive.transport.streams import TlsStreams, _closed_on_failure
+from hive.transport.streams import TlsStreams
 from hive.transport.udp import UdpConfig
 
 from .determinism import Environment
+from .handshakes import Offer, Offers, Session, handshake
 
 TICK_US: Final = 1_000
 """A delivery takes one to three of these."""
 STALL_S_MAX: Final = seconds(StreamConfig().frame_deadline_us)
 """The `TCP_USER_TIMEOUT` of a real stream."""
 SYN_RETRY_S: Final = 1
-_NO_CHECK_TIME: Final = 0x200000
-"""OpenSSL's `X509_V_FLAG_NO_CHECK_TIME`, because OpenSSL reads the real clock. `TlsStreams` still
-requires a certificate's dates to be those of a node record that is valid in virtual time."""
 
 
 class Network(LoopbackNetwork):
@@ -108,9 +105,8 @@ class _StreamEnd(trio.abc.Stream):
     """One end of a connection. Sending never blocks, and an empty chunk ends the stream."""
 
     other: _StreamEnd
-    certificate: bytes | None = None
-    protocol = ""
-    """Set by the TLS handshake, after which this stream takes the place of the encrypted one."""
+    offer: Offer
+    session: Session
 
     def __init__(self, host: Host) -> None:
         self._host, self._network = host, host.network
@@ -121,17 +117,16 @@ class _StreamEnd(trio.abc.Stream):
         host.streams[self] = None
 
     def getpeercert(self, binary_form: bool) -> bytes | None:
-        return self.certificate
+        return self.session.peer_certificate
 
-    def selected_alpn_protocol(self) -> str:
-        return self.protocol
+    def selected_alpn_protocol(self) -> str | None:
+        return self.session.protocol
 
     async def send_all(self, data: bytes | bytearray | memoryview) -> None:
         await trio.lowlevel.checkpoint_if_cancelled()
         if self._is_closed:
             raise trio.BrokenResourceError
-        if self.protocol:  # the handshake has OpenSSL's own randomness
-            self._network.record(bytes(data))
+        self._network.record(bytes(data))
         self._send(bytes(data))
 
     def _send(self, chunk: bytes) -> None:
@@ -185,6 +180,7 @@ class _Streams(TlsStreams):
 
     def __init__(self, host: Host, *arguments: Any) -> None:
         super().__init__(*arguments)
+        self._contexts = cast("Any", Offers(self._contexts))
         self._host, self._network = host, host.network
 
     async def serve(
@@ -211,15 +207,6 @@ class _Streams(TlsStreams):
         finally:
             del self._network.acceptors[address]
 
-    async def dial_unsafe_for_enrolment(self, address: Address) -> FrameStream:
-        """Omits the handshake, in which neither end would verify anything."""
-        end = await self._open(address, None)
-        end.protocol = end.other.protocol = ALPN_PREFIX
-        stream = FrameStream(end, self._config, address, None)
-        async with _closed_on_failure(end):
-            await self._await_acceptance(stream)
-        return stream
-
     async def _open(self, address: Address, source: str | None) -> Any:
         own, network = self._host, self._network
         with trio.move_on_after(seconds(self._config.dial_deadline_us)):
@@ -235,13 +222,16 @@ class _Streams(TlsStreams):
                     return here
         raise TransportError(f"nothing is listening at {format_address(address)}")
 
-    async def _handshake(self, transport: Any, context: ssl.SSLContext, *, is_server: bool) -> Any:
-        if not transport.protocol:
-            context.verify_flags |= _NO_CHECK_TIME
-            tls = await super()._handshake(transport, context, is_server=is_server)
-            transport.certificate = tls.getpeercert(binary_form=True)
-            transport.protocol = tls.selected_alpn_protocol()
+    async def _handshake(self, transport: Any, context: Any, *, is_server: bool) -> Any:
+        """Waits for the other end's offer. The plain stream then stands in for the TLS stream."""
+        transport.offer = context
+        with trio.fail_after(seconds(self._config.handshake_deadline_us)):
+            await transport.send_all(b"hello")
+            if not await transport.receive_some():
+                raise trio.BrokenResourceError
+        client = transport.other if is_server else transport
+        try:
+            transport.session = handshake(client.offer, client.other.offer)[is_server]
+        except (ssl.SSLError, ConfigError) as error:
+            raise trio.BrokenResourceError from error
         return transport
-
-    def _limit_silence(self, transport: object) -> None:
-        """`_StreamEnd.deliver` applies the limit."""

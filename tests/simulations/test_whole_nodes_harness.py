@@ -169,6 +169,16 @@ def test_after_a_jump_records_are_renewed_and_forgotten_text_leaves_the_files(in
         assert await texts(world, "cora-1") == list(world.names)
 
 
+def test_a_certificate_of_an_untrusted_issuer_fails_the_handshake(in_world):
+    async def scenario(world):
+        acme, bell = map(world.node, PAIR)
+        acme.listener.contexts.trust(())
+        await acme.listener.streams.dial(bell.tls_address, bell.own.inception)
+
+    with pytest.raises(TransportError, match=r"handshake .* certificate"):
+        in_world(scenario, names=PAIR)
+
+
 def test_settle_names_the_replicas_that_differ(in_world, monkeypatch):
     async def scenario(world):
         monkeypatch.setattr(worlds, "SETTLE_S_MAX", 1)
