@@ -30,7 +30,7 @@ from hive.api.drafts import forgetting, normalised, require_forgettable
 from hive.api.erasure.leftovers import leftovers
 from hive.api.filters import parse_filter
 from hive.api.log import entry
-from hive.api.memories.keys import current_of, require_version, require_within, versions_by_key
+from hive.api.memories.keys import current_in, lives_by_key, require_version, require_within
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.results import Forgotten, ForgottenMatches, Written
@@ -83,8 +83,8 @@ async def _forget_key(
     """A key without a memory is no error, so that a retry succeeds."""
     async with call.shared.editing:
         await call.node.driver.wait_for_writes()
-        (ids,) = await versions_by_key(call, namespace, [key])
-        current = current_of(call, ids)
+        (life,) = await lives_by_key(call, namespace, [key])
+        current = current_in(call, life)
         if if_version is not None:
             require_version(key, current, if_version)
         memory = live_memory(call, current)

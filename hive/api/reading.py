@@ -30,7 +30,7 @@ from hive.api.results import (
 )
 from hive.api.schema import Range
 from hive.api.selection import Remote, Selection, next_page
-from hive.api.versions import live_memories, mark_superseded
+from hive.api.versions import live_memories
 from hive.errors import ConfigError
 from hive.memory.expiry import has_expired
 from hive.memory.filters import RecallFilter
@@ -129,7 +129,7 @@ async def _ranked(
     folds = command.folds and not command.filter.include_superseded
     if (count, folds) != (command.count, command.folds):
         command = replace(command, count=count, folds=folds)
-    final, namespaces = False, tuple[str, ...]()
+    then, namespaces = None, tuple[str, ...]()
     if reach == "local":
         if command.prefix:
             require_namespace(command.prefix)
@@ -137,7 +137,7 @@ async def _ranked(
         if then.hidden or then.final:
             wanted = replace(command.filter, hidden=then.hidden)
             command = replace(command, filter=wanted, is_exact=command.is_exact or then.final)
-        final, namespaces = then.final, call.agent_namespaces(command.prefix)
+        namespaces = call.agent_namespaces(command.prefix)
 
     async def rank(asked: Recall, skipped: int = 0) -> tuple[Recalled, Remote | None]:
         if reach == "federation":
@@ -153,6 +153,7 @@ async def _ranked(
         answer, remote = await selection.page(rank, command, offset)
     else:
         answer, remote = await rank(command, offset)
+    final = then is not None and then.final
     found = await recollection(call, answer, command, budget_tokens, remote, final=final)
     if selection.gap:
         found.setdefault("evidence_incomplete", selection.gap)
@@ -175,7 +176,6 @@ async def recollection(
     hits, tokens = await within_budget(found, budget_tokens)
     spare_bytes = None if budget_tokens is None else (budget_tokens - tokens) * BYTES_PER_TOKEN
     links, gap = await add_evidence(call, hits, answer, asked, remote, spare_bytes)
-    await mark_superseded(call, hits, asked.filter)
     result: Recollection = {
         "hits": hits,
         "links": links,
@@ -281,7 +281,6 @@ async def list_memories(
     memories = await live_memories(call, ids[:count])
     known = replace(wanted, hidden=then.hidden)
     await mark_memories(call, memories, known, prefix)
-    await mark_superseded(call, memories, known)
     return {"memories": memories, "cursor": following, "final": then.final}
 
 

@@ -14,15 +14,15 @@ from hive.api.call import Call
 from hive.api.cursors import open_cursor, seal_cursor
 from hive.api.drafts import checked_content, require_authority, written
 from hive.api.graph.evidence import get_everywhere, mark_memories
-from hive.api.memories.keys import current_of, find_memory
-from hive.api.memories.succession import given_date_ms, next_version, surviving_version
+from hive.api.memories.keys import current_in, find_memory, life_of
+from hive.api.memories.succession import given_date_ms, next_version
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.reach.gathering import TIMEOUT_S, Reach, Timeout
 from hive.api.results import Memory, Page, Updated
 from hive.api.schema import Range
 from hive.errors import ConfigError, NotFound, StateError
-from hive.memory.filters import RecallFilter
+from hive.memory.life_cycle import Life
 from hive.memory.log import Held, State
 from hive.node import views
 from hive.trust.capability import RECALL, SUPERSEDE
@@ -43,34 +43,13 @@ async def live_memories(call: Call, ids: Iterable[DeltaId]) -> list[Memory]:
 
 
 async def version_ids(call: Call, held: Held) -> list[DeltaId]:
-    """All versions of a memory, oldest first; for any other delta, just its id."""
-    ids = await call.node.indexer.versions(held.delta.id)
-    if not ids and (later := await surviving_version(call, held)):
-        ids = await call.node.indexer.versions(later.delta.id)
-    return ids or [held.delta.id]
+    """A memory's versions that have a body, the current last; for any other delta, just its id."""
+    return (await life_of(call, held, whole=True)).stored_ids or [held.delta.id]
 
 
-async def mark_superseded(call: Call, memories: Iterable[Memory], wanted: RecallFilter) -> None:
-    """Sets the state of the earlier versions that `include_superseded` adds to a result."""
-    if not wanted.include_superseded:
-        return
-
-    def is_known(id: DeltaId) -> bool:
-        if id in wanted.hidden or (held := call.get(id)) is None:
-            return False
-        return wanted.as_of_ms is None or held.delta.header.hlc >> 16 <= wanted.as_of_ms
-
-    current: dict[DeltaId, DeltaId] = {}
-    for memory in memories:
-        if (id := DeltaId(bytes.fromhex(memory["id"]))) not in current:
-            ids = await call.node.indexer.versions(id)
-            current |= dict.fromkeys(ids, next(filter(is_known, reversed(ids)), id))
-        if current.get(id, id) != id and memory.get("state") == "current":
-            memory["state"], memory["state_reason"] = "superseded", f"by {current[id].hex()[:12]}"
-
-
-async def _current(call: Call, named: Held, *, is_current: bool = False) -> tuple[Held, Memory]:
-    held = current_of(call, [named.delta.id] if is_current else await version_ids(call, named))
+def _current(call: Call, named: Held, life: Life | None) -> tuple[Held, Memory]:
+    """Without a `life`, `named` is known to be current."""
+    held = current_in(call, life) if life else named
     if held and (memory := live_memory(call, held)):
         return held, memory
     raise NotFound(
@@ -95,7 +74,7 @@ async def get(
             raise ConfigError("reach `federation` needs an id", hint="find it with `recall`")
         return await get_everywhere(call, id, timeout_s)
     named = await find_memory(call, id, key, namespace, org)
-    _, memory = await _current(call, named, is_current=key is not None)
+    _, memory = _current(call, named, await life_of(call, named) if key is None else None)
     await mark_memories(call, [memory])
     return memory
 
@@ -112,15 +91,16 @@ async def history(
 ) -> Page:
     """List the versions of a memory, the current one first."""
     named = await find_memory(call, id, key, namespace, org)
-    await _current(call, named)
-    ids = await version_ids(call, named)
     subject = named.delta.id if key is None else (named.delta.header.namespace, org, key)
     secret = await call.shared.cursors.key(call.node, "history", call.caller.agent, subject)
-    end = int.from_bytes(open_cursor(secret, cursor)) if cursor else len(ids)
-    first = max(0, end - count)
+    before = open_cursor(secret, cursor) if cursor else b""
+    life, ids = await call.node.lives.read(
+        named.delta.header.namespace, lambda reader: reader.history(named, count + 1, before)
+    )
+    _current(call, named, life)
     return {
-        "memories": await live_memories(call, reversed(ids[first:end])),
-        "cursor": seal_cursor(secret, first.to_bytes(8)) if first else "",
+        "memories": await live_memories(call, ids[:count]),
+        "cursor": seal_cursor(secret, ids[count - 1]) if len(ids) > count else "",
     }
 
 
@@ -138,18 +118,19 @@ async def update(
     named = call.find(id)
     async with call.shared.editing:
         await call.node.driver.wait_for_writes()
-        held, memory = await _current(call, named)
+        life = await life_of(call, named)
+        held, memory = _current(call, named, life)
         require_authority(call.node, call.chain.leaf, held, "update")
         if if_current and held.delta.id != named.delta.id:
             raise StateError(
                 f"{named.delta.id.hex()[:12]} was superseded by {memory['id'][:12]}",
                 hint="read the current version and update that",
             )
-        kept = {**memory, "created_at_ms": given_date_ms(call, held)}
+        kept = {**memory, "created_at_ms": given_date_ms(life)}
         if changes.get("ttl_s"):
             kept["expires_at_ms"] = 0
         new = checked_content(cast("Item", {**kept, **changes}))
-        draft = await next_version(call, await version_ids(call, held), held, new)
+        draft = await next_version(call, life, held, new)
         if draft is None:
             return {**written(held.delta), "supersedes": None}
         (made,) = await call.write(memory["namespace"], (draft,))

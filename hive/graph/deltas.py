@@ -13,6 +13,7 @@ from hive.memory.authority import org_in
 from hive.memory.bodies import Body, ForgetBody, parse_body_untrusted
 from hive.memory.delta import Delta, Kind, commitment_of
 from hive.memory.log import Held, State
+from hive.memory.reissue import drop_target
 from hive.protocol.ports import StoreReader, binding_forgets
 from hive.wire.ids import DeltaId
 
@@ -31,6 +32,9 @@ class Deltas(Protocol):
 
     def forgets(self, id: bytes, held: Held | None) -> list[Held]:
         """The forget deltas that erased it."""
+
+    def cut_off_state(self, delta: Delta) -> State:
+        """Of a cut-off delta: forgotten, void if its organisation dropped it, or else live."""
 
 
 class StoredDeltas:
@@ -68,6 +72,12 @@ class StoredDeltas:
             return []
         binding = binding_forgets(self._store, held.delta)
         return list(filter(None, (self._store.delta(each.forgetting) for each in binding)))
+
+    def cut_off_state(self, delta: Delta) -> State:
+        if binding_forgets(self._store, delta):
+            return State.FORGOTTEN
+        drops = binding_forgets(self._store, replace(delta, id=drop_target(delta.id)))
+        return State.VOID if drops else State.LIVE
 
 
 class FetchedDeltas:
@@ -110,10 +120,17 @@ class FetchedDeltas:
             return self._forgets.get(id, [])
         return self._local.forgets(id, held) if self._local else []
 
+    def cut_off_state(self, delta: Delta) -> State:
+        return self._local.cut_off_state(delta) if self._local else State.VOID
+
+
+def is_intact(delta: Delta) -> bool:
+    return commitment_of(delta.body) == delta.header.commitment and delta.is_its_own
+
 
 def intact_body(delta: Delta) -> Body | None:
     """Ingress only hashes bodies, so any bytes may come here. Invalid ones say nothing."""
-    if commitment_of(delta.body) != delta.header.commitment or not delta.is_its_own:
+    if not is_intact(delta):
         return None
     try:
         return parse_body_untrusted(delta.header.kind, delta.body)

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import Final, NamedTuple
 
 from hive.graph.deltas import intact_body
@@ -18,10 +19,11 @@ from hive.graph.index import GraphIndex
 from hive.graph.lineage import Lineage
 from hive.graph.marks import Mark, MarkKind, in_turns
 from hive.graph.model import Scope
-from hive.graph.view import VERSION_COUNT_MAX, Version, View
+from hive.graph.view import VERSION_COUNT_MAX, View
 from hive.memory.bodies import Content, ForgetBody, content_of
 from hive.memory.delta import Kind
-from hive.memory.expiry import has_expired
+from hive.memory.expiry import has_expired, replaced_by
+from hive.memory.life_cycle import Invalidation, Life, Version
 from hive.memory.log import Held, State
 from hive.memory.reissue import cited_parents
 from hive.wire.ids import DeltaId
@@ -39,7 +41,8 @@ WORK_COUNT: Final = 4_096
 class Standing:
     """The marks on a memory or link, its other versions and its copies."""
 
-    versions: Sequence[Version] = ()
+    life: Life = field(default_factory=lambda: Life((), 0))
+    """It has no versions for a link."""
     invalidation: Mark | None = None
     """The earliest end of this version, which may lie in the future."""
     disputes: list[Mark] = field(default_factory=list)
@@ -47,6 +50,15 @@ class Standing:
     citations: list[Mark] = field(default_factory=list)
     links: list[Mark] = field(default_factory=list)
     is_cut: bool = False
+
+    def superseded_reason(self, id: bytes) -> str:
+        """What replaced a version; "" if nothing did."""
+        life, version = self.life, self.life.get(id)
+        if version and version not in life.heads:
+            return f"by {life.current.id.hex()[:12]}" if life.current else "by an erased version"
+        if version and (cut := life.cut_off_successor(version)):
+            return f"by {cut.id.hex()[:12]}, which a revocation or a fork cut off"
+        return ""
 
 
 class Citation(NamedTuple):
@@ -103,7 +115,7 @@ class EvidenceReader:
         self._versions: dict[bytes, None] = {}
         self.lineage = Lineage(index, index.deltas, self.view.readable)
         self._marks: dict[str, list[Mark]] = {}
-        self._families: dict[str, tuple[list[Version], list[Mark]]] = {}
+        self._lives = self.view.lives(wall_ms)
         self._cited: dict[bytes, Held | None] = {}
         self._standings: dict[bytes, Standing] = {}
 
@@ -181,36 +193,37 @@ class EvidenceReader:
         id, header = held.delta.id, held.delta.header
         if not copies and id in self._standings:
             return self._standings[id]
-        found, ids = Standing(), _ids(held)
-        self.asked.setdefault(ids[0], header.namespace)
-        marks = self.marks([each.hex() for each in self.lineage.names(held)])
-        if header.kind == Kind.SUPERSEDE or any(x.kind == MarkKind.UPDATE for x in marks):
-            found.versions, on_versions = self._family(held)
-            marks = sorted({*marks, *on_versions}, reverse=True)
-        if copies:
-            marks = sorted(
-                {*marks, *self.marks([x for y in copies for x in _ids(y)])}, reverse=True
-            )
-        if marks:
+        found = Standing(self._lives.of(held))
+        self.asked.setdefault(id.hex(), header.namespace)
+        names = [each.hex() for each in self.lineage.names(held)]
+        if len(found.life.versions) > 1:
+            self._use_versions(found.life, header.namespace)
+            names += [x.hex() for each in found.life.versions for x in (each.id, each.blinded_id)]
+        names += [name for each in copies for name in _ids(each)]
+        if marks := self.marks([*dict.fromkeys(names)]):
             self.sort_into(found, marks)
-            found.invalidation = self._invalidation(held, [ids[0]])
+            found.invalidation = self._invalidation(held, found.life, found.life.get(id))
         if not copies:
             self._standings[id] = found
         return found
 
-    def _family(self, held: Held) -> tuple[list[Version], list[Mark]]:
-        """A memory's versions, and the marks on them other than the updates themselves."""
-        if known := self._families.get(held.delta.id.hex()):
-            return known
-        versions = self.view.versions_of(held)
-        marks = self.marks([id for each in versions for id in (each.id, each.blinded_id)])
-        family = versions, [each for each in marks if each.kind != MarkKind.UPDATE]
-        for each in versions:
-            self.asked.setdefault(each.id, held.delta.header.namespace)
-            self._versions[bytes.fromhex(each.id)] = None
-            if len(versions) <= VERSION_COUNT_MAX:  # otherwise each version sees its own window
-                self._families[each.id] = family
-        return family
+    def _use_versions(self, life: Life, namespace: str) -> None:
+        for each in reversed(life.versions):
+            self.asked.setdefault(each.id.hex(), namespace)
+            self._versions[each.id] = None
+
+    def use_history(self, held: Held, *, is_brief: bool) -> None:
+        """Adds the versions by which an asker connects those used. Hints make that unnecessary."""
+        versions = self.standing(held).life.versions
+        if not (is_brief and all(x.first_hint for x in versions if x.has_body and x.replaces)):
+            life = self._lives.of(held, VERSION_COUNT_MAX)
+            self._use_versions(life, held.delta.header.namespace)
+
+    def is_gone(self, id: bytes) -> bool:
+        """Whether a version's text is forgotten, or its memory has ended."""
+        life = self._lives.of(held) if (held := self.view.deltas.delta(DeltaId(id))) else None
+        version = life.get(id) if life else None
+        return bool(life and version and (version.is_forgotten or not life.current))
 
     def sort_into(self, standing: Standing, marks: Sequence[Mark]) -> None:
         """Fills the lists of a standing from marks that are sorted newest first."""
@@ -233,20 +246,23 @@ class EvidenceReader:
         for each in (*standing.disputes, *standing.confirmations):
             self.statements[each.id] = None
 
-    def _invalidation(self, held: Held, ids: Sequence[str]) -> Mark | None:
-        found = [each for each in self.marks(ids) if each.kind == MarkKind.INVALIDATION]
-        if not found:
-            return None
+    def _invalidation(self, held: Held, life: Life, version: Version | None) -> Mark | None:
+        """The invalidation that ends a version of `held`'s memory or, without one, a link."""
         owner = held.delta.header.namespace, self.view.deltas.org(held.delta)
-        binding = [each for each in found if (each.origin.namespace, each.origin.org) == owner]
-        first = min(binding, key=lambda each: (each.valid_until_ms, each), default=None)
-        if first:
-            self.statements[first.id] = None
-        return first
+        binding = {
+            invalidation_in(each)._replace(is_copy=self._lives.is_copy(each.id)): each
+            for each in self.marks([x.id.hex() for x in life.versions] or [held.delta.id.hex()])
+            if each.kind == MarkKind.INVALIDATION
+            if (each.origin.namespace, each.origin.org) == owner
+        }
+        first = life.invalidation(version, binding) if version else min(binding, default=None)
+        if first is None:
+            return None
+        self.statements[first.id] = None
+        return binding[first]
 
     def is_in_force(self, invalidation: Mark) -> bool:
-        """An immediate invalidation holds even if its author's clock is ahead."""
-        return invalidation.valid_until_ms <= max(self.now_ms, invalidation.hlc >> 16)
+        return invalidation_in(invalidation).is_in_force(self.now_ms)
 
     def flaws(self, id: bytes, held: Held | None) -> list[Flaw]:
         """What is wrong with a source, worst first. A later version's retraction reaches it."""
@@ -259,11 +275,21 @@ class EvidenceReader:
         if held is None or held.state is not State.LIVE:
             return []
         standing, found = self.standing(held), []
-        later = [each.id for each in standing.versions if each.hlc > held.delta.header.hlc]
-        ending = self._invalidation(held, [held.delta.id.hex(), *later])
-        if ending and self.is_in_force(ending):
-            found.append(Flaw("invalidated", ending.text, ending.origin.org))
-        if standing.versions and standing.versions[-1].is_removal:
+        life, version = standing.life, standing.life.get(held.delta.id)
+        if version and version.is_forgotten:
+            return [Flaw("forgotten", "")]
+        later = [each for each in life.versions if each.hlc > held.delta.header.hlc]
+        named = {
+            x.target
+            for x in self.marks([x.id.hex() for x in later])
+            if x.kind == MarkKind.INVALIDATION
+        }
+        endings = (self._invalidation(held, life, x) for x in later if x.id.hex() in named)
+        for ending in filter(None, chain([standing.invalidation], endings)):
+            if self.is_in_force(ending):
+                found.append(Flaw("invalidated", ending.text, ending.origin.org))
+                break
+        if life.current and life.current.is_removal:
             found.append(Flaw("removed", ""))
         for dispute in standing.disputes[:1]:
             found.append(Flaw("disputed", dispute.text or _conflict(dispute), dispute.origin.org))
@@ -289,12 +315,12 @@ class EvidenceReader:
     def _sources(self, held: Held) -> Iterator[tuple[bytes, Held | None]]:
         """What this version and the earlier ones cite, other than each other."""
         header = held.delta.header
-        versions = self.standing(held).versions if header.kind == Kind.SUPERSEDE else ()
+        versions = self.standing(held).life.versions if header.kind == Kind.SUPERSEDE else ()
         own = {each.id for each in versions}
-        earlier = [x for x in versions if x.has_sources and x.hlc < header.hlc]
-        for citing in filter(None, (held, *(self.cited(bytes.fromhex(x.id)) for x in earlier))):
+        earlier = [x for x in versions if x.has_sources and x.hlc < header.hlc and not x.is_cut_off]
+        for citing in filter(None, (held, *(self.cited(x.id) for x in earlier))):
             for id in cited_parents(citing.delta.header):
-                if id.hex() not in own:
+                if id not in own and id not in replaced_by(citing.delta.header):
                     source = self.cited(id, citing)
                     yield (source.delta.id if source else id), source
 
@@ -302,7 +328,7 @@ class EvidenceReader:
         if not standing.citations:
             return []
         marks = sorted(standing.citations[:CITATION_COUNT_MAX], key=lambda each: each.kind)
-        real_ids = {each.blinded_id: each.id for each in standing.versions}
+        real_ids = {each.blinded_id.hex(): each.id.hex() for each in standing.life.versions}
         real_ids[cited.delta.blinded_id.hex()] = cited.delta.id.hex()
         citing = [(mark, held) for mark in marks if (held := self.cited(mark.id))]
         self.prefetch(held for _, held in citing)
@@ -317,10 +343,9 @@ class EvidenceReader:
         return list(found.values())
 
     def current(self, held: Held) -> Held | None:
-        """The newest version of a memory; None if it was removed or invalidated."""
-        versions = self.standing(held).versions
-        newest = self.cited(DeltaId(bytes.fromhex(versions[-1].id))) if versions else held
-        if newest is None or (versions and versions[-1].is_removal):
+        """The current version of a memory; None if it was removed or invalidated."""
+        current = self.standing(held).life.current
+        if current is None or current.is_removal or (newest := self.cited(current.id)) is None:
             return None
         ending = self.standing(newest).invalidation
         return None if ending and self.is_in_force(ending) else newest
@@ -329,6 +354,10 @@ class EvidenceReader:
         is_over = self.view.has_expired(held) or has_expired(held.delta.header, self._wall_ms)
         is_live = held.state is State.LIVE and not is_over
         return content_of(intact_body(held.delta)) if is_live else None
+
+
+def invalidation_in(mark: Mark) -> Invalidation:
+    return Invalidation(mark.valid_until_ms, mark.hlc, mark.id, bytes.fromhex(mark.target))
 
 
 def _current_stances(marks: Iterable[Mark]) -> Iterator[Mark]:

@@ -24,6 +24,8 @@ CHILDREN: Final = "children"
 """The deltas that cite this id."""
 WORDS: Final = "words"
 """The links that are relevant to this question."""
+BRIEF: Final = "brief"
+"""The asker reads version hints and needs no history. A node that does not know this ignores it."""
 ANSWERED: Final = b"evidence"
 """The payload of an answer from a node that knows these lookups."""
 CHILD_COUNT_MAX: Final = 1_000
@@ -43,6 +45,7 @@ def used_by(
     present = {held.delta.id: held for held in found.values() if held}
     for id, held in present.items():
         reader.flaws(id, held)
+        reader.use_history(held, is_brief=(BRIEF, "") in untrusted)
     links = [mark for each in reader.read([*present.values()], {}) for mark in each.standing.links]
     links += reader.read_absent([id.hex() for id, held in found.items() if held is None])
     questions = [name for what, name in untrusted if what == WORDS]
@@ -54,4 +57,6 @@ def used_by(
     children = reader.lineage.children_of([id for what, id in named if what == CHILDREN])
     cited_by = [x.delta.id for x in filter(reader.view.sees, islice(children, CHILD_COUNT_MAX))]
     known = {id for what, id in named if what == ABOUT}
-    return [id for id in dict.fromkeys((*reader.used(), *cited_by)) if id not in known]
+    used = dict.fromkeys((*reader.used(), *cited_by))
+    # Erased versions are not sent, so an asker would take the ones before them for current.
+    return [id for id in used if id not in known and not reader.is_gone(id)]

@@ -26,6 +26,8 @@ from hive.graph.marks import (
     stance_of,
 )
 from hive.graph.model import OPEN_END, Fact, Origin, fact_of
+from hive.graph.versions import SCHEMA as VERSIONS_SCHEMA
+from hive.graph.versions import VersionTable
 from hive.graph.words import ID, key_of, link_terms, spelling
 from hive.memory.authority import org_in
 from hive.memory.bodies import EntityBody, InvalidateBody, LinkBody, LinkBodyV2, content_of
@@ -35,7 +37,7 @@ from hive.memory.reissue import cited_parents
 from hive.protocol.ports import StoreReader, replaced_by, standing_for
 
 FILE_NAME: Final = "graph.sqlite3"
-VERSION: Final = 2
+VERSION: Final = 3
 """A file of another version is rebuilt. Raise it when the schema or the indexed bodies change."""
 GRAPH_KINDS: Final = (Kind.LINK, Kind.INVALIDATE, Kind.ENTITY)
 CACHE_KIB: Final = 64 * 1_024
@@ -68,11 +70,9 @@ CREATE INDEX names_by_entity ON names (entity, org);
 -- What a delta says about another; see `marks`. A lane is read in descending order of `rank`.
 CREATE TABLE marks (
     row INT, id BLOB, hlc INT, origin INT, space INT, org INT, lane INT, rank INT,
-    target TEXT, kind INT, text TEXT, other TEXT, valid_from INT, valid_until INT,
-    is_removal INT, has_sources INT);
+    target TEXT, kind INT, text TEXT, other TEXT, valid_from INT, valid_until INT);
 CREATE INDEX marks_by_row ON marks (row);
 CREATE INDEX marks_by_target ON marks (target, lane, rank);
-CREATE INDEX updates_by_id ON marks (other) WHERE kind = {MarkKind.UPDATE:d};
 -- The terms of each link, and each organisation's names by their spelling; see `words`.
 CREATE TABLE terms (
     key INT, org INT, hlc INT, row INT, PRIMARY KEY (key, org, hlc, row)) WITHOUT ROWID;
@@ -81,6 +81,7 @@ CREATE TABLE spellings (key INT, org INT, name TEXT, PRIMARY KEY (key, org, name
 CREATE TABLE children (
     key INT, org INT, id INT, space INT, PRIMARY KEY (key, org, id)) WITHOUT ROWID;
 CREATE TABLE blinded (key INT, id INT, PRIMARY KEY (key, id)) WITHOUT ROWID;
+{VERSIONS_SCHEMA}
 PRAGMA user_version = {VERSION};
 COMMIT;
 """
@@ -104,6 +105,7 @@ class GraphIndex:
         self._counted_at: tuple[sqlite3.Connection, int] | None = None
         """The state of the database in which `_is_empty` was found."""
         self._connect()
+        self.versions = VersionTable(self.db, self.deltas)
         for _, *fields in self.db.execute("SELECT * FROM origins ORDER BY number"):
             self._register(Origin(*fields))
         position = self.db.execute("SELECT last_row, last_id FROM progress").fetchone()
@@ -164,14 +166,15 @@ class GraphIndex:
             if reader is not None and reader.restored_pairs(1):
                 for held, _ in batch:
                     self._follow_copies(reader, held.delta)
+            self.versions.add([held for held, _ in batch])
             self.db.execute("UPDATE progress SET last_row = ?, last_id = ?", position)
         self.last_row, self.last_id = position
 
     def _follow_copies(self, reader: StoreReader, delta: Delta) -> None:
-        """Redirects updates and invalidations, whether they or the copy came first."""
+        """Redirects invalidations, whether they or the copy came first."""
         header = delta.header
         moves = [(original, delta.id) for original in replaced_by(reader, header)]
-        is_amending = header.kind in (Kind.SUPERSEDE, Kind.INVALIDATE)
+        is_amending = header.kind == Kind.INVALIDATE
         if is_amending and (target := getattr(intact_body(delta), "target", None)):
             moves.append((target, standing_for(reader, target, header)))
         org = self.orgs.get((org_in(reader.record, header.leaf) or b"").hex()) if moves else None
@@ -179,7 +182,7 @@ class GraphIndex:
             scope = self.spaces.get(header.namespace), org
             where = "SET target = ? WHERE target = ? AND space = ? AND org = ?"
             self.db.execute(f"UPDATE invalidations {where}", (new, old, *scope))
-            kinds = f"kind IN ({MarkKind.UPDATE:d}, {MarkKind.INVALIDATION:d})"
+            kinds = f"kind = {MarkKind.INVALIDATION:d}"
             self.db.execute(f"UPDATE marks {where} AND {kinds}", (new.hex(), old.hex(), *scope))
 
     def _add_statements(self, rows: _Rows, held: Held, origin: Origin) -> None:
@@ -247,6 +250,7 @@ class GraphIndex:
             names |= {(org, subject), (org, object)}
             terms = [(key, org, hlc, row) for key in link_terms(subject, relation, object)]
             db.executemany("DELETE FROM terms WHERE (key, org, hlc, row) = (?, ?, ?, ?)", terms)
+        ended = [id for (id,) in db.execute(f"SELECT target FROM invalidations {where}", rows)]
         tables = "links", "invalidations", "names", "marks"
         count = sum(db.execute(f"DELETE FROM {table} {where}", rows).rowcount for table in tables)
         db.executemany(
@@ -256,7 +260,7 @@ class GraphIndex:
             AND NOT EXISTS (SELECT 1 FROM names WHERE name = :name AND org = :org)""",
             [{"key": key_of(spelling(name)), "org": org, "name": name} for org, name in names],
         )
-        return count
+        return count + self.versions.erase(rows, ended)
 
     def scrub(self) -> None:
         """Rewrites the file if anything was erased: page splits leave stale copies of rows."""
@@ -275,6 +279,7 @@ class GraphIndex:
         finally:
             copy.unlink(missing_ok=True)
         self._connect()
+        self.versions.db = self.db
         with self.db:
             self.db.execute("UPDATE progress SET needs_scrub = 0")
 
@@ -294,16 +299,18 @@ class GraphIndex:
         return found
 
     def has_links_or_marks(self, ids: Iterable[str]) -> bool:
-        """Whether there is any link at all, or a mark on one of these hex ids, in any scope."""
+        """Whether there is any link, or a mark or another version for one of these hex ids."""
         if self._counted_at != (version := (self.db, self.db.total_changes)):
-            sql = "SELECT EXISTS (SELECT 1 FROM links) OR EXISTS (SELECT 1 FROM marks)"
+            sql = """SELECT EXISTS (SELECT 1 FROM links) OR EXISTS (SELECT 1 FROM marks)
+                OR EXISTS (SELECT 1 FROM versions WHERE is_cut_off)"""
             self._is_empty, self._counted_at = not self.db.execute(sql).fetchone()[0], version
         if self._is_empty:
             return False
         targets = list(ids)
         sql = f"""SELECT EXISTS (SELECT 1 FROM links)
-            OR EXISTS (SELECT 1 FROM marks WHERE target IN {_marks(targets)})"""
-        return bool(self.db.execute(sql, targets).fetchone()[0])
+            OR EXISTS (SELECT 1 FROM marks WHERE target IN {_marks(targets)})
+            OR EXISTS (SELECT 1 FROM versions WHERE id IN {_marks(targets)})"""
+        return bool(self.db.execute(sql, [*targets, *map(bytes.fromhex, targets)]).fetchone()[0])
 
     def children(self, id: bytes) -> list[bytes]:
         """Id prefixes of the deltas that may name this id as a parent."""

@@ -8,7 +8,6 @@ from typing import Final, Literal, NamedTuple
 
 from hive.graph.deltas import Deltas, StoredDeltas
 from hive.graph.index import GraphIndex
-from hive.memory.expiry import replaced_by
 from hive.memory.log import Held
 from hive.memory.reissue import cited_parents, origins_of
 from hive.protocol.ports import StoreReader
@@ -75,11 +74,6 @@ class Lineage:
         if held := self._restored(id) or self._store.delta(DeltaId(id)):
             return held if held.delta.header.namespace in self._namespaces else None
         return next((x for x in self._readable(self._index.unblinded(id)) if id in _ids(x)), None)
-
-    def next_versions(self, version: Held) -> list[Held]:
-        """The deltas that claim to replace this one. The caller checks their authority."""
-        children = self.children_of(_ids(version))
-        return [held for held in children if version.delta.id in replaced_by(held.delta.header)]
 
     def children_of(self, ids: Iterable[bytes]) -> Iterator[Held]:
         """The deltas that cite one of these real or blinded ids."""

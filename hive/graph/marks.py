@@ -40,7 +40,6 @@ class MarkKind(IntEnum):
     CITATION = 3
     LINK = 4
     INVALIDATION = 5
-    UPDATE = 6
 
 
 class Marking(NamedTuple):
@@ -49,14 +48,11 @@ class Marking(NamedTuple):
     target: str
     kind: MarkKind
     text: str = ""
-    """A reason; of an update, its blinded id."""
+    """A reason."""
     other: str = ""
-    """The id at a link's other end; of an update, its own id."""
+    """The id at a link's other end."""
     valid_from_ms: int = OPEN_START
     valid_until_ms: int = OPEN_END
-    is_removal: bool = False
-    has_sources: bool = False
-    """The update cites more than the version that it replaces."""
 
 
 class Mark(NamedTuple):
@@ -98,10 +94,6 @@ def link_markings(fact: Fact) -> Iterator[Marking]:
 def memory_markings(delta: Delta, content: Content) -> Iterator[Marking]:
     replaced = content.supersedes, *replaced_by(delta.header)
     sources = [id for id in dict.fromkeys(cited_parents(delta.header)) if id not in replaced]
-    if content.supersedes:
-        ids = delta.blinded_id.hex(), delta.id.hex()
-        update = Marking(content.supersedes.hex(), MarkKind.UPDATE, *ids)
-        yield update._replace(is_removal=content.is_removal, has_sources=bool(sources))
     if sources and content.indexed:
         kind = MarkKind.CORRECTION if is_correction(content) else MarkKind.CITATION
         yield from (Marking(id.hex(), kind) for id in sources)

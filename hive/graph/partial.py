@@ -15,12 +15,12 @@ from typing import TypeVar
 from hive.errors import StateError
 from hive.graph.deltas import Deltas, FetchedDeltas
 from hive.graph.index import GraphIndex
-from hive.graph.marks import MarkKind
 from hive.graph.model import Link, Origin, Scope
 from hive.graph.paging import Page, Pager, Query
-from hive.graph.view import End, Naming, Version, View, WorkLimitReached
+from hive.graph.view import End, Naming, View, WorkLimitReached
 from hive.graph.words import ID
 from hive.memory.delta import Delta
+from hive.memory.life_cycle import Version
 from hive.memory.log import Held, State
 
 T = TypeVar("T")
@@ -60,7 +60,7 @@ def _read(view: View, what: str, name: str) -> Iterator[bytes]:
         yield from (id for _, id, _ in view.spellings(name))
         return
     if what == "versions":
-        yield from (bytes.fromhex(each.id) for each in view.versions(name))
+        yield from (each.id for each in reversed(view.versions(name)))
         return
     end: End = "subject" if what == "subject" else "object"
     for link in view.links_by_subject() if what == "all" else view.links_at(end, name, None):
@@ -136,11 +136,14 @@ class PartialGraph:
     def sources(self, names: Iterable[str]) -> dict[str, set[str]]:
         """For each name, the namespaces of the fetched statements that mention it."""
         spaces, db = list(self.index.spaces), self.index.db
-        sql = f"""SELECT space FROM links WHERE subject = :name OR object = :name
+        sql = """SELECT space FROM links WHERE subject = :name OR object = :name
             UNION SELECT space FROM names WHERE name = :name OR entity = :name
-            UNION SELECT space FROM marks WHERE target = :name
-            UNION SELECT space FROM marks WHERE other = :name AND kind = {MarkKind.UPDATE:d}"""
-        return {name: {spaces[n] for (n,) in db.execute(sql, {"name": name})} for name in names}
+            UNION SELECT space FROM marks WHERE target = :name"""
+        found = {name: {spaces[n] for (n,) in db.execute(sql, {"name": name})} for name in names}
+        for name in filter(ID.fullmatch, found):
+            if family := self.index.versions.family_of(bytes.fromhex(name)):
+                found[name].add(self.index.versions.owner(family)[0])
+        return found
 
     def run(
         self, scope: Scope, query: Query[T], count: int, cursor: str | None

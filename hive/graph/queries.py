@@ -85,7 +85,8 @@ class Graph:
     def followed(self, name: str) -> dict[str, str]:
         """The names whose links count as this name's in every organisation, each with why."""
         if name not in self._followed:
-            found = {each.id: "version" for each in self.view.versions(name) if each.id != name}
+            ids = (each.id.hex() for each in self.view.versions(name))
+            found = {id: "version" for id in ids if id != name}
             if self.view.scope.follow:
                 found |= {each.name: each.via for each in self.variants(name)}
             self.view.charge(len(found))

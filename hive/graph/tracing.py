@@ -11,6 +11,7 @@ from hive.graph.evidence import EvidenceReader, Flaw, Standing
 from hive.graph.lineage import Relative
 from hive.graph.model import fact_of, format_time
 from hive.memory.bodies import LinkBody, LinkBodyV2, content_of
+from hive.memory.expiry import replaced_by
 from hive.memory.log import Held
 from hive.memory.reissue import cited_parents
 
@@ -45,8 +46,8 @@ def _ageing(reader: EvidenceReader, held: Held, standing: Standing) -> list[Flaw
     said = fact_of(body) if isinstance(body, LinkBody | LinkBodyV2) else content_of(body)
     if said and said.valid_until_ms and said.valid_until_ms <= reader.now_ms:
         found.append(Flaw("ended", f"true until {format_time(said.valid_until_ms)}"))
-    if said and standing.versions and standing.versions[-1].id != held.delta.id.hex():
-        found.append(Flaw("superseded", f"by {standing.versions[-1].id[:12]}"))
+    if said and (reason := standing.superseded_reason(held.delta.id)):
+        found.append(Flaw("superseded", reason))
     return found
 
 
@@ -65,9 +66,13 @@ def resting_on(
         frontier, visits_left = [], visits_left - len(children)
         for held in children:
             id, content = held.delta.id, reader.content(held)
-            replaced = content.supersedes if content else None
+            replaced = replaced_by(held.delta.header)
             parents = [each for each in cited_parents(held.delta.header) if each in depths]
-            steps = [depths[x] + (x != replaced) for x in parents if x != replaced or x in resting]
+            steps = [
+                depths[x] + (x not in replaced)
+                for x in parents
+                if x not in replaced or x in resting
+            ]
             if id in resting or (id in depths and not steps):
                 continue
             names = reader.lineage.names(held)
@@ -86,5 +91,5 @@ def resting_on(
 
 
 def _is_newest(reader: EvidenceReader, held: Held) -> bool:
-    versions = reader.standing(held).versions
-    return not versions or (versions[-1].id == held.delta.id.hex() and not versions[-1].is_removal)
+    heads = reader.standing(held).life.heads
+    return any(each.id == held.delta.id and not each.is_removal for each in heads)

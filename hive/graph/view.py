@@ -11,17 +11,18 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, Literal, NamedTuple
 
 from hive.graph.index import GraphIndex
+from hive.graph.lives import LifeReader
 from hive.graph.marks import LANES_PER_ORG, Mark, MarkKind
 from hive.graph.model import Link, Origin, Scope
 from hive.graph.words import ID, key_of, spelling
-from hive.memory.delta import Kind
+from hive.memory.life_cycle import Version
 from hive.memory.log import Held
 from hive.wire.ids import DeltaId
 
 STEP_COUNT_MAX: Final = 500_000
 """Lookups and rows that one query may use, over all of its pages."""
-VERSION_COUNT_MAX: Final = 256
-"""Updates followed in each direction."""
+VERSION_COUNT_MAX: Final = 512
+"""The newest versions of a memory that a graph query follows, beside those with links."""
 SPELLINGS_PER_ORG: Final = 8
 _HLC_MAX: Final = 2**63 - 1
 
@@ -38,16 +39,6 @@ class Naming(NamedTuple):
     entity: str | None
     id: bytes
     origin: Origin
-
-
-class Version(NamedTuple):
-    """One version of a memory, with its ids in hex. Versions sort oldest first."""
-
-    hlc: int
-    id: str
-    blinded_id: str
-    is_removal: bool = False
-    has_sources: bool = True
 
 
 class Readable(dict[str, int]):
@@ -241,52 +232,22 @@ class View:
                         break
         return sorted(found)
 
+    def lives(self, now_ms: int = 0) -> LifeReader:
+        """By default no memory has reached its own expiry."""
+        scope, expired_ms = self.scope, self._expired_ms
+        return LifeReader(
+            self._index, now_ms, lambda name: expired_ms.get(name, 0), scope.as_of_ms, scope.hidden
+        )
+
     def versions(self, name: str) -> list[Version]:
-        """The versions of the memory with this id, oldest first; none if it was never updated."""
-        db, update = self._index.db, f"kind = {MarkKind.UPDATE:d}"
-        is_updated = f"""SELECT 1 FROM marks WHERE other = :id AND {update}
-            UNION ALL SELECT 1 FROM marks WHERE target = :id LIMIT 1"""
-        if not ID.fullmatch(name) or not db.execute(is_updated, {"id": name}).fetchall():
+        """The versions of the memory with this id, oldest first; none if it has only one."""
+        if not ID.fullmatch(name) or not self._index.versions.family_of(bytes.fromhex(name)):
             return []
         held = self.deltas.delta(DeltaId(bytes.fromhex(name)))
-        return self.versions_of(held) if held and self.sees(held) else []
-
-    def versions_of(self, held: Held) -> list[Version]:
-        """Like `versions`. An update counts only within its namespace and organisation."""
-        db, namespace, org = (
-            self._index.db,
-            held.delta.header.namespace,
-            self.deltas.org(held.delta),
-        )
-        if namespace not in self._index.spaces or org not in self._index.orgs:
+        if held is None or not self.sees(held):
             return []
-        values = self._values | {
-            "id": held.delta.id.hex(),
-            "lane": self._index.orgs[org] * LANES_PER_ORG + MarkKind.UPDATE,
-            "space": self._index.spaces[namespace],
-        }
-        binds = f"m.lane = :lane AND m.space = :space AND {self._in_scope('m')}"
-        up = f"""WITH RECURSIVE v(id) AS (SELECT :id UNION ALL SELECT m.target
-            FROM v CROSS JOIN marks m ON m.other = v.id AND m.kind = {MarkKind.UPDATE:d} AND {binds}
-            LIMIT {VERSION_COUNT_MAX + 1}) SELECT id FROM v"""
-        earlier = [id for (id,) in db.execute(up, values)][1:]
-        first = held
-        for id in earlier[:-3:-1]:  # only the oldest can be absent or another organisation's
-            found = self.deltas.delta(DeltaId(bytes.fromhex(id)))
-            if found is None or found.delta.header.kind not in (Kind.MEMORY, Kind.SUPERSEDE):
-                continue
-            if (found.delta.header.namespace, self.deltas.org(found.delta)) == (namespace, org):
-                first = found
-                break
-        down = f"""WITH RECURSIVE v(hlc, id, blinded, is_removal, has_sources) AS (
-            SELECT :hlc, :id, :blinded, 0, 1 UNION ALL
-            SELECT m.hlc, m.other, m.text, m.is_removal, m.has_sources
-            FROM v CROSS JOIN marks m ON m.target = v.id AND {binds}
-            ORDER BY 1, 2 LIMIT {2 * VERSION_COUNT_MAX + 1}) SELECT * FROM v"""
-        delta = first.delta
-        values |= {"hlc": delta.header.hlc, "id": delta.id.hex(), "blinded": delta.blinded_id.hex()}
-        versions = list(map(Version._make, db.execute(down, values)))
-        return versions if len(versions) > 1 else []
+        versions = self.lives().of(held, VERSION_COUNT_MAX).versions
+        return [each for each in versions if not each.is_cut_off and len(versions) > 1]
 
 
 def _lanes(table: str, key: str, lane: str) -> str:

@@ -3,9 +3,28 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from hive.memory.where import Clause
+
+
+class Corrections(NamedTuple):
+    """The life cycle's decisions about versions that a search index would misjudge, by id."""
+
+    forgotten: frozenset[bytes] = frozenset()
+    replaced: frozenset[bytes] = frozenset()
+    current: frozenset[bytes] = frozenset()
+    ends_ms: frozenset[tuple[bytes, int]] = frozenset()
+    """When the invalidation of another version ends each."""
+
+    def left_out(self, filter: RecallFilter) -> frozenset[bytes]:
+        """The versions that do not match a filter, whatever an index says of them."""
+        at_ms = filter.valid_at_ms
+        ended = () if at_ms is None else (id for id, end in self.ends_ms if end <= at_ms)
+        return self.forgotten.union(ended, () if filter.include_superseded else self.replaced)
+
+
+NO_CORRECTIONS: Final = Corrections()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,6 +57,8 @@ class RecallFilter:
     """Also match versions that an update replaced."""
     hidden: frozenset[bytes] = frozenset()
     """Ids of deltas to treat as never written."""
+    corrections: Corrections = NO_CORRECTIONS
+    """Set by the node for its own index; see `hive.graph.corrections`."""
 
 
 NO_FILTER: Final = RecallFilter()

@@ -26,6 +26,7 @@ from hive.memory.delta import PARENT_COUNT_MAX, Delta, Header, Kind
 from hive.memory.expiry import markers_of, without_marker
 from hive.memory.joined import Joined
 from hive.memory.run import Run
+from hive.memory.version_hints import hints_in, with_hints
 from hive.wire.ids import DeltaId, digest
 
 ORIGIN_COUNT_MAX: Final = 4
@@ -126,7 +127,7 @@ def _body(cut: Delta, current_id: CurrentId) -> Body:
             created_at_ms=content.created_at_ms or first_signed_ms(cut.header),
             supersedes=content.supersedes and current_id(content.supersedes),
         )
-        return body_for(content, salt)
+        return body_for(content, with_hints(salt, hints_in(body.salt)))
     if isinstance(body, InvalidateBody):
         until_ms = body.valid_until_ms or first_signed_ms(cut.header)  # 0 means the signed time
         target = current_id(DeltaId(body.target))

@@ -56,6 +56,7 @@ from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.seal_copies import secure_copy
 from hive.node.issuer.service import IssuerService
 from hive.node.listener import Listener
+from hive.node.lives import Lives
 from hive.node.logs import Log
 from hive.node.metrics import Metrics
 from hive.node.network.peer_cache import OrgPeers, PeerCache
@@ -195,10 +196,19 @@ class Node:
         self.graph = GraphIndexer(
             None if store.is_read_only else home.graph, store, core.trust, log
         )
+        self.lives = Lives(self.graph, self.retention)
+        self.indexer.correct = self.graph.corrected
         self.postgres = self._make_postgres() if settings.postgres_url else None
         self.eraser = Eraser(
-            home, store, self.driver, self.driver.followers, settings.erase_within_s, self.postgres
+            home,
+            store,
+            self.driver,
+            self.driver.followers,
+            settings.erase_within_s,
+            self.postgres,
+            self.graph,
         )
+        self.graph.erase_bodies = self.eraser.drop_bodies
         self.questions: Questions = Questions(self.driver, self.graph)
         for follower in filter(None, (self.graph, self.questions.aggregator, self.postgres)):
             self.driver.followers.add(follower)

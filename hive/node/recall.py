@@ -61,7 +61,7 @@ class Recaller:
     async def _rank(self, query: Query) -> tuple[list[Candidate], bool, dict[bytes, Held]]:
         """The candidates, whether the ranking is exact, and the memories that may be returned."""
         driver, erasure_count = self._driver, self._indexer.erasure_count
-
+        query = await self._indexer.corrected(query)
         cached = self._indexer.memories
         loaded: dict[bytes, DecodedMemory | None] = {}
         damaged: list[Held] = []

@@ -104,6 +104,7 @@ class Assembly:
             Ingress(self.view, steps), config.waiting, self.core.tokens.fresh
         )
         self._build_storage_and_trust(config, ports)
+        self.write_queue.expiry.deadlines.cuts = self.cut_check
         scope = config.interest if config.strict_interest else ("",)
         self.read_log = ReadLog(self.core, self.authoring, seed, scope)
         self._build_network(config, ports, seed)

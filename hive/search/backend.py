@@ -162,12 +162,6 @@ class SearchBackend(Protocol):
     def counts(self, namespaces: Sequence[str], filter: RecallFilter) -> dict[str, int]:
         """The number of matching memories in each namespace."""
 
-    def versions(self, row_id: int) -> list[bytes]:
-        """Ids of all versions of a memory, oldest first and current last."""
-
-    def keyed(self, namespace: str, org: bytes, key: str) -> list[bytes]:
-        """Like `versions`, for the memory with this key. It does not scan the namespace."""
-
     def invalidations(self, row_ids: Sequence[int]) -> list[bytes]:
         """Ids of the live invalidations that have authority over any of these memories."""
 

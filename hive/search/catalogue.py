@@ -4,6 +4,8 @@ Updates and invalidations are stored as edges to their targets and evaluated for
 Results therefore do not depend on arrival order, and an earlier `as_of` sees the earlier state.
 Tags, kinds and sources ("labels") are stored as 64-bit hashes. Versions that share a key are
 ordered by timestamp as well, so that concurrent writes leave one current version.
+
+These edges only preselect. Where `hive.memory.life_cycle` decides otherwise, the filter says so.
 """
 
 from __future__ import annotations
@@ -196,10 +198,6 @@ class Catalogue:
         """The slots that recall and search must not see."""
         return self._labelled(UNINDEXED, [""])
 
-    def keyed(self, org: bytes, key: str) -> Sequence[int]:
-        """The live slots with this key, oldest first and current last."""
-        return self._keys.versions(org, key)
-
     @property
     def fields_bytes(self) -> int:
         """An estimate of the memory that keys and metadata take."""
@@ -220,24 +218,6 @@ class Catalogue:
         gaps = self._column(_CREATED)[order[timed + 1]] - self._column(_CREATED)[order[timed]]
         is_pair[timed] &= np.abs(gaps) <= CONVERSATION_GAP_MS
         return order[:-1][is_pair], order[1:][is_pair]
-
-    def versions(self, live: Mask, slot: int) -> list[int]:
-        """The live slots connected to this one by updates, oldest first and current last."""
-        if keyed := self._keys.versions_at(slot):
-            return list(keyed)
-        targets, roles = self._column(_TARGET), self._column(_ROLE)
-        is_current: dict[int, bool] = {}
-        reached = [slot] if roles[slot] != Role.INVALIDATE else []
-        for each in reached:
-            if each != NONE and each not in is_current:
-                newer = np.flatnonzero(targets == each)
-                newer = newer[live[newer] & (roles[newer] != Role.INVALIDATE.value)]
-                is_current[each] = not len(newer)
-                reached += [*newer.tolist(), int(targets[each]) if live[each] else NONE]
-        return sorted(
-            (each for each in is_current if live[each]),
-            key=lambda each: (is_current[each], *self._table[[_HLC, _ID], each].tolist()),
-        )
 
     def invalidations(self, id: bytes, slot: int) -> list[int]:
         """The slots that invalidate the memory with this id and slot."""

@@ -7,8 +7,8 @@ compacted when there are many. Exact search scans them; the other indexes are bu
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
 from typing import TypeVar
 
 import numpy as np
@@ -161,19 +161,35 @@ class Columns:
 
     def matching(self, filter: RecallFilter) -> NDArray[np.bool_]:
         """The live memories that pass the filter."""
-        live = self.live
-        if filter.hidden:
-            live = live & ~np.isin(self.ids, np.array(sorted(filter.hidden)))
-        return self.catalogue.matching(live, filter)
+        fixes = filter.corrections
+        live = self.live & ~self._among(filter.hidden) if filter.hidden else self.live
+        found = self.catalogue.matching(live, filter)
+        if fixes.current and not filter.include_superseded:
+            versions = self.catalogue.matching(live, replace(filter, include_superseded=True))
+            found |= versions & self._among(fixes.current)
+        if left_out := fixes.left_out(filter):
+            found &= ~self._among(left_out)
+        return found
 
     def times(self, filter: RecallFilter) -> NDArray[np.int64]:
         """`Catalogue.times`, by the invalidations that the filter does not hide."""
-        known = self.live
-        if filter.hidden:
-            known = known & ~np.isin(self.ids, np.array(sorted(filter.hidden)))
+        known = self.live & ~self._among(filter.hidden) if filter.hidden else self.live
         if filter.as_of_ms is not None:
             known = known & (self.catalogue.stamps >> 16 <= filter.as_of_ms)
-        return self.catalogue.times(known)
+        times = self.catalogue.times(known)
+        if ends_ms := dict(filter.corrections.ends_ms):
+            times = times.copy()
+            for slot in np.flatnonzero(self._among(ends_ms)).tolist():
+                times[2, slot] = min(times[2, slot], ends_ms[self.delta_id(slot)])
+        return times
+
+    def _among(self, ids: Collection[bytes]) -> NDArray[np.bool_]:
+        """The slots with these ids. Prefixes are compared first, because sorting ids is slow."""
+        prefixes = np.frombuffer(b"".join(id[:8] for id in ids), dtype=np.uint64)
+        found = np.isin(self._ids[: self.count].view(np.uint64)[:, 0], prefixes)
+        slots = np.flatnonzero(found).tolist()
+        found[slots] = [self.delta_id(slot) in ids for slot in slots]
+        return found
 
     def without_forgotten(self) -> Columns:
         """The same rows in new slots. The newest stays in any case: it tells how far this goes."""

@@ -105,9 +105,6 @@ class KeyTable:
             if not self._versions[key]:
                 del self._versions[key]
 
-    def versions(self, org: bytes, key: str) -> Sequence[int]:
-        return self._versions.get((org, key), ())
-
     def versions_at(self, slot: int) -> Sequence[int]:
         """The versions that share a key with this slot; none if it has no key."""
         return self._versions[self._keys[slot]] if slot in self._keys else ()

@@ -13,7 +13,7 @@ from __future__ import annotations
 import shutil
 import threading
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import islice
 from pathlib import Path
 
@@ -21,7 +21,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.errors import ConfigError, StateError
-from hive.memory.filters import NO_FILTER, RecallFilter
+from hive.memory.filters import NO_CORRECTIONS, NO_FILTER, RecallFilter
 from hive.memory.ranking import Candidate, RankingConfig
 from hive.search.analysis import ANALYSER_VERSION, analyse_query
 from hive.search.backend import Attributes, Entry, IndexFull, Query, split_source
@@ -319,19 +319,6 @@ class SearchIndex:
         found = {part.namespace: int(np.count_nonzero(part.visible)) for part in parts}
         return dict.fromkeys(namespaces, 0) | found
 
-    def versions(self, row_id: int) -> list[bytes]:
-        with self._lock:
-            if (place := self._vectors.locate(row_id)) is None:
-                return []
-            columns, slot = place
-            return list(map(columns.delta_id, columns.catalogue.versions(columns.live, slot)))
-
-    def keyed(self, namespace: str, org: bytes, key: str) -> list[bytes]:
-        with self._lock:
-            if (columns := self._vectors.columns(namespace)) is None:
-                return []
-            return list(map(columns.delta_id, columns.catalogue.keyed(org, key)))
-
     def invalidations(self, row_ids: Sequence[int]) -> list[bytes]:
         with self._lock:
             return [
@@ -436,7 +423,11 @@ class SearchIndex:
     ) -> tuple[NDArray[np.int32], bool]:
         """Inner products by position, and whether every node would compute the same."""
         is_small = self._vectors.live_count(query.namespaces) <= self._config.exact_rows_max
-        if is_small or query.is_exact or query.filter != NO_FILTER:
+        if (
+            is_small
+            or query.is_exact
+            or replace(query.filter, corrections=NO_CORRECTIONS) != NO_FILTER
+        ):
             scanned = [part.columns.dots(vector) for part in corpus.parts]
             joined = scanned[0] if len(scanned) == 1 else np.concatenate(scanned)
             return joined, self._embedder.is_reproducible

@@ -473,6 +473,5 @@ def test_versions_of_a_key_converge_in_any_order_of_arrival(tmp_path, order):
     memories.index.forget([memories.rows["b"]])
     memories.index.close()
     memories.index = Memories([], tmp_path).index
-    assert memories.index.keyed("n", b"acme", "k") == [id_of("a"), id_of("c")]
-    assert memories.index.keyed("m", b"acme", "k") == []
+    assert memories.versions("a") == ["a", "c"]
     assert listed(orgs=(b"acme",)) == ["longer", "c"]

@@ -19,7 +19,6 @@ from hive.api.pacing import paced_map, to_base64
 from hive.errors import DAMAGED_HINT, MalformedFrame, NotFound, StateError, StoreError
 from hive.memory.bundle import parse_bundle_untrusted, write_bundle
 from hive.memory.delta import ACTION_OF, PERMANENT_KINDS, Delta, Kind
-from hive.memory.expiry import has_expired, replaced_by
 from hive.memory.log import State
 from hive.memory.moved import original_body
 from hive.memory.reissue import origins_of
@@ -68,8 +67,7 @@ async def take_inventory(call: Call) -> Inventory:
     node = call.node
     owned = await _require_personal(call)
     found: dict[DeltaId, tuple[int, str, int]] = {}
-    replaced: dict[DeltaId, tuple[bytes, ...]] = {}
-    erased, expired = set[DeltaId](), list[DeltaId]()
+    erased, updates = set[DeltaId](), set[DeltaId]()
     for head in (head for name in node.store.namespaces() for head in node.store.heads(name)):
         count = 0
         for count, held in enumerate(views.log_of(node.store, head), 1):
@@ -81,9 +79,8 @@ async def take_inventory(call: Call) -> Inventory:
             found[id] = header.hlc, header.namespace, header.kind
             if header.kind in PERMANENT_KINDS:  # forgets and read logs stay among the originals
                 continue
-            replaced[id] = replaced_by(header)
-            if has_expired(header, call.now_ms):
-                expired.append(id)
+            if header.kind == Kind.SUPERSEDE:
+                updates.add(id)
             is_over = node.retention.has_ended(header) or is_dropped(node.store, held)
             if held.state is not State.LIVE or is_over:
                 erased.add(id)
@@ -91,9 +88,10 @@ async def take_inventory(call: Call) -> Inventory:
                 raise StoreError(f"the content of {id.hex()[:12]} is unreadable", hint=DAMAGED_HINT)
         if count != head.sequence:
             raise StoreError(f"a log in {head.namespace} is damaged", hint=DAMAGED_HINT)
-    while expired:  # an expiry erases the earlier versions too
-        erased.add(id := expired.pop())
-        expired += map(DeltaId, replaced.pop(id, ()))
+    while updates:  # an expiry or a forget may be about to erase other versions too
+        life = await node.lives.of(updates.pop(), whole=True)
+        erased.update(set(life.stored_ids).difference(life.history()))
+        updates.difference_update(each.id for each in life.versions)
     moving = [found[id] for id in found if id not in erased and found[id][2] not in PERMANENT_KINDS]
     kinds = Counter(Kind(kind) for _, _, kind in moving)
     survey = Survey(

@@ -130,7 +130,8 @@ async def audit_reads(call: Call, id: Id, count: Count = 100, cursor: Cursor = "
     """List who read or was denied any version of a memory, also if it has been forgotten."""
     node, held = call.node, call.find(id)
     header = held.delta.header
-    versions = {held.delta.id, *await node.indexer.versions(held.delta.id)}
+    life = await node.lives.of(held.delta.id, whole=True)
+    versions = {held.delta.id, *(each.id for each in life.versions)}
     headers = list(filter(None, map(node.history.header_of, versions)))
     ids = {*versions, *(origin.id for each in headers for origin in origins_of(each))}
     written_ms = min(map(first_signed_ms, (header, *headers))) - HLC_AHEAD_MS_MAX

@@ -9,8 +9,7 @@ from typing import Final
 
 from hive.api.call import Call
 from hive.api.cut_off.lookup import is_visible
-from hive.api.memories.keys import current_of, versions_by_key
-from hive.api.versions import version_ids
+from hive.api.memories.keys import current_in, life_of, lives_by_key
 from hive.errors import MalformedFrame, Refused
 from hive.memory.authoring import Draft
 from hive.memory.bodies import ForgetBody, InvalidateBody, body_for, content_of
@@ -18,6 +17,7 @@ from hive.memory.delta import PARENT_COUNT_MAX, SALT_BYTES, Delta, Kind
 from hive.memory.expiry import markers_of
 from hive.memory.log import Held
 from hive.memory.reissue import first_signed_ms, origins_of, references, reissue_draft
+from hive.memory.version_hints import with_hints
 from hive.node import clocks, views
 from hive.policy.actions import WRITE_COUNT_MAX
 from hive.protocol.ports import CutOff
@@ -134,12 +134,12 @@ class Restoration:
         if content is None:
             return None
         if content.key is not None:
-            (ids,) = await versions_by_key(call, delta.header.namespace, [content.key])
+            (life,) = await lives_by_key(call, delta.header.namespace, [content.key])
         elif content.supersedes and (target := call.get(content.supersedes)):
-            ids = await version_ids(call, target)
+            life = await life_of(call, target)
         else:
             return None
-        current = current_of(call, ids)
+        current = current_in(call, life)
         if current is None or current.delta.id in self.copies.values():
             return None
         return current if first_signed_ms(current.delta.header) > delta.header.hlc >> 16 else None
@@ -153,9 +153,10 @@ class Restoration:
             return
         header, body = newer.delta.header, views.body_of(newer.delta)
         assert body is not None
-        repeated = Draft(
-            Kind.MEMORY, replace(body, salt=clocks.entropy(SALT_BYTES)), markers_of(header)
-        )
+        life = await life_of(self._call, newer)
+        hints = life.hints_after(life.get(newer.delta.id) or life.versions[-1], keeps_text=True)
+        salt = with_hints(clocks.entropy(SALT_BYTES), hints)
+        repeated = Draft(Kind.MEMORY, replace(body, salt=salt), markers_of(header))
         await self._call.write(
             header.namespace, [_replacing(self.copies[delta.id], repeated)], is_restore=True
         )

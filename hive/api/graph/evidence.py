@@ -9,6 +9,7 @@ from typing import Final, TypeVar, cast
 
 from hive.api.call import Call
 from hive.api.graph.stances import find_anywhere
+from hive.api.memories.keys import current_in, life_of
 from hive.api.pacing import paced_map
 from hive.api.reach.evidence import RemoteEvidence
 from hive.api.reach.gathering import Gathering
@@ -22,6 +23,7 @@ from hive.graph.evidence import (
     EvidenceReader,
     Flaw,
     Standing,
+    invalidation_in,
     reference_ms,
 )
 from hive.graph.evidence_lookups import WORDS
@@ -31,10 +33,10 @@ from hive.graph.model import Link, Scope, format_time
 from hive.graph.relevance import relevant_links
 from hive.graph.results import LinkView, link_view
 from hive.graph.view import WorkLimitReached
-from hive.memory.bodies import NAME_TEXT_BYTES_MAX, Content, InvalidateBody
+from hive.memory.bodies import NAME_TEXT_BYTES_MAX, Content
 from hive.memory.filters import NO_FILTER, RecallFilter
+from hive.memory.life_cycle import validity_at
 from hive.memory.log import Held, State
-from hive.node import views
 from hive.protocol.commands import Recall, Recalled
 from hive.trust.capability import covers_namespace
 from hive.trust.records import RevocationRecord
@@ -74,7 +76,9 @@ async def add_evidence(
     listed = call.agent_namespaces if asked.agent else call.namespaces
     names = answer.namespaces if is_confined or not asked.prefix else None
     now_ms = reference_ms(_scope(call, (), filter), call.now_ms)
-    if not remote and await _has_no_evidence(call, [*held, *chain(*copies.values())]):
+    if not (remote or filter.include_superseded) and await _has_no_evidence(
+        call, [*held, *chain(*copies.values())]
+    ):
         for hit, each in zip(hits, held, strict=True):
             describe(call, hit, each, _NO_EVIDENCE, now_ms)
         return [], ""
@@ -92,7 +96,7 @@ async def add_evidence(
             gathering.follow_up(remote[0])
             words = asked.text.encode()[:NAME_TEXT_BYTES_MAX].decode(errors="ignore")
             scope = _scope(call, listed() if names is None else names, filter)
-            everywhere = RemoteEvidence(call, gathering, scope, call.now_ms)
+            everywhere = RemoteEvidence(call, gathering, scope, call.now_ms, is_brief=True)
             found, links = await everywhere.read(read, [x.delta for x in held], [(WORDS, words)])
             gap = everywhere.gap
         else:
@@ -155,15 +159,20 @@ async def mark_memories(
 async def get_everywhere(call: Call, id: str, timeout_s: float) -> Memory:
     """The current version of a memory, with what every holder knows about it."""
     named = await find_anywhere(call, id, "federation", timeout_s)
+    here = await life_of(call, named)
+    known = [each.delta for each in (named, current_in(call, here)) if each and each.delta.body]
 
     def read(reader: EvidenceReader) -> tuple[Held, Content | None, Evidence]:
-        versions = reader.standing(named).versions
-        held = (reader.cited(bytes.fromhex(versions[-1].id)) if versions else None) or named
-        return held, reader.content(held), reader.read([held], {})[0]
+        start = reader.cited(known[-1].id) if known else None
+        current = reader.standing(start or named).life.current
+        held = (reader.cited(current.id) if current else None) or named
+        return held, reader.content(held) if current else None, reader.read([held], {})[0]
 
     scope = _scope(call, call.namespaces(), NO_FILTER)
-    everywhere = RemoteEvidence(call, Gathering(call, "", timeout_s), scope, call.now_ms)
-    held, content, evidence = await everywhere.read(read, [named.delta])
+    everywhere = RemoteEvidence(
+        call, Gathering(call, "", timeout_s), scope, call.now_ms, is_brief=True
+    )
+    held, content, evidence = await everywhere.read(read, known, erased=here)
     if content is None:
         raise NotFound(f"{id[:12]} is not a live memory", hint="see `hive lineage` for its state")
     memory = cast("Memory", call.node.render.memory(held.delta, content))
@@ -176,15 +185,11 @@ async def get_everywhere(call: Call, id: str, timeout_s: float) -> Memory:
 async def mark_invalidated(
     call: Call, memories: Sequence[Memory], known: RecallFilter | None = None
 ) -> None:
-    """Sets `invalidated_from_ms` from the search index, by the invalidations not hidden."""
-    by_id, known = {bytes.fromhex(each["id"]): each for each in memories}, known or RecallFilter()
-    ids = await call.node.indexer.invalidations(list(by_id)) if by_id else []
-    for held in filter(None, await paced_map(call.get, ids)):
-        body, written_ms = views.body_of(held.delta), held.delta.header.hlc >> 16
-        is_later = known.as_of_ms is not None and written_ms > known.as_of_ms
-        if isinstance(body, InvalidateBody) and not (is_later or held.delta.id in known.hidden):
-            memory, end_ms = by_id[body.target], body.valid_until_ms or written_ms
-            memory["invalidated_from_ms"] = min(end_ms, memory.get("invalidated_from_ms", end_ms))
+    """Sets `invalidated_from_ms` alone. It works even if the graph's file cannot be written."""
+    for memory in memories:
+        if held := call.get(bytes.fromhex(memory["id"])):
+            for ending in await call.node.graph.invalidations([held], known or NO_FILTER):
+                memory["invalidated_from_ms"] = ending.until_ms
 
 
 async def _without_graph(
@@ -288,25 +293,27 @@ async def _describe_all(
 def describe(call: Call, memory: Memory, held: Held, evidence: Evidence, now_ms: int) -> None:
     """Adds the keys of `results.Evidence` to a memory."""
     standing, ending = evidence.standing, evidence.standing.invalidation
-    memory["state"] = "current"
-    if memory["valid_from_ms"] > now_ms:
-        start = format_time(memory["valid_from_ms"])
-        memory["state"], memory["state_reason"] = "upcoming", f"true from {start}"
-    if 0 < memory["valid_until_ms"] <= now_ms:
-        until = format_time(memory["valid_until_ms"])
-        memory["state"], memory["state_reason"] = "ended", f"true until {until}"
+    start_ms, end_ms = memory["valid_from_ms"], memory["valid_until_ms"]
+    state = validity_at(now_ms, start_ms, end_ms, invalidation_in(ending) if ending else None)
+    if version := standing.life.get(held.delta.id):
+        state = standing.life.state(version, state)
+    memory["state"] = state
+    if state == "upcoming":
+        memory["state_reason"] = f"true from {format_time(start_ms)}"
+    elif state == "ended":
+        memory["state_reason"] = f"true until {format_time(end_ms)}"
+    elif state == "superseded":
+        memory["state_reason"] = standing.superseded_reason(held.delta.id)
     if ending:
         memory["invalidated_from_ms"] = ending.valid_until_ms
         memory["invalidated_by"] = ending.id.hex()
-        if ending.valid_until_ms <= max(now_ms, ending.hlc >> 16):
-            memory["state"], memory["state_reason"] = "invalidated", ending.text
+        if state == "invalidated":
+            memory["state_reason"] = ending.text
     memory["disputed_by"], memory["confirmed_by"] = [], []
     if reason := revocation_reason(call, held, now_ms):
         memory["author_revoked"] = reason
     if evidence is _NO_EVIDENCE:
         return
-    if any(each.is_removal and each.id == memory["id"] for each in standing.versions):
-        memory["state"] = "removed"
     memory["disputed_by"] = [stance(call, x, held, standing) for x in standing.disputes]
     memory["confirmed_by"] = [stance(call, x, held, standing) for x in standing.confirmations]
     if evidence.citations:
@@ -334,7 +341,8 @@ def stance(call: Call, mark: Mark, about: Held, standing: Standing) -> Stance:
     }
     if mark.other:
         found["memory"] = mark.other
-    if any(x.id == mark.target and x.hlc < about.delta.header.hlc for x in standing.versions):
+    version = standing.life.get(about.delta.id)
+    if version and standing.life.is_earlier_text(bytes.fromhex(mark.target), version):
         found["earlier_version"] = True
     return found
 

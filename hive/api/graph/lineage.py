@@ -170,8 +170,11 @@ def _written(
 
 def _earlier_versions(reader: EvidenceReader, held: Held) -> list[Held]:
     """The delta, then the versions that it replaced. Later versions are its descendants."""
-    earlier = [x for x in reader.standing(held).versions if x.hlc < held.delta.header.hlc]
-    return [held, *filter(None, (reader.cited(bytes.fromhex(each.id)) for each in earlier))]
+    reader.standing(held)  # asks the other holders for its versions
+    earlier = [
+        x for x in reader.view.versions(held.delta.id.hex()) if x.hlc < held.delta.header.hlc
+    ]
+    return [held, *filter(None, (reader.cited(each.id) for each in earlier))]
 
 
 async def _read(

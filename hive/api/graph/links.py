@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Annotated, NotRequired, TypedDict
 
 import trio
@@ -17,6 +18,7 @@ from hive.api.graph.arguments import (
     time_of,
     write_lock,
 )
+from hive.api.memories.keys import current_in, life_of
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.results import Acknowledged, Written
@@ -27,6 +29,7 @@ from hive.memory.authoring import Draft
 from hive.memory.authority import has_authority
 from hive.memory.bodies import InvalidateBody, LinkBody, LinkBodyV2, content_of
 from hive.memory.delta import SALT_BYTES, Kind
+from hive.memory.log import Held
 from hive.node import clocks, views
 from hive.trust.capability import INVALIDATE, LINK
 
@@ -140,6 +143,22 @@ async def _write(call: Call, namespace: str, facts: Sequence[Fact]) -> Sequence[
     return await call.write(namespace, drafts) if drafts else ()
 
 
+async def _to_invalidate(call: Call, named: Held) -> Held:
+    """The current version, so that older nodes, which apply it to its target alone, agree.
+
+    The named version ends the memory too (`Life.invalidation`). It is kept if there are several
+    current ones, and for a client that signs by itself, which accepts no other target.
+    """
+    life = await life_of(call, named)
+    version = life.get(named.delta.id)
+    if version is None:
+        return named
+    if (current := current_in(call, life)) is None:
+        return replace(named, delta=replace(named.delta, body=b""))
+    is_kept = len(life.heads) > 1 or call.caller.preparation is not None
+    return named if is_kept and life.is_readable(version) else current
+
+
 @operation(agents=True, tool="memory_kg_invalidate", needs=INVALIDATE)
 async def kg_invalidate(
     call: Call,
@@ -148,7 +167,7 @@ async def kg_invalidate(
     reason: str = "",
 ) -> Written:
     """Record that a link or memory of your organisation is no longer true. Nothing is erased."""
-    target = call.find(id).delta
+    target = (await _to_invalidate(call, call.find(id))).delta
     namespace, body = target.header.namespace, views.body_of(target)
     if not has_authority(call.node.trust, call.chain.leaf, namespace, target.header):
         raise NotPermitted(

@@ -8,6 +8,7 @@ from typing import Annotated
 from hive.api.arguments import Id, Namespace
 from hive.api.call import Call
 from hive.api.graph.arguments import scope_of
+from hive.api.memories.keys import current_in, life_of
 from hive.api.operation import operation
 from hive.api.reach.evidence import RemoteEvidence
 from hive.api.reach.gathering import TIMEOUT_S, Gathering, Reach, Timeout
@@ -69,7 +70,7 @@ async def find_anywhere(call: Call, id: str, reach: Reach, timeout_s: float) -> 
             error.hint += "; for another node's memory, give all 64 digits and reach `federation`"
             raise
     gathering = Gathering(call, "", timeout_s)
-    everywhere = RemoteEvidence(call, gathering, scope_of(call, ()), call.now_ms)
+    everywhere = RemoteEvidence(call, gathering, scope_of(call, ()), call.now_ms, is_brief=True)
     found = await everywhere.read(
         lambda reader: reader.cited(bytes.fromhex(id)), (), [(SOURCE, id)]
     )
@@ -89,6 +90,8 @@ async def _write(
     parents: Sequence[str],
     namespace: str | None,
 ) -> Written:
+    if not call.node.retention.as_of_now(target).delta.body:  # its id still names the memory
+        target = current_in(call, await life_of(call, target)) or target
     id, header = target.delta.id.hex(), target.delta.header
     if header.kind not in (Kind.MEMORY, Kind.SUPERSEDE, Kind.LINK):
         raise ConfigError(f"{id[:12]} is not a memory or link", hint=f"see `hive show {id[:12]}`")

@@ -10,30 +10,31 @@ from hive.api.drafts import checked_key
 from hive.api.filters import orgs_named
 from hive.api.schema import ECHO_MAX
 from hive.errors import ConfigError, Conflict, NotFound
+from hive.memory.life_cycle import Life
 from hive.memory.log import Held
 from hive.node import views
 from hive.trust.capability import covers_namespace
-from hive.wire.ids import DeltaId
 
 
-async def versions_by_key(
-    call: Call, namespace: str, keys: Sequence[str], org: str | None = None
-) -> list[list[DeltaId]]:
-    """The versions of each key, oldest first. Callers that may not read the namespace get none."""
+async def life_of(call: Call, held: Held, *, whole: bool = False) -> Life:
+    """The memory that a delta is a version of; with `whole`, with all its versions."""
+    return await call.node.lives.of(held.delta.id, whole=whole)
+
+
+async def lives_by_key(
+    call: Call, namespace: str, keys: Sequence[str], org: str | None = None, *, whole: bool = False
+) -> list[Life]:
+    """The memory of each key. It has no versions for a caller that may not read the namespace."""
     owner = orgs_named(call, org)[0] if org else call.node.own.org
     if not keys or not call.may_read(namespace):
-        return [[] for _ in keys]
-    return await call.node.indexer.keyed(namespace, owner, [*map(checked_key, keys)])
+        return [Life((), 0) for _ in keys]
+    return await call.node.lives.keyed(namespace, owner, [*map(checked_key, keys)], whole=whole)
 
 
-def current_of(call: Call, versions: Sequence[DeltaId]) -> Held | None:
-    """The last version that has content; None if the memory has expired."""
-    for held in filter(None, map(call.get, reversed(versions))):
-        if call.node.retention.has_ended(held.delta.header):
-            return None
-        if views.content_in(held.delta):
-            return held
-    return None
+def current_in(call: Call, life: Life) -> Held | None:
+    """The delta of the current version, unless it was erased or damaged since `life` was read."""
+    held = call.get(life.current.id) if life.current else None
+    return held if held and views.content_in(held.delta) else None
 
 
 async def find_memory(
@@ -46,8 +47,8 @@ async def find_memory(
         problem = "the argument 'id' is missing" if id is None else "an id and a key are mixed"
         raise ConfigError(problem, hint="give either `id`, or `key` and its namespace")
     name = call.namespace(namespace)
-    (versions,) = await versions_by_key(call, name, [key], org)
-    if (held := current_of(call, versions)) is None:
+    (life,) = await lives_by_key(call, name, [key], org)
+    if (held := current_in(call, life)) is None:
         raise NotFound(
             f"no memory has the key {key[:ECHO_MAX]!r} in {name}",
             hint="a key is exact, and belongs to one namespace and organisation: see `hive list`",

@@ -4,123 +4,91 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Final
 
 from hive.api.call import Call
 from hive.api.drafts import memory_draft
-from hive.api.pacing import paced_map
 from hive.errors import NotPermitted, StateError
-from hive.graph.index import GraphIndex
-from hive.graph.lineage import Lineage
 from hive.memory.authoring import Draft
-from hive.memory.authority import org_in
 from hive.memory.bodies import Content
-from hive.memory.delta import Kind
-from hive.memory.expiry import expires_at_ms, replaced_by
-from hive.memory.log import Held, State
-from hive.memory.reissue import first_signed_ms, origins_of
+from hive.memory.delta import PARENT_COUNT_MAX
+from hive.memory.expiry import expires_at_ms
+from hive.memory.life_cycle import Life
+from hive.memory.log import Held
+from hive.memory.version_hints import with_hints
 from hive.node import views
-from hive.policy.decisions import ALLOW, DENY
 from hive.protocol.persistence.deadlines import VERSION_COUNT_MAX
-from hive.protocol.ports import is_dropped
 from hive.wire.ids import DeltaId
 
-
-async def surviving_version(call: Call, expired: Held) -> Held | None:
-    """A later version of one that has expired, so that the first id still names the memory."""
-    store, header = call.node.store, expired.delta.header
-    if header.kind not in (Kind.MEMORY, Kind.SUPERSEDE) or not is_dropped(store, expired):
-        return None
-    org = org_in(store.record, header.leaf)
-
-    def find(index: GraphIndex) -> Held | None:
-        lineage, reached = Lineage(index, store, [header.namespace]), {expired.delta.id}
-        pending = [expired]
-        while pending:
-            for held in lineage.next_versions(pending.pop()):
-                if held.delta.id in reached or org_in(store.record, held.delta.header.leaf) != org:
-                    continue
-                if held.state is State.LIVE and held.delta.body:
-                    return held
-                reached.add(held.delta.id)
-                pending.append(held)
-        return None
-
-    return await call.node.graph.read(find)
+_MARKER_COUNT_MAX: Final = 4
+"""The parents that an expiry and a task take."""
 
 
-def given_date_ms(call: Call, held: Held) -> int:
+def given_date_ms(life: Life) -> int:
     """The creation date that an author gave; 0 if it was only carried over from a timestamp."""
-    content = views.content_in(held.delta)
-    date_ms = content.created_at_ms if content else 0
-    if origins_of(held.delta.header) and first_signed_ms(held.delta.header) == date_ms:
-        return 0
-    while content and content.supersedes and content.created_at_ms == date_ms != 0:
-        if (earlier := call.get(content.supersedes)) is None:
-            break
-        if first_signed_ms(earlier.delta.header) == date_ms:
-            return 0
-        content = views.content_in(earlier.delta)
-    return date_ms
+    assert life.current is not None
+    date_ms, source = life.current.created_at_ms, life.get(life.current.text_id)
+    carried = [x for x in (life.current, source) if x and (x.origins or x is not life.current)]
+    return 0 if any(each.signed_ms == date_ms for each in carried) else date_ms
+
+
+def is_unchanged(life: Life, current: Held, new: Content) -> bool:
+    """Whether writing `new` would only repeat a version that nothing has replaced."""
+    assert life.current is not None
+    old = _dated(current)
+    return _following(old, new) == old and not life.cut_off_successor(life.current)
 
 
 async def next_version(
-    call: Call,
-    versions: Sequence[DeltaId],
-    current: Held,
-    new: Content,
-    parents: Sequence[DeltaId] = (),
+    call: Call, life: Life, current: Held, new: Content, parents: Sequence[DeltaId] = ()
 ) -> Draft | None:
-    """None if nothing changes. A version with the same text keeps the date, unless it has one."""
+    """The draft that replaces the current version; None if nothing changes."""
+    assert life.current is not None
+    if is_unchanged(life, current, new):
+        return None
+    old, others = _dated(current), []
+    hints = life.hints_after(life.current, keeps_text=new.text == old.text)
+    if new.expires_at_ms:
+        await _require_may_erase(call, current, new.expires_at_ms)
+        others = [x.id for x in life.to_name_in_expiry(new.expires_at_ms)]
+        # The hints expire with the body, so the header names the first version too.
+        first = [x.id for x in life.versions if x.id.startswith(hints.first) and not x.is_cut_off]
+        if len(others) + len(parents) + 2 + _MARKER_COUNT_MAX <= PARENT_COUNT_MAX:
+            others += [id for id in first if id not in (current.delta.id, *others)]
+    draft = memory_draft(
+        replace(_following(old, new), supersedes=current.delta.id), parents, others
+    )
+    return replace(draft, body=replace(draft.body, salt=with_hints(draft.body.salt, hints)))
+
+
+def _following(old: Content, new: Content) -> Content:
+    """A version with the same text keeps the date, unless it has one."""
+    keeps_date = new.text == old.text and not new.created_at_ms
+    return replace(new, created_at_ms=old.created_at_ms) if keeps_date else new
+
+
+def _dated(current: Held) -> Content:
     old = views.content_in(current.delta)
     assert old is not None
     written_ms = current.delta.header.hlc >> 16
-    old = replace(old, supersedes=None, created_at_ms=old.created_at_ms or written_ms)
-    if new.text == old.text and not new.created_at_ms:
-        new = replace(new, created_at_ms=old.created_at_ms)
-    if new == old:
-        return None
-    concurrent = await _expiring_with(call, versions, current, new.expires_at_ms)
-    return memory_draft(replace(new, supersedes=current.delta.id), parents, concurrent)
+    return replace(old, supersedes=None, created_at_ms=old.created_at_ms or written_ms)
 
 
-def require_expirable(call: Call, namespace: str) -> None:
-    """An expiry is a forget in advance, so a policy that restricts forgets refuses it."""
-    if not call.node.access.policies.of(namespace):
-        return
-    write, forget = (
-        call.node.access.decide_write(
-            call.chain, kind, namespace, call.node.own.region, call.now_ms
-        )
-        for kind in (Kind.MEMORY, Kind.FORGET)
-    )
-    if forget.effect != ALLOW and write.effect != DENY:  # a denied write reports its own reason
-        raise NotPermitted(
-            f"a memory in {namespace} cannot have an expiry: {forget.reason}",
-            hint="leave the expiry out; `valid_until` ends a memory without erasing it",
-        )
-
-
-async def _expiring_with(
-    call: Call, versions: Sequence[DeltaId], current: Held, at_ms: int
-) -> list[DeltaId]:
-    """An expiry erases the earlier versions too. Returns those that no later version replaces."""
-    if not at_ms:
-        return []
-    held = list(filter(None, await paced_map(call.get, versions)))
-    outliving = [each for each in held if not 0 < expires_at_ms(each.delta.header) <= at_ms]
-    if len(outliving) > VERSION_COUNT_MAX:
+async def _require_may_erase(call: Call, current: Held, at_ms: int) -> None:
+    """An expiry erases the earlier versions too, so the agent must be allowed to forget them."""
+    groups = await call.node.lives.outliving(current.delta.id, at_ms)
+    if (count := sum(size for size, _ in groups)) > VERSION_COUNT_MAX:
         raise StateError(
-            f"this expiry would erase {len(outliving)} versions; the limit is {VERSION_COUNT_MAX}",
+            f"this expiry would erase {count} versions; the limit is {VERSION_COUNT_MAX}",
             hint="forget the memory, then store it again with the expiry",
         )
-    for each in {each.delta.header.author: each for each in outliving}.values():
+    for each in filter(None, (call.get(id) for _, id in groups)):
         header = each.delta.header
-        if not call.node.retention.may_expire(call.chain, header, call.now_ms):
+        expires_first = 0 < expires_at_ms(header) <= at_ms
+        if not (expires_first or call.node.retention.may_expire(call.chain, header, call.now_ms)):
             raise NotPermitted(
                 f"this expiry would erase version {each.delta.id.hex()[:12]}, "
                 "which this agent may not forget",
                 hint="it needs `forget_own`, or `forget_any` for another agent's version, and a "
                 "policy that allows forgets without approval; or leave the expiry out",
             )
-    replaced = {id for each in held for id in replaced_by(each.delta.header)} | {current.delta.id}
-    return [each.delta.id for each in outliving if each.delta.id not in replaced]

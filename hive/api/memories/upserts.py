@@ -16,14 +16,15 @@ from hive.api.arguments import Item
 from hive.api.call import Call
 from hive.api.drafts import checked_content, memory_draft
 from hive.api.idempotency import LOOK_BACK_COUNT, Statement, recent_memories, statement_of
-from hive.api.memories.keys import current_of, require_version, versions_by_key
-from hive.api.memories.succession import next_version, require_expirable
+from hive.api.memories.keys import current_in, life_of, lives_by_key, require_version
+from hive.api.memories.succession import is_unchanged, next_version
 from hive.api.pacing import paced_map
 from hive.api.schema import ECHO_MAX
 from hive.errors import ConfigError, Conflict, HiveError, NotPermitted
 from hive.memory.authoring import Draft
 from hive.memory.bodies import Content
 from hive.memory.expiry import expires_at_ms
+from hive.memory.life_cycle import Life
 from hive.memory.log import Held
 from hive.trust.records import chain_digest
 from hive.wire.ids import DeltaId
@@ -75,8 +76,6 @@ class Batch:
                     recent_memories, store, expiry, log, look_back_count
                 )
                 await self._drop_repeats(unkeyed, stored)
-            if any(put.draft and put.content.expires_at_ms and not put.replaces for put in puts):
-                require_expirable(call, self._namespace)
             drafts = [put.draft for put in puts if put.draft]
             made = iter(await call.write(self._namespace, drafts) if drafts or not puts else ())
         for put in puts:
@@ -117,14 +116,14 @@ class Batch:
                     f"items {positions[key]} and {at} have the same key",
                     hint="keep the later one, or send it in the next call",
                 )
-        found = await versions_by_key(call, self._namespace, list(positions))
-        for (key, at), versions in zip(positions.items(), found, strict=True):
+        found = await lives_by_key(call, self._namespace, list(positions))
+        for (key, at), life in zip(positions.items(), found, strict=True):
             await trio.lowlevel.checkpoint()
             with self._item(at):
-                await self._apply_key(puts[at], key, versions)
+                await self._apply_key(puts[at], key, life)
 
-    async def _apply_key(self, put: Put, key: str, versions: Sequence[DeltaId]) -> None:
-        current, content = current_of(self._call, versions), put.content
+    async def _apply_key(self, put: Put, key: str, life: Life) -> None:
+        current, content = current_in(self._call, life), put.content
         if (version := put.item.get("if_version")) is not None:
             require_version(key, current, version)
         if current is None:
@@ -133,9 +132,9 @@ class Batch:
         if not put.item.get("if_absent"):
             if self._once and _has_same_expiry(put, current):
                 kept = replace(content, expires_at_ms=expires_at_ms(current.delta.header))
-                if await next_version(self._call, (), current, kept) is None:
+                if is_unchanged(life, current, kept):
                     return
-            put.draft = await next_version(self._call, versions, current, content, put.parents)
+            put.draft = await next_version(self._call, life, current, content, put.parents)
             put.replaces = current.delta.id if put.draft else None
         elif not self._once:
             raise Conflict(
@@ -155,8 +154,8 @@ class Batch:
             if (earlier := first.setdefault((said, expiry), put)) is not put:
                 put.draft, put.repeats = None, earlier
             elif (held := stored.get(said)) and _has_same_expiry(put, held):
-                versions = await node.indexer.versions(held.delta.id)
-                if versions[-1:] == [held.delta.id]:
+                current = (await life_of(self._call, held)).current
+                if current and current.id == held.delta.id:
                     put.draft, put.id = None, held.delta.id
 
 

@@ -17,10 +17,11 @@ from hive.api.pacing import paced_map
 from hive.api.reach.gathering import Gathering
 from hive.api.reach.graph import ROUND_TIME_SHARE, STATEMENT_COUNT_MAX
 from hive.graph.evidence import EvidenceReader
-from hive.graph.evidence_lookups import ABOUT, ANSWERED, CHILDREN, SOURCE
+from hive.graph.evidence_lookups import ABOUT, ANSWERED, BRIEF, CHILDREN, SOURCE
 from hive.graph.model import Scope
 from hive.graph.partial import Lookup, PartialGraph
 from hive.memory.delta import Delta
+from hive.memory.life_cycle import Life
 from hive.node.runtime.graph_indexer import delta_origin
 from hive.protocol.events import Evaluate
 from hive.protocol.reach.kinds import LOOKUP_COUNT_MAX, GraphQuestion, pack_time
@@ -36,7 +37,11 @@ UNANSWERED: Final = "some holders did not answer in full, or may not see these i
 class RemoteEvidence:
     """`scope` has the local namespaces to use. `gap` says what the answer may lack."""
 
-    def __init__(self, call: Call, gathering: Gathering, scope: Scope, now_ms: int) -> None:
+    def __init__(
+        self, call: Call, gathering: Gathering, scope: Scope, now_ms: int, *, is_brief: bool = False
+    ) -> None:
+        """With `is_brief`, holders send only the versions that decide a memory's state."""
+        self._flags = [(BRIEF, "")] if is_brief else []
         self._call, self._gathering, self._scope, self._now_ms = call, gathering, scope, now_ms
         self._namespaces = dict(scope.namespaces)
         self.gap = ""
@@ -47,8 +52,12 @@ class RemoteEvidence:
         function: Callable[[EvidenceReader], T],
         known: Iterable[Delta] = (),
         typed: Sequence[Lookup] = (),
+        erased: Life | None = None,
     ) -> T:
-        """Runs a function until it asks nothing new. Any holder may see the `typed` lookups."""
+        """Runs a function until it asks nothing new. Any holder may see the `typed` lookups.
+
+        No answer has erased or cut-off versions, so those of `erased` are taken from this node.
+        """
         with closing(PartialGraph(self._call.node.graph.deltas)) as graph:
 
             def run() -> tuple[T, dict[Lookup, str]]:
@@ -57,6 +66,8 @@ class RemoteEvidence:
                 result = function(reader)
                 return result, _missing(graph, reader)
 
+            if erased:
+                graph.index.versions.put_all([x.id for x in erased.versions if not x.has_body])
             await self._add(graph, (), known)
             result, missing = await trio.to_thread.run_sync(run)
             missing = dict.fromkeys(typed, "") | missing
@@ -81,7 +92,7 @@ class RemoteEvidence:
         source = max(audiences, key=lambda name: (not name, len(node.access.holders.of(name))))
         lookups = [each for each, name in missing.items() if audiences[name] == audiences[source]]
         question = GraphQuestion(
-            lookups=tuple(lookups[:LOOKUP_COUNT_MAX]),
+            lookups=(*self._flags, *lookups)[:LOOKUP_COUNT_MAX],
             as_of=pack_time(scope.as_of_ms),
             valid_at=pack_time(scope.valid_at_ms),
         )

@@ -2,19 +2,34 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from dataclasses import replace
+
 import trio
 
 from hive.api.call import Call
 from hive.api.pacing import paced_map
 from hive.api.reach.gathering import Gathering
 from hive.api.results import ReachReport
+from hive.memory.delta import Kind
+from hive.memory.life_cycle import Version, keeps_text_of, version_of
 from hive.memory.log import Held, State
+from hive.node import views
 from hive.protocol.commands import Hit, Recall, Recalled
 from hive.protocol.reach.kinds import WhereQuestion
-from hive.search.backend import EXTRA_COUNT_MAX, Entry, Query
+from hive.search.backend import EXTRA_COUNT_MAX, Entry, Query, Role
 from hive.search.entries import entry_of
 from hive.search.merging import depth_for, merge
 from hive.wire.ids import RecordId
+
+
+def _retargeted(entry: Entry, edits: Sequence[Version]) -> Entry:
+    """Points an invalidation at the hit that has its target's text, so that it ranks as ended."""
+    row = entry.attributes
+    for each in edits if row.role is Role.INVALIDATE else ():
+        if keeps_text_of(each, row.target):
+            return replace(entry, attributes=replace(row, target=each.id))
+    return entry
 
 
 async def recall_everywhere(
@@ -34,7 +49,9 @@ async def recall_everywhere(
         entries = await paced_map(
             lambda each: entry_of(each, lambda leaf: call.node.trust.org_of(RecordId(leaf))), some
         )
-        lists.append([entry for entry in entries if entry])
+        updates = [each for each in deltas if each.header.kind == Kind.SUPERSEDE]
+        edits = await paced_map(lambda each: version_of(each, views.body_of(each)), updates)
+        lists.append([_retargeted(entry, edits) for entry in entries if entry])
     query = Query(text, (), command.count, False, filter, is_keyword, command.folds, command.now_ms)
     best = await trio.to_thread.run_sync(
         lambda: merge(call.node.empty_index(), lists, query, offset)

@@ -8,29 +8,31 @@ from __future__ import annotations
 
 import math
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 import trio
 
-from hive.errors import HiveError
+from hive.errors import HiveError, StoreError
 from hive.memory.log import Held
 from hive.node import clocks
 from hive.node.home import PLACE_META, Home
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.follower import Followers
+from hive.node.runtime.graph_indexer import GraphIndexer
 from hive.protocol.machine import Ticked
 from hive.protocol.persistence.collection import CollectRecords, RecordsCollected
 from hive.protocol.persistence.erasure import Progress
 from hive.protocol.policy.retirement import PURGED, SCRUBBED, tombstone, tombstones
-from hive.protocol.ports import PutMeta, Write
+from hive.protocol.ports import DropBody, PutMeta, Write
 from hive.store.errors import fault_of
 from hive.store.lmdb.rewrite import is_scrubbed, rewrite, unscrubbed_count
 from hive.store.lmdb.store import LmdbStore
 from hive.store.postgres.progress import erasure_backlog, is_attached
 from hive.wire.clock import SECOND_US
+from hive.wire.ids import DeltaId
 
 if TYPE_CHECKING:
     from hive.node.runtime.postgres_follower import PostgresFollower
@@ -59,8 +61,9 @@ class Eraser:
         followers: Followers,
         within_s: int,
         postgres: PostgresFollower | None = None,
+        graph: GraphIndexer | None = None,
     ) -> None:
-        self._postgres = postgres
+        self._postgres, self._graph = postgres, graph
         self._home, self._store, self._driver, self._followers = home, store, driver, followers
         self._poll_s = min(POLL_S_MAX, within_s / 10)
         self._delay_us = within_s * SECOND_US // 2  # the other half is for the pass and retries
@@ -173,8 +176,26 @@ class Eraser:
             self.failure = error
             self._driver.log.write("error", "erasure_failed", reason=str(error), hint=error.hint)
 
+    def drop_bodies(self, ids: Sequence[DeltaId]) -> None:
+        """Has the peer erase these bodies, so that quotas and followers learn of it."""
+        if not self._store.is_read_only:
+            self._driver.peer.write_queue.retry_later(map(DropBody, ids))
+            self._driver.post(Ticked())
+
+    async def _drop_forgotten_edits(self) -> None:
+        """Erases the edits that repeat a forgotten text. The forget could not name them."""
+        with trio.move_on_after(SWEEP_S_MAX):
+            while self._graph and (ids := await self._graph.forgotten_edits()):
+                self.drop_bodies(ids)
+                await trio.sleep(0.02)
+            return
+        raise StoreError(
+            "edits of a forgotten text could not be erased", hint="check the free disk space"
+        )
+
     async def _erase(self) -> tuple[int, int]:
         began_us = clocks.read().monotonic_us
+        await self._drop_forgotten_edits()
         collected_count, purged = self._driver.peer.collector.dropped_count, self._purged()
         if purged and self._postgres:
             await self._postgres.mark_stale()  # deltas without a body are not listed as erased

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import sys
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import lru_cache, partial
 from typing import Final, TypeVar
@@ -33,7 +33,6 @@ from hive.protocol.ports import Row, StoreReader
 from hive.search.backend import IndexFull, Query, SearchBackend
 from hive.search.entries import entry_of, stored_entry_of
 from hive.search.reranking import Reranker, rerank
-from hive.search.version_scan import VersionScan
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId
 
@@ -95,7 +94,8 @@ class Indexer(StoreFollower):
         lock. More threads would only compete with the event loop for the GIL."""
         self._quick_from_us = 0
         self._org_of = lru_cache(maxsize=1_024)(partial(org_in, reader.record))
-        self._version_scan = VersionScan(reader, self._org_of)
+        self.correct: Callable[[RecallFilter, Sequence[str]], Awaitable[RecallFilter]] = _unchanged
+        """Adds the life cycle's corrections for some namespaces to a filter."""
         self._make = make
         self._log_failure = failed
         self._projection: SearchBackend | None = None
@@ -278,7 +278,13 @@ class Indexer(StoreFollower):
 
     async def rank(self, query: Query) -> tuple[list[Candidate], bool]:
         """The hits as of now, best first, and whether every node would give the same answer."""
+        query = await self.corrected(query)
         return await self.read(partial(self.rank_in, query=query), drops_erased=True)
+
+    async def corrected(self, query: Query) -> Query:
+        """The query as `rank_in` needs it."""
+        filter = await self.correct(query.filter, query.namespaces)
+        return query if filter is query.filter else replace(query, filter=filter)
 
     def rank_in(
         self, index: SearchBackend, query: Query, text_of: Callable[[bytes], str] | None = None
@@ -316,6 +322,7 @@ class Indexer(StoreFollower):
         before: tuple[int, bytes] | None = None,
     ) -> list[DeltaId]:
         """Matching memories, newest first, starting below the (hlc, id) `before`."""
+        filter = await self.correct(filter, namespaces)
         ids = await self._read(lambda index: index.select(namespaces, filter, count, before))
         return list(map(DeltaId, ids))
 
@@ -323,28 +330,8 @@ class Indexer(StoreFollower):
         self, namespaces: Sequence[str], filter: RecallFilter = NO_FILTER
     ) -> dict[str, int]:
         """The number of matching memories in each namespace."""
+        filter = await self.correct(filter, namespaces)
         return await self._read(lambda index: index.counts(namespaces, filter))
-
-    async def versions(self, id: DeltaId) -> list[DeltaId]:
-        """The versions of a memory that are not erased, oldest first and current last."""
-        if (held := self._reader.delta(id)) is None:
-            return []
-        try:
-            ids = await self._read(lambda index: index.versions(held.row))
-        except StoreError:  # the background loop logs it
-            ids = await trio.to_thread.run_sync(self._version_scan.versions, id)
-        return list(map(DeltaId, ids))
-
-    async def keyed(self, namespace: str, org: bytes, keys: Sequence[str]) -> list[list[DeltaId]]:
-        """Like `versions`, for the memory with each of these keys."""
-
-        def look_up(index: SearchBackend | VersionScan) -> list[list[DeltaId]]:
-            return [list(map(DeltaId, index.keyed(namespace, org, key))) for key in keys]
-
-        try:
-            return await self._read(look_up)
-        except StoreError:  # the background loop logs it
-            return await trio.to_thread.run_sync(look_up, self._version_scan)
 
     async def invalidations(self, ids: Sequence[bytes]) -> list[bytes]:
         """The ids of the invalidations of these memories."""
@@ -419,6 +406,10 @@ class Indexer(StoreFollower):
         if (used_us := clocks.thread_cpu_us() - began_us) > QUICK_US_MAX:
             self._quick_from_us = clocks.read().monotonic_us + SLOW_PAUSE_MULTIPLE * used_us
         return result
+
+
+async def _unchanged(filter: RecallFilter, namespaces: Sequence[str]) -> RecallFilter:
+    return filter
 
 
 def _unwritable(error: OSError) -> StoreError:

@@ -88,8 +88,9 @@ class Questions:
         turns = zip_longest(*(hit.copies for hit in hits))
         copies = [copy.delta_id for turn in turns for copy in turn if copy][: EXTRA_COUNT_MAX // 2]
         ended = [id for hit in hits if hit.is_ended for id in hit.ids]
-        endings = await index.invalidations(ended) if ended else []
-        endings = [id for id in endings if id not in filter.hidden][: EXTRA_COUNT_MAX // 2]
+        held = [each for id in ended if (each := self._driver.store.delta(DeltaId(id)))]
+        found = await self._graph.invalidations(held, filter) if held else []
+        endings = [each.id for each in found[: EXTRA_COUNT_MAX // 2]]
         ids = [*(hit.delta_id for hit in hits), *endings, *copies]
         return await trio.to_thread.run_sync(self._load, ids, False)
 

@@ -17,8 +17,10 @@ from typing import Final
 
 from hive.errors import MalformedFrame
 from hive.memory.authority import has_authority
-from hive.memory.bodies import content_of, parse_body_untrusted
+from hive.memory.bodies import parse_body_untrusted
 from hive.memory.delta import Header, Kind
+from hive.memory.expiry import replaced_by
+from hive.memory.life_cycle import version_of
 from hive.memory.log import Head, Held, State
 from hive.memory.reissue import drop_target, first_signed_ms, has_copies, origins_of
 from hive.policy.regions import admits
@@ -138,18 +140,28 @@ class CutOffKeeper:
 
     def _erasure_of(self, kept: CutOff, erased: Container[DeltaId]) -> Write | None:
         header, expiry = kept.delta.header, self._expiry
-        if self._must_erase(header) or expiry.is_past(self.kept_until_ms(kept)):
+        is_over = expiry.is_past(self.kept_until_ms(kept))
+        if self._must_erase(header) or (is_over and not self._marks_replaced(kept)):
             return DropCutOff(kept.delta.id)
         if not kept.delta.body:
             return None
         is_due = self._goes_alone(kept) or self._is_forgotten(kept, erased)
         return DropBody(kept.delta.id) if is_due else None
 
+    def _marks_replaced(self, kept: CutOff) -> bool:
+        """Whether the header alone shows that a version in a log was replaced, and so must stay."""
+        core, header = self._core, kept.delta.header
+        ids = (current_id(core, DeltaId(id), header) for id in replaced_by(header)[:1])
+        has_text = any(held.delta.body for held in map(core.reader.delta, ids) if held)
+        is_settled = core.reader.has(kept.delta.id) or restored_copies(core, kept.delta.id, header)
+        return has_text and not is_settled
+
     def _goes_alone(self, kept: CutOff) -> bool:
         """Whether a cut-off delta expired or was dropped by id. Neither erases later versions."""
         header = replace(kept.delta.header, kind=Kind.MEMORY)  # a cut-off forget can be dropped
         is_dropped = self._is_named_by_forget(drop_target(kept.delta.id), header)
-        return is_dropped or self._expiry.has_ended(kept.delta.header)
+        is_over = self._expiry.is_past(self.kept_until_ms(kept))
+        return is_dropped or is_over or self._expiry.has_ended(kept.delta.header)
 
     def _is_forgotten(self, kept: CutOff, erased: Container[DeltaId]) -> bool:
         core, id, header = self._core, kept.delta.id, kept.delta.header
@@ -165,7 +177,7 @@ class CutOffKeeper:
         )
 
     def _reuses_key(self, kept: CutOff, replaced: DeltaId) -> bool:
-        """Whether `kept` is a keyed memory signed after every forget of the version it replaces.
+        """Whether `kept` gives a key a new text, after every forget of the version it replaces.
 
         Such a write is kept: had its author seen the forget, it would have begun a new memory under
         the same key.
@@ -175,10 +187,11 @@ class CutOffKeeper:
         if not forgets or not all(each and first_signed_ms(each) < signed_ms for each in forgets):
             return False
         try:
-            content = content_of(parse_body_untrusted(kept.delta.header.kind, kept.delta.body))
+            body = parse_body_untrusted(kept.delta.header.kind, kept.delta.body)
         except MalformedFrame:
             return False
-        return content is not None and content.key is not None
+        version = version_of(kept.delta, body)
+        return bool(version.key_digest) and not version.text_hint
 
     def _is_named_by_forget(self, id: DeltaId, header: Header) -> bool:
         core = self._core

@@ -9,21 +9,25 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable
+from itertools import islice
 from typing import Final
 
 from hive.memory.authority import has_authority
 from hive.memory.delta import Header, Kind
 from hive.memory.expiry import expires_at_ms, replaced_by
+from hive.memory.life_cycle import expiring_with
 from hive.memory.log import Held, State
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.policy.decisions import ALLOW
 from hive.protocol.core import Core
 from hive.protocol.ports import DropBody, PutMeta, Row, Write, is_dropped
+from hive.protocol.state.cut_check import CutCheck
 from hive.trust.capability import FORGET_ANY, FORGET_OWN
 from hive.trust.chain import Chain
 from hive.wire.ids import DeltaId, RecordId
 
-DEADLINES_META: Final = "expiry-deadlines"
+DEADLINES_META: Final = "expiry-deadlines-2"
+"""A schedule under the former name may have passed over earlier versions, so it is not used."""
 BLOCK_ROWS: Final = 1_024
 RETRY_MS_MIN: Final = 1_000
 VERSION_COUNT_MAX: Final = 4_096
@@ -32,12 +36,17 @@ VERSION_COUNT_MAX: Final = 4_096
 _ENTRY: Final = struct.Struct(">QQ")
 
 
-def may_expire(core: Core, leaf: Chain, region: str, at_ms: int, earlier: Header) -> bool:
-    """Whether a memory's expiry erases an earlier version: only if its agent may forget that."""
+def may_expire(
+    core: Core, leaf: Chain, region: str, at_ms: int, earlier: Header, epochs: tuple[int, ...] = ()
+) -> bool:
+    """Whether a memory's expiry erases an earlier version: only if its agent may forget that.
+
+    The policies of `epochs` decide; by default, those in force.
+    """
     name, action = earlier.namespace, FORGET_OWN if earlier.author == leaf.identity else FORGET_ANY
     if not leaf.allows(action, name, region, at_ms):
         return False
-    if core.access.decide_write(leaf, Kind.FORGET, name, region, at_ms).effect != ALLOW:
+    if core.access.decide_write(leaf, Kind.FORGET, name, region, at_ms, epochs).effect != ALLOW:
         return False
     return has_authority(core.trust, leaf.leaf, name, earlier)
 
@@ -47,6 +56,7 @@ class Deadlines:
 
     def __init__(self, core: Core) -> None:
         self._core = core
+        self.cuts: CutCheck | None = None
         self._is_loaded = False
         self._due_ms: dict[int, int] = {}
         """The earliest deadline by block number."""
@@ -125,8 +135,11 @@ class Deadlines:
                 at_ms = now_ms + max(RETRY_MS_MIN, pause_ms)
             block = (held.row - 1) // BLOCK_ROWS
             self._due_ms[block] = min(at_ms, self._due_ms.get(block, at_ms))
-        live = (held for held in found.values() if held.state is State.LIVE)
-        return [held.delta.id for held in live if not is_dropped(reader, held)]
+        return [
+            id
+            for id, held in found.items()
+            if held.delta.body or (held.state is State.LIVE and not is_dropped(reader, held))
+        ]
 
     def _is_handled(self, held: Held) -> bool:
         """Whether the version that this one replaces is gone, or has yet to arrive."""
@@ -141,8 +154,7 @@ class Deadlines:
         sweep has reached `VERSION_COUNT_MAX`.
         """
         core, header = self._core, expired.delta.header
-        pending = list(replaced_by(header))
-        if not pending or expired.state is not State.LIVE or not expired.delta.receipt:
+        if not replaced_by(header) or expired.state is not State.LIVE or not expired.delta.receipt:
             return True
         receipt = parse_receipt_untrusted(expired.delta.receipt).receipt
         leaf, writer = (
@@ -150,23 +162,38 @@ class Deadlines:
         )
         if leaf is None or writer is None or self._walked_count >= VERSION_COUNT_MAX:
             return False
-        is_complete, visited = True, set[bytes]()
-        while pending and len(visited) <= 2 * VERSION_COUNT_MAX:
-            if (id := DeltaId(pending.pop())) in visited:
-                continue
-            visited.add(id)
+        region, at_ms = writer.region, receipt.admitted_at_ms
+        if not self._is_before_later_policies(header, leaf, region, at_ms):
+            return False
+
+        def may_erase(earlier: Header) -> bool:
+            return may_expire(core, leaf, region, at_ms, earlier, header.epochs)
+
+        is_complete = True
+        for held in islice(expiring_with(header, self._find, may_erase), 2 * VERSION_COUNT_MAX):
             self._walked_count += 1
-            if (held := core.reader.delta(id)) is None:
+            if held is None:
                 is_complete = False
-                continue
-            earlier = held.delta.header
-            if earlier.kind not in (Kind.MEMORY, Kind.SUPERSEDE):
-                continue
-            if earlier.namespace != header.namespace:
-                continue
-            if may_expire(core, leaf, writer.region, receipt.admitted_at_ms, earlier):
-                found[id] = held
-                # A version that expires no later than this one erases its own predecessors.
-                if not 0 < expires_at_ms(earlier) <= expires_at_ms(header):
-                    pending += replaced_by(earlier)
+            else:
+                found[held.delta.id] = held
         return is_complete
+
+    def _is_before_later_policies(
+        self, header: Header, leaf: Chain, region: str, at_ms: int
+    ) -> bool:
+        """Otherwise a backdated expiry could erase what a new policy protects from forgets."""
+        cut = self.cuts and self.cuts.required_cut(header, Kind.FORGET, leaf, region, at_ms)
+        if not (self.cuts and cut):
+            return True
+        return (
+            self.cuts.coverage(cut, header.namespace, header.chain, None).length >= header.sequence
+        )
+
+    def _find(self, id: DeltaId) -> list[Held]:
+        reader = self._core.reader
+        held = reader.delta(id)
+        if held and held.state is not State.VOID:
+            return [held]
+        if kept := reader.cut_off(id):
+            held = Held(0, kept.delta, State.VOID)
+        return list(filter(None, (held, *map(reader.delta, reader.copies_of(id)))))

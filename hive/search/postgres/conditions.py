@@ -43,6 +43,9 @@ def visible(namespaces: Sequence[str], filter: RecallFilter, *, ranked: bool = F
         "valid": filter.valid_at_ms,
         "as_of": None if filter.as_of_ms is None else (filter.as_of_ms + 1) << 16,
         "hidden": sorted(filter.hidden),
+        "left_out": sorted(filter.corrections.left_out(filter)),
+        "current": sorted(filter.corrections.current),
+        "ends_ms": dict(filter.corrections.ends_ms),  # for `Shortlist.fetch`
     }
 
     def given(**clauses: str) -> list[str]:
@@ -58,6 +61,7 @@ def visible(namespaces: Sequence[str], filter: RecallFilter, *, ranked: bool = F
 
     clauses = ["e.namespace = ANY(%(namespaces)s)", f"e.role <> {Role.INVALIDATE.value}"]
     clauses += written("e") + given(
+        left_out="e.id <> ALL(%(left_out)s)",
         orgs="e.org = ANY(%(orgs)s)",
         authors="e.author = ANY(%(authors)s)",
         labels="e.labels @> %(labels)s::bigint[]",
@@ -73,10 +77,9 @@ def visible(namespaces: Sequence[str], filter: RecallFilter, *, ranked: bool = F
         clauses.append(unamended(f"r.role <> {Role.INVALIDATE.value}"))
         clauses.append(f"e.role <> {Role.REMOVE.value}")
         later = ["r.key_hash = e.key_hash AND (r.hlc, r.id) > (e.hlc, e.id)", *written("r")]
-        clauses.append(
-            "(e.key_hash IS NULL OR "
-            f"NOT EXISTS (SELECT FROM entries r WHERE {' AND '.join(later)} OFFSET 0))"
-        )
+        is_latest = f"NOT EXISTS (SELECT FROM entries r WHERE {' AND '.join(later)} OFFSET 0)"
+        options = ["e.key_hash IS NULL", *given(current="e.id = ANY(%(current)s)"), is_latest]
+        clauses.append(f"({' OR '.join(options)})")
     for number, each in enumerate(filter.where):
         sql, parameters = _on_fields(f"where_{number}", each)
         clauses.append(sql)

@@ -95,19 +95,6 @@ _COLUMNS: Final = {
     "embedding": "bytea",  # already in the binary format of `halfvec`
     "half": "int2",
 }
-_VERSIONS: Final = f"""
-    WITH RECURSIVE family AS (
-        SELECT id, target, namespace, org, hlc FROM entries
-        WHERE row_id = %s AND role <> {Role.INVALIDATE.value}
-        UNION
-        SELECT e.id, e.target, e.namespace, e.org, e.hlc FROM family f, LATERAL (
-            SELECT * FROM entries WHERE id = f.target OR target IN (f.id, f.target) OFFSET 0) e
-        WHERE e.namespace = f.namespace AND e.org = f.org AND e.org <> ''
-            AND e.role <> {Role.INVALIDATE.value})
-    SELECT id FROM family f
-    ORDER BY NOT EXISTS (SELECT FROM family newer WHERE newer.target = f.id), hlc, id
-"""
-_KEYED: Final = "SELECT id FROM entries WHERE key_hash = {} ORDER BY hlc, id"
 _INVALIDATIONS: Final = f"""
     SELECT r.id FROM entries e
     JOIN entries r ON {AMENDS}
@@ -271,17 +258,6 @@ class PostgresIndex:
         sql = f"SELECT namespace, count(*) FROM entries e WHERE {where} GROUP BY 1"
         with self._transaction() as connection:
             return dict.fromkeys(namespaces, 0) | dict(connection.execute(sql, values).fetchall())
-
-    def versions(self, row_id: int) -> list[bytes]:
-        with self._transaction() as connection:
-            of_row = _KEYED.format("(SELECT key_hash FROM entries WHERE row_id = %s)")
-            keyed = connection.execute(of_row, [row_id]).fetchall()
-            return [id for (id,) in keyed or connection.execute(_VERSIONS, [row_id])]
-
-    def keyed(self, namespace: str, org: bytes, key: str) -> list[bytes]:
-        with self._transaction() as connection:
-            found = connection.execute(_KEYED.format("%s"), [key_hash(namespace, org, key)])
-            return [id for (id,) in found]
 
     def invalidations(self, row_ids: Sequence[int]) -> list[bytes]:
         with self._transaction() as connection:

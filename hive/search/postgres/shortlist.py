@@ -103,7 +103,10 @@ class Shortlist:
             FROM {_LISTED} e WHERE {self._where}""",
             rows=missing,
         )
-        self._fetched.update((each.row_id, each) for each in map(_Fetched._make, found))
+        for each in map(_Fetched._make, found):
+            if (end_ms := self._values["ends_ms"].get(each.id, each.until_ms)) < each.until_ms:
+                each = each._replace(until_ms=end_ms)
+            self._fetched[each.row_id] = each
         return [row for row in missing if row not in self._fetched]
 
     def neighbours(self, rows: Sequence[int]) -> set[tuple[int, int]]:

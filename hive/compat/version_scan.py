@@ -1,4 +1,4 @@
-"""Finds the versions of a memory in the store, so that forgetting works without the index."""
+"""Finds the versions of a memory in the store. The node uses `hive.node.lives` instead."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class VersionScan:
         return [each for _, _, each in sorted(order)]
 
     def keyed(self, namespace: str, org: bytes, key: str) -> list[bytes]:
-        """The same answer as `SearchBackend.keyed`."""
+        """The versions with a key, oldest first."""
         self._scan()
         found = filter(None, map(self._entry, self._keyed.get(key_hash(namespace, org, key), ())))
         return [id for _, id in sorted((each.attributes.hlc, each.delta_id) for each in found)]

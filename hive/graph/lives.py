@@ -1,0 +1,118 @@
+"""Loads the `Life` of a memory from the index, as one query sees it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Final
+
+from hive.graph.index import GraphIndex
+from hive.memory.life_cycle import Invalidation, Life, Version, resolve
+from hive.memory.log import Held
+from hive.memory.reissue import origins_of
+from hive.wire.ids import DeltaId
+
+ALL: Final = -1
+
+
+class LifeReader:
+    """Valid while the index does not change."""
+
+    def __init__(
+        self,
+        index: GraphIndex,
+        now_ms: int,
+        expired_up_to_ms: Callable[[str], int] = lambda namespace: 0,
+        as_of_ms: int | None = None,
+        hidden: frozenset[bytes] = frozenset(),
+    ) -> None:
+        """Deltas that are later than `as_of_ms`, or `hidden`, count as never written."""
+        self._index, self._table, self._now_ms = index, index.versions, now_ms
+        self._expired_up_to_ms, self._as_of_ms, self._hidden = expired_up_to_ms, as_of_ms, hidden
+        self._past: dict[int, Life] = {}
+
+    def of(self, held: Held, newest_count: int = 0) -> Life:
+        """The memory of a version. It has no versions if the delta is of another kind.
+
+        Beside what decides its state, it has the last `newest_count` versions, or `ALL`.
+        """
+        id, namespace = held.delta.id, held.delta.header.namespace
+        if family := self._table.family_of(id):
+            return self.of_family(family, namespace, newest_count, id)
+        return self._life(filter(None, [self._table.read(held)]), namespace)
+
+    def of_key(self, namespace: str, key_digest: bytes, newest_count: int = 0) -> Life:
+        families = self._table.with_key(key_digest)
+        return self.of_family(families[0], namespace, newest_count) if families else Life((), 0)
+
+    def of_family(
+        self, family: int, namespace: str, newest_count: int = 0, id: bytes = b""
+    ) -> Life:
+        table = self._table
+        if family in self._past:
+            return self._past[family]
+        families, versions = table.memory_of(family)
+        if self._hidden or not all(self._is_written(x.hlc, x.id) for x in versions):
+            self._past[family] = self._life(self._as_they_were(families), namespace)
+            return self._past[family]
+        wanted = {id, *(each.text_id for each in versions)}
+        for each in families:
+            versions += table.first(each) + table.marked(each)
+            versions += table.newest(each, newest_count) if newest_count else ()
+        versions += filter(None, map(table.get, wanted - {b"", *(x.id for x in versions)}))
+        is_present = self._as_of_ms is None  # only some nodes keep what was cut off
+        return self._life((x for x in versions if is_present or not x.is_cut_off), namespace)
+
+    def history(self, held: Held, count: int, cursor: bytes) -> tuple[Life, list[DeltaId]]:
+        """A memory and up to `count` of its versions, the current one first.
+
+        `cursor` is the last id of the page before. Earlier releases gave the number of ids left.
+        """
+        if not cursor:  # a first page is the newest versions, unless some of those are erased
+            life = self.of(held, count)
+            if all(map(life.is_readable, life.versions[-count:])):
+                return life, life.history()[::-1][:count]
+        life = self.of(held, ALL)
+        ids = life.history()
+        if cursor in ids:
+            ids = ids[: ids.index(DeltaId(cursor))]
+        elif last := life.get(cursor):
+            ids = [id for id in ids if (life.get(id) or last) < last]
+        elif cursor:
+            ids = ids[: int.from_bytes(cursor)]
+        return life, ids[::-1][:count]
+
+    def invalidations(self, life: Life, namespace: str, org: str) -> list[Invalidation]:
+        """Those of a memory's own organisation and namespace; no other has authority."""
+        index, found = self._index, []
+        owner = index.orgs.get(org), index.spaces.get(namespace)
+        sql = """SELECT valid_until, hlc, id, target FROM invalidations
+            WHERE target = ? AND org = ? AND space = ? AND hlc >> 16 > ?
+            ORDER BY valid_until, hlc, id LIMIT 256"""
+        for version in life.versions:
+            values = version.id, *owner, self._expired_up_to_ms(namespace)
+            for until_ms, hlc, id, target in index.db.execute(sql, values).fetchall():
+                if self._is_written(hlc, id):
+                    found.append(Invalidation(until_ms, hlc, id, target, self.is_copy(id)))
+        return found
+
+    def invalidation_of(self, held: Held) -> Invalidation | None:
+        life, delta = self.of(held), held.delta
+        found = self.invalidations(life, delta.header.namespace, self._index.deltas.org(delta))
+        return life.invalidation(version, found) if (version := life.get(delta.id)) else None
+
+    def is_copy(self, id: bytes) -> bool:
+        held = self._index.deltas.delta(DeltaId(id))
+        return held is not None and bool(origins_of(held.delta.header))
+
+    def _as_they_were(self, families: Iterable[int]) -> list[Version]:
+        written = (
+            [x for x in self._table.newest(each) if self._is_written(x.hlc, x.id)]
+            for each in families
+        )
+        return [x for each in written for x in resolve(each) if not x.is_cut_off]
+
+    def _is_written(self, hlc: int, id: bytes) -> bool:
+        return (self._as_of_ms is None or hlc >> 16 <= self._as_of_ms) and id not in self._hidden
+
+    def _life(self, versions: Iterable[Version], namespace: str) -> Life:
+        return Life(versions, self._now_ms, self._expired_up_to_ms(namespace))

@@ -1,0 +1,404 @@
+"""Decides the state of a memory, as a pure function of its deltas and the time.
+
+The rules are in the table "Life cycle" of docs/memories.md. There are three steps:
+
+1. `version_of` reads one delta.
+2. `resolve` relates the versions of a *family*, which is a set of versions that updates connect. It
+   finds which are replaced and which share a text. The result depends neither on the order of its
+   input nor on the time, so an index can store it.
+3. `Life` applies the time and the key, which can join several families to one memory.
+
+Replacement is read from headers, which outlive their bodies. That is why erasing a version never
+makes an earlier one current again.
+
+Only one organisation's deltas in one namespace may be given together (`hive.memory.authority`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from enum import IntEnum
+from typing import Final, NamedTuple
+
+from hive.memory.bodies import Body, content_of
+from hive.memory.delta import Delta, Header, Kind
+from hive.memory.expiry import expires_at_ms, replaced_by
+from hive.memory.log import Held, State
+from hive.memory.reissue import cited_parents, first_signed_ms, origins_of
+from hive.memory.version_hints import FIRST_BYTES, NO_HINTS, TEXT_BYTES, Hints, hints_in
+from hive.wire.ids import DeltaId, digest
+
+VERSION_KINDS: Final = (Kind.MEMORY, Kind.SUPERSEDE)
+
+
+class BodyState(IntEnum):
+    STORED = 0
+    ABSENT = 1
+    """It has expired, has not arrived or is damaged."""
+    FORGOTTEN = 2
+
+
+class Version(NamedTuple):
+    """One version of a memory. Versions sort oldest first, in the same order on every node."""
+
+    hlc: int
+    id: DeltaId
+    replaces: tuple[bytes, ...] = ()
+    """The version that it was built on, then any others that expire with it."""
+    origins: tuple[bytes, ...] = ()
+    """The deltas that it is a restored copy of."""
+    body: int = BodyState.STORED
+    is_cut_off: bool = False
+    blinded_id: bytes = b""
+    author: bytes = b""
+    signed_ms: int = 0
+    expires_at_ms: int = 0
+    has_sources: bool = False
+    """It cites more than the versions that it replaces."""
+
+    # From the body.
+    key_digest: bytes = b""
+    text_digest: bytes = b""
+    created_at_ms: int = 0
+    is_removal: bool = False
+    first_hint: bytes = b""
+    text_hint: bytes = b""
+
+    # Set by `resolve`.
+    replaced_hlc: int = 0
+    """When it was first replaced; 0 if it was not."""
+    has_stored_successor: bool = False
+    """A later version that has its body was built directly on it."""
+    is_named: bool = False
+    """A version in a log names it as replaced."""
+    follows_gap: bool = False
+    text_id: bytes = b""
+    """The version that introduced its text."""
+    text_hlc: int = 0
+    is_forgotten: bool = False
+    """A forget names it, or a version that it took its text from."""
+
+    @property
+    def has_body(self) -> bool:
+        return self.body == BodyState.STORED
+
+    @property
+    def family_names(self) -> list[bytes]:
+        """Id prefixes. Versions that have one in common are of one family."""
+        ids = self.id, *self.replaces, *self.origins, self.first_hint
+        return list(dict.fromkeys(id[:FIRST_BYTES] for id in ids if id))
+
+    def unresolved(self) -> Version:
+        """The version as it is without any other."""
+        return self._replace(
+            replaced_hlc=0,
+            has_stored_successor=False,
+            is_named=False,
+            follows_gap=False,
+            text_id=self.id,
+            text_hlc=self.hlc,
+            is_forgotten=self.body == BodyState.FORGOTTEN,
+        )
+
+
+class Invalidation(NamedTuple):
+    """Of several that apply, the one that sorts first counts."""
+
+    until_ms: int
+    hlc: int
+    id: bytes
+    target: bytes
+    is_copy: bool = False
+
+    def is_in_force(self, now_ms: int) -> bool:
+        """An immediate invalidation holds even if its author's clock is ahead."""
+        return self.until_ms <= max(now_ms, self.hlc >> 16)
+
+
+def key_digest(namespace: str, org: str, key: str) -> bytes:
+    """`org` is in hex."""
+    return digest("hive/key", f"{namespace} {org} {key}".encode())[:16]
+
+
+def version_of(
+    delta: Delta, body: Body | None, org: str = "", *, is_forgotten: bool = False
+) -> Version:
+    """Reads a memory or an update. `body` is its decoded body, if it has an intact one."""
+    header, content = delta.header, content_of(body)
+    replaces = replaced_by(header)
+    if content and content.supersedes:
+        replaces = content.supersedes, *replaces[1:]
+    version = Version(
+        header.hlc,
+        delta.id,
+        replaces,
+        tuple(each.id for each in origins_of(header)),
+        BodyState.FORGOTTEN if is_forgotten else BodyState.ABSENT,
+        blinded_id=delta.blinded_id,
+        author=header.author,
+        signed_ms=first_signed_ms(header),
+        expires_at_ms=min(expires_at_ms(header), 2**63 - 1),
+        has_sources=any(id not in replaces for id in cited_parents(header)),
+    )
+    if body and content:
+        key, hints = content.key, hints_in(body.salt) if replaces else NO_HINTS
+        version = version._replace(
+            body=BodyState.STORED,
+            key_digest=b"" if key is None else key_digest(header.namespace, org, key),
+            text_digest=digest("hive/text", content.text.encode())[:16],
+            created_at_ms=min(content.created_at_ms, 2**63 - 1),
+            is_removal=content.is_removal,
+            first_hint=hints.first,
+            text_hint=hints.text,
+        )
+    return version.unresolved()
+
+
+def resolve(family: Iterable[Version]) -> list[Version]:
+    """Relates all versions of a family, and returns them oldest first."""
+    versions = {each.id: each.unresolved() for each in sorted(family)}
+    in_logs: dict[bytes, list[DeltaId]] = {}
+    for each in versions.values():
+        for name in () if each.is_cut_off else (each.id, *each.origins):
+            in_logs.setdefault(name, []).append(each.id)
+    _mark_replaced(versions, in_logs)
+    _share_texts(versions, _text_parents(versions, in_logs))
+    return list(versions.values())
+
+
+def extend(new: Version, replaced: Sequence[Version]) -> list[Version] | None:
+    """What `resolve` would change for an ordinary update, without reading the whole family.
+
+    `replaced` are the resolved versions that `new` names. The caller has checked that no version
+    names `new`, that none was restored, and that no later one follows a gap. Returns None if
+    `resolve` is needed all the same.
+    """
+    parent = replaced[0]
+    keeps_text = new.text_digest == parent.text_digest
+    if not (new.has_body and parent.has_body) or any(each.is_cut_off for each in replaced):
+        return None
+    if new.origins or (new.text_hint and not keeps_text):
+        return None
+    changed = [_replaced(each, new, is_parent=each.id == parent.id) for each in replaced]
+    return [*changed, _with_text_of(new, parent) if keeps_text else new]
+
+
+def _replaced(old: Version, by: Version, *, is_parent: bool = False) -> Version:
+    is_stored_successor = is_parent and by.has_body and by.hlc > old.hlc
+    return old._replace(
+        replaced_hlc=min(old.replaced_hlc or by.hlc, by.hlc),
+        has_stored_successor=old.has_stored_successor or is_stored_successor,
+        is_named=old.is_named or any(id in by.replaces for id in (old.id, *old.origins)),
+    )
+
+
+def _with_text_of(edit: Version, source: Version) -> Version:
+    return edit._replace(
+        text_id=source.text_id,
+        text_hlc=source.text_hlc,
+        is_forgotten=edit.is_forgotten or source.is_forgotten,
+    )
+
+
+def _mark_replaced(versions: dict[DeltaId, Version], in_logs: dict[bytes, list[DeltaId]]) -> None:
+    """A cut-off version counts as absent, because only some nodes keep it."""
+    gaps: dict[bytes, DeltaId] = {}
+    for each in list(versions.values()):
+        if each.is_cut_off:
+            for copy in (x for name in (each.id, *each.origins) for x in in_logs.get(name, ())):
+                versions[each.id] = _replaced(versions[each.id], versions[copy])
+            continue
+        for name in each.replaces:
+            named = [id for id in in_logs.get(name, ()) if id != each.id]
+            for id in named:
+                is_parent = name == each.replaces[0] and len(named) == 1
+                versions[id] = _replaced(versions[id], each, is_parent=is_parent)
+        if each.replaces and each.replaces[0] not in in_logs:
+            gaps.setdefault(each.replaces[0], each.id)
+    # Nobody can tell what an absent version was built on, so its first child replaces all before.
+    after_gaps, later = dict.fromkeys(gaps.values()), None
+    for id in reversed(versions) if gaps else ():
+        if later:
+            versions[id] = _replaced(versions[id], later)
+        if id in after_gaps:
+            later = versions[id] = versions[id]._replace(follows_gap=True)
+
+
+def _text_parents(
+    versions: dict[DeltaId, Version], in_logs: dict[bytes, list[DeltaId]]
+) -> dict[DeltaId, DeltaId]:
+    """For each version whose text is not new, a version that it took the text from."""
+    named: dict[bytes, Version] = {each.id: each for each in versions.values()}
+    parents = {id: in_logs[id][0] for id, x in versions.items() if x.is_cut_off and id in in_logs}
+    named |= {name: versions[ids[0]] for name, ids in in_logs.items()}
+    by_hint = {name[:TEXT_BYTES]: each for name, each in named.items()}
+    by_time: dict[int, Version] = {}
+
+    def parent_of(version: Version) -> Version | None:
+        return named.get(version.replaces[0]) if version.replaces else None
+
+    for each in versions.values():
+        child, parent, source = each, parent_of(each), by_hint.get(each.text_hint)
+        if _may_carry_date(each) and not (parent and parent.has_body):
+            source = by_time.get(each.created_at_ms)
+        by_time[each.signed_ms] = each
+        # The erased versions between an edit and the source of its text had that text too.
+        while each.has_body and child is not source and child.id not in parents:
+            if parent and parent.text_digest == each.text_digest:
+                parents[child.id] = parent.id
+            elif parent and not parent.has_body and (source or each.text_hint):
+                parents[child.id] = parent.id
+                child, parent = parent, parent_of(parent)
+            elif source:
+                parents[child.id] = source.id
+            else:
+                break
+    return parents
+
+
+def _may_carry_date(version: Version) -> bool:
+    """An update without hints shows that it keeps a text by the date on which that was signed."""
+    is_own_date = bool(version.origins) and version.created_at_ms == version.signed_ms
+    is_dated = bool(version.replaces and version.created_at_ms)
+    return is_dated and not version.first_hint and not is_own_date
+
+
+def _share_texts(versions: dict[DeltaId, Version], parents: dict[DeltaId, DeltaId]) -> None:
+    """Follows each entry of `parents` once, so a forged cycle ends too."""
+    for id in list(parents):
+        path = [id]
+        while path[-1] in parents:
+            path.append(parents.pop(path[-1]))
+        for at in reversed(range(len(path) - 1)):
+            versions[path[at]] = _with_text_of(versions[path[at]], versions[path[at + 1]])
+
+
+class Life:
+    """One memory at one time.
+
+    It needs only the resolved versions that are not replaced, and those that the caller asks about.
+    So a read costs the same however long the history is.
+    """
+
+    def __init__(self, versions: Iterable[Version], now_ms: int, retained_after_ms: int = 0):
+        """Versions signed up to `retained_after_ms` are past their namespace's retention."""
+        self._now_ms, self._retained_after_ms = now_ms, retained_after_ms
+        self._by_id: dict[bytes, Version] = {each.id: each for each in sorted(versions)}
+        self.versions = list(self._by_id.values())
+        self.unreplaced = [x for x in self.versions if self.is_readable(x) and not x.replaced_hlc]
+        latest = {each.key_digest or each.id: each for each in self.unreplaced}
+        self.heads = sorted(latest.values())
+        """What a listing shows: each concurrent update, but only the latest of a key."""
+        self.current = self.heads[-1] if self.heads else None
+
+    def get(self, id: bytes) -> Version | None:
+        return self._by_id.get(id)
+
+    def has_expired(self, version: Version) -> bool:
+        is_past_retention = 0 < version.signed_ms <= self._retained_after_ms
+        return is_past_retention or 0 < version.expires_at_ms <= self._now_ms
+
+    def is_readable(self, version: Version) -> bool:
+        return version.has_body and not (version.is_forgotten or self.has_expired(version))
+
+    @property
+    def stored_ids(self) -> list[DeltaId]:
+        """The versions that have a body, readable or not: oldest first, and the current last."""
+        heads = dict.fromkeys(each.id for each in self.heads)
+        return [*(x.id for x in self.versions if x.has_body and x.id not in heads), *heads]
+
+    def history(self) -> list[DeltaId]:
+        """`stored_ids` without those that are due to be erased. It needs all versions."""
+        expired: dict[bytes, None] = {}
+        for each in reversed(self.versions):
+            has_expired = 0 < each.expires_at_ms <= self._now_ms and not each.is_cut_off
+            if has_expired or each.id in expired:
+                expired.update(dict.fromkeys(each.replaces))
+        if not self.current:
+            return []
+        return [x for x in self.stored_ids if x not in expired and self.is_readable(self._by_id[x])]
+
+    def cut_off_successor(self, version: Version) -> Version | None:
+        """A version that replaced this one, was then cut off, and has not been restored."""
+        names = version.id, *version.origins
+        cut = (each for each in self.versions if each.is_cut_off and not each.replaced_hlc)
+        return next((each for each in cut if any(id in names for id in each.replaces)), None)
+
+    def invalidation(
+        self, version: Version, invalidations: Iterable[Invalidation]
+    ) -> Invalidation | None:
+        """The earliest end of a version, which may lie in the future."""
+        return min((each for each in invalidations if self._ends(each, version)), default=None)
+
+    def _ends(self, invalidation: Invalidation, version: Version) -> bool:
+        if (target := self.get(invalidation.target)) is None:
+            return False
+        if target.text_id == version.text_id:
+            return True
+        # The id of a replaced version names the memory as it was then. A copy has a later time.
+        was_replaced = 0 < target.replaced_hlc < invalidation.hlc or bool(version.key_digest)
+        is_between = target.hlc < version.text_hlc < invalidation.hlc
+        return was_replaced and is_between and not invalidation.is_copy
+
+    def is_earlier_text(self, id: bytes, version: Version) -> bool:
+        """Whether a dispute or confirmation of `id` is about a text that `version` has changed."""
+        target = self.get(id)
+        return target is not None and target < version and target.text_id != version.text_id
+
+    def state(self, version: Version, validity: str) -> str:
+        """The state that a read reports. `validity` is the result of `validity_at`."""
+        if version.is_removal:
+            return "removed"
+        has_lost = version in self.unreplaced and version not in self.heads
+        is_replaced = version.replaced_hlc or has_lost or self.cut_off_successor(version)
+        return "superseded" if is_replaced and validity == "current" else validity
+
+    def to_name_in_expiry(self, at_ms: int) -> list[Version]:
+        """The versions that would outlive an expiry that named only the current one."""
+        ends = (each for each in self.versions if self.is_readable(each) and not each.is_named)
+        return [x for x in ends if x is not self.current and not 0 < x.expires_at_ms <= at_ms]
+
+    def hints_after(self, version: Version, *, keeps_text: bool) -> Hints:
+        """The hints of an update that is built on a version."""
+        first = self.versions[0] if version.replaces else version
+        text = version.text_hint or version.text_id[:TEXT_BYTES]
+        return Hints(version.first_hint or first.id[:FIRST_BYTES], text if keeps_text else b"")
+
+
+def validity_at(now_ms: int, from_ms: int, until_ms: int, ending: Invalidation | None) -> str:
+    """Whether a statement is true at a time. A bound of 0 is open."""
+    if ending and ending.is_in_force(now_ms):
+        return "invalidated"
+    if 0 < until_ms <= now_ms:
+        return "ended"
+    return "upcoming" if from_ms > now_ms else "current"
+
+
+def keeps_text_of(edit: Version, id: bytes) -> bool:
+    """Whether an update says that it has the text of this version, which need not be known."""
+    return bool(edit.text_hint) and (id.startswith(edit.text_hint) or id == edit.replaces[0])
+
+
+def expiring_with(
+    expired: Header, find: Callable[[DeltaId], Sequence[Held]], may_erase: Callable[[Header], bool]
+) -> Iterator[Held | None]:
+    """The earlier versions that an expiry erases, and None for each that has not arrived.
+
+    `find` returns the delta with an id and its restored copies. A cut-off delta counts as void.
+    """
+    pending, visited = list(replaced_by(expired)), dict[bytes, None]()
+    while pending:
+        if (id := DeltaId(pending.pop())) in visited:
+            continue
+        visited[id] = None
+        if not (found := find(id)):
+            yield None
+        for held in found:
+            header = held.delta.header
+            is_version = header.kind in VERSION_KINDS and header.namespace == expired.namespace
+            if is_version and may_erase(header):
+                yield held
+                # A version that expires no later than this one erases its own predecessors.
+                expires_first = 0 < expires_at_ms(header) <= expires_at_ms(expired)
+                if not (expires_first and held.state is State.LIVE):
+                    pending += replaced_by(header)

@@ -1,0 +1,61 @@
+"""Answers questions about the life cycle of stored memories, from the graph index."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TypeVar
+
+from hive.graph.index import GraphIndex
+from hive.graph.lives import ALL, LifeReader
+from hive.memory.life_cycle import Life, key_digest
+from hive.node import clocks
+from hive.node.facades.retention import Retention
+from hive.node.runtime.graph_indexer import GraphIndexer
+from hive.wire.ids import DeltaId
+
+T = TypeVar("T")
+
+
+class Lives:
+    """The caller checks who may read a memory. With `whole`, a `Life` has every version."""
+
+    def __init__(self, graph: GraphIndexer, retention: Retention) -> None:
+        self._graph, self._retention = graph, retention
+
+    async def of(self, id: bytes, *, whole: bool = False) -> Life:
+        """The memory that has this version. Any other id gives a `Life` without versions."""
+        if (held := self._graph.deltas.delta(DeltaId(id))) is None:
+            return Life((), 0)
+        count = ALL if whole else 0
+        return await self.read(held.delta.header.namespace, lambda reader: reader.of(held, count))
+
+    async def keyed(
+        self, namespace: str, org: bytes, keys: Sequence[str], *, whole: bool = False
+    ) -> list[Life]:
+        """The memory of each key."""
+
+        def look_up(reader: LifeReader) -> list[Life]:
+            digests = (key_digest(namespace, org.hex(), key) for key in keys)
+            return [reader.of_key(namespace, each, ALL if whole else 0) for each in digests]
+
+        return await self.read(namespace, look_up)
+
+    async def outliving(self, id: bytes, at_ms: int) -> list[tuple[int, DeltaId]]:
+        """A memory's versions that do not expire by a time: groups of one author, with one id."""
+
+        def look_up(index: GraphIndex) -> list[tuple[int, DeltaId]]:
+            table = index.versions
+            if (family := table.family_of(id)) is None:
+                return [(1, DeltaId(id))]
+            return [x for each in table.memory_of(family)[0] for x in table.outliving(each, at_ms)]
+
+        return await self._graph.read_always(look_up)
+
+    async def read(self, namespace: str, function: Callable[[LifeReader], T]) -> T:
+        """Runs a function about one namespace in a worker thread."""
+        expired_ms = self._retention.expired_up_to_ms(namespace)
+
+        def run(index: GraphIndex) -> T:
+            return function(LifeReader(index, clocks.read().wall_us // 1_000, lambda _: expired_ms))
+
+        return await self._graph.read_always(run)

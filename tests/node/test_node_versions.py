@@ -1,0 +1,149 @@
+"""The life cycle of a memory on whole nodes, where features meet."""
+
+from functools import partial
+
+import pytest
+
+from hive import NotFound
+
+KEY = {"key": "code", "namespace": "commons"}
+
+
+def clients(world):
+    return [partial(world.call, name) for name in world.names]
+
+
+async def listed(call, **filters):
+    return sorted(each["text"] for each in (await call("list", **filters))["memories"])
+
+
+async def require_approval_of_forgets(world, namespace):
+    source = f'namespace = "{namespace}"\n[approval]\napprovers = ["acme"]\nactions = ["forget"]\n'
+    action = await world.call("acme-1", "policy_propose", source=source, approve=True)
+    while (await world.call("acme-1", "policy_action", id=action["id"]))["state"] != "active":
+        await world.advance(1)
+
+
+async def assert_erased(world, text):
+    for name in world.names:
+        await world.call(name, "compact")
+        assert not world.files_containing(name, text), name
+
+
+def test_a_later_policy_does_not_revive_what_an_expiry_replaced(in_world):
+    @in_world
+    async def _(world):
+        a, b, *_ = clients(world)
+        key = {"key": "code", "namespace": "acme/x"}
+        first = await a("remember", text="door zq1111", **key)
+        await world.settle()
+        await world.stop("acme-2")
+        await a("remember", text="door zq2222", ttl_s=3_600, **key)
+        await require_approval_of_forgets(world, "acme/x")
+        await world.jump(0.1)
+        await world.settle()
+        for call in (a, b):
+            assert await listed(call) == []
+            assert (await call("taxonomy"))["total"] == 0
+            for named in (key, {"id": first["id"]}, {"id": first["id"], "reach": "federation"}):
+                with pytest.raises(NotFound):
+                    await call("get", **named)
+        await world.advance(3)
+        await assert_erased(world, "door zq")
+
+
+def test_invalidations_and_disputes_follow_the_text(in_world):
+    @in_world
+    async def _(world):
+        a, _, bell, _ = clients(world)
+        id = (await a("remember", text="Valve nine holds 10 bar", namespace="commons"))["id"]
+        second = await a("update", id=id, text="Valve nine holds 12 bar")
+        await a("remember", text="The valve was painted", namespace="commons")
+        await world.settle()
+        await bell("dispute", id=second["id"], because="it leaked")
+        await a("kg_invalidate", id=id, reason="faulty gauge")
+        await a("update", id=id, tags=["retracted"])
+        await world.settle()
+        for reach in ("local", "federation"):
+            found = await bell("get", id=id, reach=reach)
+            assert (found["state"], found["tags"]) == ("invalidated", ["retracted"])
+            assert [each.get("earlier_version") for each in found["disputed_by"]] == [None]
+            hits = (await bell("recall", text="valve", reach=reach))["hits"]
+            assert [each["state"] for each in hits] == ["current", "invalidated"]
+        assert await listed(bell, valid_at="now") == ["The valve was painted"]
+
+        await a("update", id=id, text="Valve nine holds 9 bar")
+        found = await a("get", id=id)
+        assert (found["state"], found["disputed_by"][0]["earlier_version"]) == ("current", True)
+        assert len(await listed(a, valid_at="now")) == 2
+
+
+@pytest.mark.parametrize("fault", ["partition", "revert"])
+def test_an_edit_that_missed_a_forget_does_not_revive_the_text(in_world, fault):
+    @in_world
+    async def _(world):
+        a, b, bell, _ = clients(world)
+        id = (await b("remember", text="gate zq4711", created_at_ms="2020-01-01", **KEY))["id"]
+        await world.settle()
+        if fault == "revert":
+            await world.snapshot("acme-2")
+            await b("forget", ids=[id])
+            await world.settle()
+            world.partition("acme-2")
+            await world.revert("acme-2")
+        else:
+            world.partition("acme-2")
+            await a("forget", ids=[id])
+        await b("update", id=id, tags=["checked"])
+        await world.settle()
+        for call in (a, b, bell):
+            assert await listed(call, include_superseded=True) == []
+        await assert_erased(world, "zq4711")
+
+
+def test_every_id_of_a_key_names_its_latest_value(in_world):
+    @in_world
+    async def _(world):
+        a, b, *_ = clients(world)
+        first = await a("remember", text="first", **KEY)
+        await world.settle()
+        world.partition("acme-2")
+        second = await b("remember", text="second", **KEY)
+        await a("remember", text="third", ttl_s=1, **KEY)
+        await world.advance(3)
+        await a("remember", text="fourth", **KEY)
+        await world.settle()
+        for each in (first, second):
+            for reach in ("local", "federation"):
+                assert (await a("get", id=each["id"], reach=reach))["text"] == "fourth"
+        await a("forget", ids=[first["id"]])
+        assert await listed(a, include_superseded=True) == []
+
+
+def test_a_cut_off_version_does_not_make_the_one_before_it_current(in_world):
+    @in_world
+    async def _(world):
+        a, b, bell, _ = clients(world)
+        rights = [{"prefix": "commons", "actions": ["remember", "recall", "supersede"]}]
+        await b("agent_issue", name="scribe", capabilities=rights)
+        last = (await b("remember", text="last 1", **KEY))["id"]
+        middle = (await b("remember", text="middle 1", namespace="commons"))["id"]
+        await b("remember", agent="scribe", text="other", namespace="commons")
+        await world.settle()
+        world.partition("acme-2")
+        await b("update", agent="scribe", id=last, text="last 2")
+        await b("update", agent="scribe", id=middle, text="middle 2")
+        await b("update", id=middle, text="middle 3")
+        await world.revoke_agent("acme-2", "scribe")
+        await world.settle()
+        for call in (a, b, bell):
+            assert await listed(call) == ["last 1", "middle 3", "other"]
+            assert (await call("get", id=middle))["text"] == "middle 3"
+        assert (await b("get", **KEY))["state"] == "superseded"
+
+        await world.jump(31)
+        await world.settle()
+        await assert_erased(world, "last 2")
+        assert (await b("recall", text="last"))["hits"][0]["state"] == "superseded"
+        assert (await b("remember", text="last 1", **KEY))["changed"]
+        assert (await b("get", **KEY))["state"] == "current"
