@@ -47,12 +47,11 @@ def call(path, *arguments):
 def serve(descriptor, python):
     """Serves until stdin closes. Commands get `python` as their `sys.executable`."""
     from importlib import import_module
-    from importlib.util import find_spec
 
     gc.disable()
     for name in ("cli.main", "cli.session", "client.embedded", "node.control"):
         import_module(f"hive.{name}")
-    if find_spec("hive.api"):  # release 0.1 has none
+    if "hive.api" in sys.modules:  # release 0.1 has none
         import_module("hive.api.registry").operations()
     gc.freeze()
     gc.enable()

@@ -243,7 +243,7 @@ class Links:
         post: Callable[[ev.Event], None],
         has_room: Callable[[PeerId], Awaitable[None]],
         answer: Callable[[FrameStream, bytes], Awaitable[bool]],
-        config: LinkConfig = LinkConfig(),
+        config: LinkConfig = LinkConfig(),  # noqa: B008 (frozen)
         dials: trio.CapacityLimiter | None = None,
     ) -> None:
         self._dials = dials or trio.CapacityLimiter(DIALS_MAX)
