@@ -55,6 +55,7 @@ def succeeds(world, home, line):
     eventually(lambda: not world.type(home, line).exit_code, line, 90)
 
 
+@pytest.mark.integration
 def test_the_hint_of_an_unobtainable_assertion_works(world):
     world.ask("acme", "init --org acme --region eu")
     (warning,) = warnings_for(world, "acme", "acme/health")

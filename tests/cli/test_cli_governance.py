@@ -4,6 +4,8 @@ import base64
 import shutil
 from dataclasses import replace
 
+import pytest
+
 from hive.client.client import connect
 from hive.node import clocks
 from hive.protocol.authoring import Authoring
@@ -12,6 +14,7 @@ from tests.cli.shell import Laptop
 from tests.compatibility.release import eventually
 
 
+@pytest.mark.integration
 def test_a_laptop_is_its_own_voter_and_its_log_verifies_offline(laptop, tmp_path):
     assert "not enabled" in laptop.type("governance", "status").stdout
     assert laptop.ask("governance", "enable") == {"generation": 1, "index": 1}
@@ -59,6 +62,7 @@ def test_bad_charters_change_nothing(laptop, tmp_path):
     assert not laptop.ask("governance", "status")["enabled"]
 
 
+@pytest.mark.integration
 def test_a_voter_keeps_voting_through_key_rotations(laptop):
     laptop.ask("governance", "enable")
     for _ in range(3):

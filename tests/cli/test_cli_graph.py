@@ -21,6 +21,7 @@ def objects(answer):
     return [link["object"] for link in answer["links"]]
 
 
+@pytest.mark.integration
 def test_both_time_axes(ask, laptop):
     ask("kg link Ada at Mill --valid-from 1955 --valid-until 1970")
     again = ask("kg link Ada at Mill --valid-from 2020 --observed-by registry")
@@ -53,6 +54,7 @@ def test_aliases_merges_and_splits(ask, laptop):
     assert not ask("kg paths Ada Leeds")["paths"]
 
 
+@pytest.mark.integration
 def test_import_checks_first_can_be_repeated_and_reads_an_export(ask, laptop, folder):
     good = "subject,relation,object,valid_from,valid_until\n"
     good += "".join(f"hub,r,n{number},1960,\n" for number in range(1_100))
@@ -88,6 +90,7 @@ def test_the_index_forgets_and_recovers(ask, laptop, folder):
     assert not ask("kg query Ada --home other")["links"]
 
 
+@pytest.mark.integration
 def test_lineage_verifies_offline_and_names_the_first_broken_item(ask, laptop, folder):
     source = ask("remember 'pressure reading'")["id"]
     fact = ask(f"kg link {source[:12]} about pump --parent {source}")["id"]
@@ -126,6 +129,7 @@ def test_lineage_verifies_offline_and_names_the_first_broken_item(ask, laptop, f
     assert b"pressure" not in (folder / "later.bundle").read_bytes()
 
 
+@pytest.mark.integration
 def test_the_benchmark_runs(laptop):
     line = "bench graph --set link_count=200 --set query_count=2 --json"
     report = json.loads(laptop.type(*line.split()).stdout)

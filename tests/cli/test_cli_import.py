@@ -261,6 +261,7 @@ def texts(home: Path) -> list[str]:
     return sorted(entry["text"] for entry in asked(home, "log")["entries"] if entry["text"])
 
 
+@pytest.mark.integration
 def test_what_was_forgotten_stays_so_when_its_file_is_imported_after_a_restore(
     home: Path, tmp_path: Path
 ) -> None:
@@ -357,6 +358,7 @@ def test_memories_that_differ_in_a_tag_or_a_nul_alone_are_all_imported(
     assert texts(home) == ["a", "a", "a", "a\0b"]
 
 
+@pytest.mark.integration
 def test_an_import_that_is_killed_goes_on_where_it_stopped(home: Path, tmp_path: Path) -> None:
     path = tmp_path / "many.txt"
     path.write_text("\n\n".join(f"Fact number {number}." for number in range(1_500)))

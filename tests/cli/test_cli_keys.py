@@ -35,6 +35,7 @@ def recovered(folder: Path, name: str, rotation_count: int) -> str:
     return done(f"keys recover first.keys --only {name} {secret(folder)} {HOME}").stderr
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", ["agent-me", "node"])
 def test_a_key_from_before_two_rotations_is_said_to_be_ended_with_what_to_do(
     backup: Path, name: str
@@ -59,6 +60,7 @@ def test_a_key_that_was_not_rotated_since_needs_no_word(backup: Path) -> None:
     assert recovered(backup, "agent-me", 0) == ""
 
 
+@pytest.mark.integration
 def test_a_key_backup_covers_derived_agents_that_are_issued_after_it(folder: Path) -> None:
     done(f"init {HOME}")
     for name in ("ada", "bob"):

@@ -43,6 +43,7 @@ def process_of(home: Path) -> int:
     return int((home / "node.pid").read_text(encoding="ascii"))
 
 
+@pytest.mark.integration
 def test_a_detached_node_serves_survives_a_second_start_and_stops(home: Path) -> None:
     up = json.loads(typed(home, "up", "--detach", "--json").stdout)
     assert (up["pid"], up["node"]) == (process_of(home), "laptop")
@@ -71,6 +72,7 @@ def test_what_was_acknowledged_is_there_after_kill_9(home: Path) -> None:
     assert told in shown.stdout
 
 
+@pytest.mark.integration
 def test_a_node_in_the_foreground_says_where_it_is_and_ends_on_sigterm(home: Path) -> None:
     with subprocess.Popen(
         [*HIVE, "up", "--json", "--home", str(home)],
@@ -101,6 +103,7 @@ def test_a_taken_port_is_told_and_nothing_stays_behind(home: Path, tmp_path: Pat
     assert typed(other, "remember", "The store is free").returncode == 0
 
 
+@pytest.mark.integration
 def test_a_node_starts_though_the_disk_does_not_take_its_process_id(home: Path) -> None:
     (home / "node.pid").symlink_to(home / "no such folder" / "node.pid")
     up = typed(home, "up", "--detach")
@@ -116,6 +119,7 @@ def test_a_damaged_file_of_its_process_id_hides_no_error(home: Path) -> None:
     assert (second.returncode, "in use by process" in second.stderr) == (5, True), second.stderr
 
 
+@pytest.mark.integration
 def test_a_node_starts_from_a_folder_that_holds_another_hive(home: Path, tmp_path: Path) -> None:
     decoy = tmp_path / "checkout" / "hive"
     decoy.mkdir(parents=True)
@@ -142,6 +146,7 @@ def test_a_detached_node_that_may_not_log_says_why_it_did_not_start(home: Path) 
     assert "data.mdb" in failed.stderr
 
 
+@pytest.mark.integration
 def test_what_the_system_refuses_is_an_error_with_a_hint(home: Path) -> None:
     (home / "node.log").mkdir()
     failed = typed(home, "up", "--detach")
@@ -170,6 +175,7 @@ def test_an_address_of_another_machine_is_told_with_the_settings_to_change(home:
     assert "`listen`" in failed.stderr
 
 
+@pytest.mark.integration
 def test_a_copy_that_waits_for_its_issuer_is_not_said_to_listen(home: Path, tmp_path: Path) -> None:
     copy = tmp_path / "copy"
     shutil.copytree(home, copy)

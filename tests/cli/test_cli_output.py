@@ -8,6 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from click.testing import CliRunner
 
 from cli.commands.recall import shown
@@ -56,6 +57,7 @@ def test_a_name_makes_no_row_and_no_field() -> None:
     assert "\x1b" not in told
 
 
+@pytest.mark.integration
 def test_json_is_utf_8_and_steers_no_terminal_in_any_locale(tmp_path: Path) -> None:
     told = {"text": "caf\u00e9 \u65e5\u672c \x9b2J \u202egnp", "file": os.fsdecode(b"caf\xe9")}
     document = as_json(told)

@@ -48,6 +48,7 @@ def test_every_read_of_healthcare_needs_the_assertion(org):
             client.call("policy_propose", source='namespace = "org/healthcare"', agent="clerk")
 
 
+@pytest.mark.integration
 def test_a_forget_waits_for_two_approvers_and_a_revoked_one_does_not_count(org):
     with connect(org.home) as client:
         for name in ("legal", "privacy"):
@@ -97,6 +98,7 @@ def test_bad_files_exit_2_with_line_and_hint(org, tmp_path):
     assert not org.ask("governance", "status")["enabled"]
 
 
+@pytest.mark.integration
 def test_settings_convert_and_are_not_loosened_by_accident(org, monkeypatch):
     monkeypatch.setenv("HIVE_RESIDENCY", "org/eu/hr=eu-west")
     monkeypatch.setenv("HIVE_RETENTION", "org=30")

@@ -17,6 +17,7 @@ from tests.postgres.postgres_world import is_in_files, sql
 OLD = "acme/chat-2027"
 
 
+@pytest.mark.integration
 def test_a_retired_namespace_leaves_the_disk_and_its_bundle_revives_nothing(tmp_path):
     laptop, bundle = Laptop(tmp_path / "home"), str(tmp_path / "old.bundle")
     laptop.ask("init", "--org", "acme")
@@ -95,6 +96,7 @@ def test_a_retired_namespace_leaves_postgres(tmp_path, postgres_server, postgres
     assert not is_in_files(postgres_server, postgres_url, b"otter 1")
 
 
+@pytest.mark.integration
 def test_compact_deletes_old_records_and_the_history_still_verifies(tmp_path, monkeypatch):
     def record_count():
         with LmdbStore(laptop.home / "store") as store:

@@ -19,6 +19,7 @@ def org(tmp_path):
     return laptop
 
 
+@pytest.mark.integration
 def test_the_doctor_advises_the_upgrade_until_it_is_made(org):
     assert "hive upgrade" in str(org.ask("doctor")["advice"])
     status = org.ask("upgrade", "--dry-run")

@@ -52,6 +52,7 @@ def python(code, *arguments, **environment):
     return output(sys.executable, "-c", code, *arguments, env=os.environ | environment, cwd=ROOT)
 
 
+@pytest.mark.integration
 def test_a_node_runs_without_the_calls_that_macos_lacks(laptop, tmp_path):
     command = [sys.executable, "-c", MACOS, "up", "--home", laptop.home]
     with service(command, {}, tmp_path / "log") as (process, _):
@@ -120,6 +121,7 @@ def test_benchmarks_say_that_they_need_linux(monkeypatch):
     assert "need Linux" in refused.stderr
 
 
+@pytest.mark.integration
 def test_the_store_works_under_another_lmdb_default_and_an_address_space_limit(tmp_path):
     code = """
 import os, resource, sys, lmdb

@@ -129,6 +129,7 @@ def test_a_row_of_units_is_reported(parsed, first, count):
     assert any("units" in reason for reason in document.left_out) == (count == 2)
 
 
+@pytest.mark.integration
 def test_a_small_file_cannot_expand_without_bound(parsed, monkeypatch):
     aliases = "a: &a " + "x" * 400 + "\nb: [" + "*a," * 100 + "]"
     assert texts(parsed("a.md", f"---\n{aliases}\n---\nc")) == [aliases, "c"]

@@ -317,6 +317,7 @@ def test_steps_and_codes_are_those_of_ingress() -> None:
         assert refusals.REASONS[code].step == number
 
 
+@pytest.mark.integration
 def test_what_no_reader_would_take_is_not_written() -> None:
     """Else an export succeeds, or ends without a hint, and nobody can ever verify it."""
     long = [n.to_bytes(4) * (ENVELOPE_BYTES_MAX // 4) for n in range(1, 1_000)]

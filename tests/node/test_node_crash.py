@@ -6,6 +6,7 @@ import threading
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
 from node_processes import Process
 from node_world import eventually, seconds
 
@@ -29,6 +30,7 @@ def write_until_it_dies(client: Client, number: int, acknowledged: dict[str, str
         acknowledged.update(zip(ids, texts, strict=True))
 
 
+@pytest.mark.integration
 def test_a_node_killed_twenty_times_loses_no_acknowledged_write(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:

@@ -118,6 +118,7 @@ def test_without_a_running_node_the_command_itself_erases(home):
     assert states(laptop.ask("forget", "--status", id)) == {"laptop": "erased"}
 
 
+@pytest.mark.integration
 def test_the_next_command_erases_what_has_expired(home, skew):
     configure(home, 'retention = ["home=1"]')
     with connect(home.path) as client:
@@ -148,6 +149,7 @@ def test_a_failing_pass_is_reported_and_retried(home, monkeypatch):
     run(main)
 
 
+@pytest.mark.integration
 def test_a_node_killed_while_erasing_keeps_its_writes_and_identity(launcher, home):
     kept, forgotten, numbers = [], [], itertools.count()
 

@@ -174,6 +174,7 @@ async def bad_disputes_are_refused(acme, bell, corp):
         await acme.confirm(id=await acme.write("kg_invalidate", id=secret))
 
 
+@pytest.mark.integration
 def test_recall_shows_invalidations_disputes_and_corrections(tmp_path):
     check(
         tmp_path,
@@ -329,6 +330,7 @@ async def links_follow_a_memory_through_updates(acme, bell, corp):
     assert link in column((await corp.search(text="lock closes"))["links"], "id")
 
 
+@pytest.mark.integration
 def test_recall_and_lookups_use_the_graph(tmp_path):
     check(
         tmp_path,
@@ -382,6 +384,7 @@ async def reads_outlast_the_graph_index(acme, bell, corp):
     assert "disk full" in (await corp.get(id=id))["evidence_incomplete"]
 
 
+@pytest.mark.integration
 def test_watches_report_only_relevant_events_and_reads_survive_a_graph_index_failure(tmp_path):
     check(tmp_path, a_watch_hears_only_what_is_relevant, reads_outlast_the_graph_index)
 
@@ -444,6 +447,7 @@ async def private_ids_stay_with_their_holders(acme, bell, corp):
     assert secret.encode() not in b"".join(seen)
 
 
+@pytest.mark.integration
 def test_federated_queries_gather_evidence_without_leaking_private_ids(tmp_path, monkeypatch):
     # A holder loads its model for its first answer, which takes seconds on a busy machine.
     monkeypatch.setattr("hive.api.graph.watching.REMOTE_TIMEOUT_S", FAR["timeout_s"])

@@ -132,6 +132,7 @@ def test_a_node_starts_though_one_of_its_interfaces_is_down(tmp_path: Path) -> N
     run(main)
 
 
+@pytest.mark.integration
 def test_a_command_that_only_writes_loads_no_index_and_the_next_recall_finds_it(
     tmp_path: Path,
 ) -> None:
@@ -151,6 +152,7 @@ def test_a_command_that_only_writes_loads_no_index_and_the_next_recall_finds_it(
         assert hive.recall("otters")["hits"][0]["text"] == "otters hold hands"
 
 
+@pytest.mark.integration
 def test_status_and_peers_show_which_namespaces_are_provided_and_by_whom(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
 

@@ -74,6 +74,7 @@ def test_an_organisation_is_limited_to_the_configured_number_of_namespaces(home:
         assert outcomes(client, names[3:], "x") == [""]
 
 
+@pytest.mark.integration
 def test_a_filling_store_refuses_the_flooder_and_accepts_other_writers(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:

@@ -58,6 +58,7 @@ def is_told(heard: list[bytes], *marks: bytes) -> bool:
     return any(mark in each for each in heard for mark in marks)
 
 
+@pytest.mark.integration
 def test_neither_bytes_nor_ids_reach_a_node_of_another_region(tmp_path: Path) -> None:
     realm = found(tmp_path)
     rule = f"{SPACE}=eu-west+ap-south"
@@ -114,6 +115,7 @@ def test_a_memory_cites_a_blinded_id_if_its_parent_is_restricted_to_fewer_region
     run(main)
 
 
+@pytest.mark.integration
 def test_nodes_in_the_allowed_regions_store_each_others_provider_records(tmp_path: Path) -> None:
     realm = found(tmp_path)
     homes = [bound(realm, org, f"{SPACE}=eu-west+ap-south") for org in ("acme", "bell", "corp")]

@@ -1,5 +1,6 @@
 """Recall on whole nodes: flooding, updates and erasure."""
 
+import pytest
 import trio
 from node_world import bytes_under, living
 
@@ -15,6 +16,7 @@ def ranking(found):
     return [(hit["id"], hit["score"]) for hit in found["hits"]]
 
 
+@pytest.mark.integration
 def test_a_flood_from_another_organisation_does_not_bury_the_answer(tmp_path):
     question = "Which pump was replaced in May?"
     one, two = (home.path for home in found_homes(tmp_path, ["acme", "bell"]))

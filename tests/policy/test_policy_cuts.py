@@ -74,6 +74,7 @@ def heal(world):
             world.join_all(world.eu, node)
 
 
+@pytest.mark.integration
 def test_a_backdated_forget_erases_nothing_in_any_order_of_arrival(world):
     orders = list(permutations(("targets", "forgets", "policy")))
     replicas = [world.start(f"acme-{number}", "eu-west") for number in range(len(orders))]
@@ -169,6 +170,7 @@ def test_what_a_partitioned_node_wrote_stays_if_the_new_policy_allows_it(world):
     world.until(lambda: holds(world.eu, [apart.id]))
 
 
+@pytest.mark.integration
 def test_the_anchors_of_a_silent_node_count(world):
     world.enact("acme/x")
     world.eu.peer.policy.cuts._entries = lambda prefixes: ()  # as if only `us` held the log
@@ -202,6 +204,7 @@ def test_policies_from_before_the_upgrade_get_a_cut_that_keeps_their_history():
     assert len(contents(late)) == 4
 
 
+@pytest.mark.integration
 def test_a_long_history_that_the_new_policy_refuses_survives_a_handover_and_a_join(world):
     world.enact("acme/x")
     batches = [[f"otter {batch} {each}" for each in range(60)] for batch in range(5)]

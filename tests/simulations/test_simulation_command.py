@@ -67,6 +67,7 @@ def test_wrong_input_is_refused_with_a_hint(tiny: Path, tmp_path: Path) -> None:
         assert said in done.stderr
 
 
+@pytest.mark.integration
 def test_a_sweep_sums_up_goes_on_and_runs_some_seeds_twice(tiny: Path, tmp_path: Path) -> None:
     rows = tmp_path / "rows.jsonl"
     arguments = ("sweep", tiny, "--seeds", "0:3", "--rows", rows, "--workers", 1)
@@ -255,6 +256,7 @@ def _with(outcome: Outcome, violations: tuple[Violation, ...]) -> Outcome:
     return replace(outcome, violations=violations)
 
 
+@pytest.mark.integration
 def test_one_seed_is_one_history_in_two_processes_and_under_two_hash_seeds(tiny: Path) -> None:
     script = (
         "from simulations.sweeps.trial import *; from simulations.sweeps.scenario import load; "

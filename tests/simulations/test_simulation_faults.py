@@ -75,6 +75,7 @@ def flips(at_us: int) -> list[Fault]:
     ]
 
 
+@pytest.mark.integration
 def test_a_flipped_bit_is_answered_by_nobody() -> None:
     outcome = after(*flips(20 * SECOND_US))
     assert outcome.violations == ()
@@ -83,6 +84,7 @@ def test_a_flipped_bit_is_answered_by_nobody() -> None:
     assert outcome.converged_us is not None
 
 
+@pytest.mark.integration
 def test_an_answer_from_a_flipped_body_would_be_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("hive.protocol.recall.commitment_of", _Anything)
     outcome = after(*flips(20 * SECOND_US))
@@ -90,6 +92,7 @@ def test_an_answer_from_a_flipped_body_would_be_found(monkeypatch: pytest.Monkey
     assert "corrupted on its disk" in outcome.violations[0].text
 
 
+@pytest.mark.integration
 def test_what_a_disk_changed_keeps_no_log_back() -> None:
     """The only copies flip while their node is cut off; others then take headers, and no body."""
     alone = Cut(sources=(0,), destinations=(1, 2, 3))
@@ -116,6 +119,7 @@ class _Anything:
         return 0
 
 
+@pytest.mark.integration
 def test_a_torn_record_is_passed_over_and_an_empty_store_is_refilled() -> None:
     torn = TornRecord(
         name="torn record", at_us=12 * SECOND_US, for_us=8 * SECOND_US, node=1, number=0
@@ -130,6 +134,7 @@ def test_a_torn_record_is_passed_over_and_an_empty_store_is_refilled() -> None:
     assert outcome.converged_us is not None
 
 
+@pytest.mark.integration
 def test_a_torn_record_does_not_decode_and_its_index_is_whole() -> None:
     trial = Trial(small())
     trial.run()
@@ -145,6 +150,7 @@ def test_a_torn_record_does_not_decode_and_its_index_is_whole() -> None:
     assert [store.lines(name, 0, 1 << 64, 1_000) for name in namespaces] == lines  # type: ignore[arg-type]
 
 
+@pytest.mark.integration
 def test_builds_of_two_versions_are_one_hive_and_agree_on_the_older() -> None:
     newer = OtherBuild(
         name="newer build",
@@ -242,6 +248,7 @@ def test_sessions_are_heavy_tailed() -> None:
     assert max(ups) > 15 * mean
 
 
+@pytest.mark.integration
 def test_a_flash_crowd_is_half_of_all_and_was_never_there() -> None:
     crowd = drawn("flash crowd", 9, 1)
     assert len({fault.node for fault in crowd}) == 4
@@ -273,6 +280,7 @@ class _Versions:
     told = failed = answered
 
 
+@pytest.mark.integration
 def test_a_build_below_the_floor_is_met_by_nobody_until_it_is_upgraded() -> None:
     older = OtherBuild(
         name="older build",
@@ -289,6 +297,7 @@ def test_a_build_below_the_floor_is_met_by_nobody_until_it_is_upgraded() -> None
     assert outcome.converged_us is not None
 
 
+@pytest.mark.integration
 def test_whom_liars_surround_hears_nothing_and_is_one_of_all_when_they_are_gone() -> None:
     text = SMALL.replace("nodes = 4", "nodes = 6").replace("inject_s = 20", "inject_s = 70") + LIARS
     quiet = Trial(small(text=text))
@@ -304,6 +313,7 @@ def test_whom_liars_surround_hears_nothing_and_is_one_of_all_when_they_are_gone(
     assert outcome.sometimes["reconciled deltas"] > 0
 
 
+@pytest.mark.integration
 def test_nobody_is_surrounded_where_nobody_lies() -> None:
     outcome = after(
         Surrounded(name="surrounded node", at_us=8 * SECOND_US, for_us=SECOND_US, node=1)
@@ -311,6 +321,7 @@ def test_nobody_is_surrounded_where_nobody_lies() -> None:
     assert "surrounded by liars" not in outcome.sometimes
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("survivors", "is_failing", "kept"), [(0, 0, 0), (1, 0, 1), (1, 1, 0)])
 def test_the_power_goes_in_the_middle_of_a_write(
     survivors: int, is_failing: int, kept: int

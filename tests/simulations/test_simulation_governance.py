@@ -33,6 +33,7 @@ def test_the_linearizability_check_agrees_with_exhaustive_search():
     assert 100 < sum(verdicts) < 1_400
 
 
+@pytest.mark.integration
 def test_a_seed_keeps_the_guarantees_and_replays_from_its_file():
     case = case_of(load("governance"), 2)
     outcome = run(case)

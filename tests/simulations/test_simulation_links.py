@@ -57,6 +57,7 @@ def test_a_changed_datagram_arrives_and_is_found_out() -> None:
     assert outcome.sometimes["dropped: not_authentic"] > 10
 
 
+@pytest.mark.integration
 def test_a_repeated_datagram_arrives_and_is_not_heard_again() -> None:
     outcome = under(Duplicate(rate_ppm=1_000_000, delay_us=20_000))
     assert outcome.violations == ()

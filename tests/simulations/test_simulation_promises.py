@@ -7,6 +7,8 @@ from __future__ import annotations
 from collections import deque
 from dataclasses import replace
 
+import pytest
+
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords
 from hive.protocol.core import Effects
@@ -48,6 +50,7 @@ def make_late(world: World) -> None:
         world.wraps[node.number] = lambda peer, node: TellsLate(peer, node, world)
 
 
+@pytest.mark.integration
 def test_a_revocation_that_reaches_everybody_late_breaks_p4_though_the_world_converges() -> None:
     outcome = Trial(case_of(parse(SMALL, "small"), 1), alter=make_late).run()
     assert outcome.converged_us is not None
@@ -97,6 +100,7 @@ def run_around(around: type[Wrapped]) -> Trial:
     return trial
 
 
+@pytest.mark.integration
 def test_a_revocation_that_no_node_took_is_none_that_was_tried() -> None:
     assert run_around(Wrapped).world.sometimes["agent revoked"] == 1
     assert "agent revoked" not in run_around(HearsNoIssuer).world.sometimes
@@ -111,12 +115,14 @@ def test_a_revocation_that_all_have_lost_again_breaks_p4() -> None:
     assert "is missing a revocation" in trial.promises.unconverged()
 
 
+@pytest.mark.integration
 def test_an_answer_before_the_disk_breaks_p8_though_no_power_is_lost() -> None:
     assert not run_around(Wrapped).promises.violations
     broken = run_around(AnswersFirst).promises.violations
     assert {each.promise for each in broken} == {"P8"}
 
 
+@pytest.mark.integration
 def test_a_hive_that_keeps_headers_and_no_words_breaks_p8_and_p9() -> None:
     broken = run_around(ErasesAll).promises.violations
     assert {each.promise for each in broken} == {"P8", "P9"}
@@ -130,6 +136,7 @@ def test_a_node_alone_is_compared_with_nobody() -> None:
     assert checked["P8"] > 0
 
 
+@pytest.mark.integration
 def test_memory_is_judged_where_hostile_bytes_came_and_nowhere_else() -> None:
     assert Trial(case_of(parse(SMALL, "small"), 1)).run().checked["P13"] == 0
     liars = SMALL + '[liars]\ncount = 1\nkinds = ["flood"]\n'
@@ -138,6 +145,7 @@ def test_memory_is_judged_where_hostile_bytes_came_and_nowhere_else() -> None:
     assert Trial(case_of(parse(changed, "small"), 1)).run().checked["P13"] > 0
 
 
+@pytest.mark.integration
 def test_a_table_is_found_wherever_it_lies() -> None:
     trial = Trial(case_of(parse(SMALL, "small"), 1))
     trial.run()
@@ -147,6 +155,7 @@ def test_a_table_is_found_wherever_it_lies() -> None:
     assert largest_table(machine) == (5_000, "core.budgets.odd")
 
 
+@pytest.mark.integration
 def test_what_the_machine_of_datagrams_remembers_counts_too() -> None:
     trial = Trial(case_of(parse(SMALL + "[faults]\ncorruption = 1\n", "small"), 1))
     assert not trial.run().violations

@@ -396,6 +396,7 @@ def test_compare_exits_1_where_a_figure_moved(tmp_path: Path) -> None:
 # Measuring.
 
 
+@pytest.mark.integration
 def test_measure_writes_rows_goes_on_and_the_report_shows_them(tmp_path: Path) -> None:
     arguments = ("measure", "engine", "--to", tmp_path, "--set", "seconds=1")
     first = simulate(*arguments, "--set", "entities=20", "--seeds", "0:2", "--json")
@@ -463,6 +464,7 @@ def test_a_study_gives_one_history_a_seed_and_its_section_has_plots(
     assert "<svg" in text.html
 
 
+@pytest.mark.integration
 def test_a_death_is_noticed_after_it_and_nobody_dies_twice() -> None:
     """Of 14 members the seventh is the first again; under loss the living are suspected too."""
     for settings in ({"members": 14, "kills": 4, "loss": 0.0}, {**THIRD_LOST, "kills": 5}):
@@ -477,6 +479,7 @@ def test_what_nobody_noticed_has_no_time() -> None:
     assert "first verdict p50 s" not in found
 
 
+@pytest.mark.integration
 def test_looking_at_a_trial_every_second_moves_nothing_in_it() -> None:
     small = {"nodes": "3", "warm_s": "4", "inject_s": "12", "writes": "4"}
     small["regions"] = '["eu"]'  # one cell: a run may end before a restarted node rejoins a ring
@@ -498,6 +501,7 @@ def test_a_dead_worker_is_a_row_that_says_so_and_is_not_tried_again(tmp_path: Pa
     assert Running([task], tmp_path / "rows.jsonl").waiting == []
 
 
+@pytest.mark.integration
 def test_what_another_build_measured_is_measured_anew(tmp_path: Path) -> None:
     (task,) = tasks_of("engine", range(1), {"entities": ["5"], "seconds": ["1"]})
     older = {**work(task), "build": "another", "digest": "older"}

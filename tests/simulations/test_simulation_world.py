@@ -47,6 +47,7 @@ def test_small_worlds_keep_every_promise(seed: int) -> None:
     assert outcome.checked["P1"] > 0
 
 
+@pytest.mark.integration
 def test_a_case_is_one_history_also_from_its_file() -> None:
     case = small(5)
     again = parse_case(case.to_json())
@@ -78,6 +79,7 @@ def test_every_fault_survives_its_file() -> None:
     assert {fault.name for fault in faults} == set(DRAWS)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("lie", LIES)
 def test_a_liar_of_each_kind_lies_and_honest_nodes_keep_their_promises(lie: str) -> None:
     text = SMALL.replace("all = 0.2", "") + f'[liars]\ncount = 1\nkinds = ["{lie}"]\n'
@@ -88,6 +90,7 @@ def test_a_liar_of_each_kind_lies_and_honest_nodes_keep_their_promises(lie: str)
     assert outcome.sometimes[f"lie: {lie}"] > 0
 
 
+@pytest.mark.integration
 def test_a_promise_that_is_not_built_never_counts_as_kept() -> None:
     outcome = run(small(0))
     for promise in PROMISES:
@@ -268,6 +271,7 @@ def test_a_case_that_cannot_be_run_is_refused_with_its_line(
     assert refused.value.hint
 
 
+@pytest.mark.integration
 def test_loss_that_is_always_there_is_there_when_all_is_healed() -> None:
     lossy = with_settings(parse(SMALL, "small"), {"loss": "0.5", "all": "0", "converge_s": "1"})
     trial = Trial(case_of(lossy, 1))
@@ -332,6 +336,7 @@ def test_nodes_stand_in_the_cells_of_their_clusters_also_under_another_identity(
     assert last.identity.record.record.cell == cells[-1]
 
 
+@pytest.mark.integration
 def test_super_peers_of_whole_peers_meet_in_the_rings_above_their_cells() -> None:
     scenario = with_settings(
         load("cells"), {"nodes": "12", "warm_s": "12", "inject_s": "1", "faults.crash": "0"}
@@ -352,5 +357,6 @@ def rows(outcome: Outcome) -> str:
     return json.dumps(outcome.to_plain())
 
 
+@pytest.mark.integration
 def test_an_outcome_is_one_row_of_json() -> None:
     assert json.loads(rows(run(small(2))))["violations"] == []

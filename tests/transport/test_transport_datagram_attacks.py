@@ -434,6 +434,7 @@ def test_who_shows_the_same_of_itself_again_calls_nobody_anew() -> None:
     assert sent_to(alice.handle(IdentityRenewed(alice.identity)), bob.address)
 
 
+@pytest.mark.integration
 def test_random_bytes_are_counted_and_nothing_else() -> None:
     world, alice, bob = met()
     stream = Stream(b"seed", "garbage")
@@ -453,6 +454,7 @@ def test_random_bytes_are_counted_and_nothing_else() -> None:
     assert bob.heard == [b"still there?"]
 
 
+@pytest.mark.integration
 @settings(max_examples=300, deadline=None)
 @given(st.data())
 def test_mutated_conversations_never_raise_and_stay_bounded(data: st.DataObject) -> None:

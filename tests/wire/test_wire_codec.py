@@ -47,6 +47,7 @@ TREES = st.recursive(
 )
 
 
+@pytest.mark.integration
 @settings(max_examples=800, deadline=None)
 @given(st.binary(max_size=300))
 def test_any_bytes_decode_or_raise_malformed_frame(untrusted: bytes) -> None:

@@ -157,6 +157,7 @@ NOTES = [{"prefix": "commons/notes", "actions": ["remember", "recall"]}]
 DEPUTY = [{"prefix": "commons/notes", "actions": ["remember", "recall", "issue_agent"]}]
 
 
+@pytest.mark.integration
 def test_a_node_with_issue_agent_manages_agents_within_its_own_rights(
     tmp_path: Path,
 ) -> None:
@@ -264,6 +265,7 @@ def test_a_node_renews_its_own_agents_while_the_issuer_is_down(tmp_path: Path, s
 # One agent on two machines.
 
 
+@pytest.mark.integration
 def test_an_agent_key_restored_on_a_second_machine_finds_its_record(
     tmp_path: Path,
 ) -> None:

@@ -142,6 +142,7 @@ def test_the_issuer_refuses_keys_of_another_organisation(tmp_path: Path) -> None
     run(main)
 
 
+@pytest.mark.integration
 def test_foreign_revocations_of_a_local_agent_do_not_crash_the_node(
     tmp_path: Path,
 ) -> None:

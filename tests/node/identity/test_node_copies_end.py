@@ -60,6 +60,7 @@ def test_copies_of_a_revoked_node_get_no_later_memories(
     assert "enrolled_from_copy" not in findings(a)
 
 
+@pytest.mark.integration
 def test_a_copy_listed_in_keep_stays_valid_and_a_copy_found_later_is_revoked(
     tmp_path: Path,
 ) -> None:

@@ -232,6 +232,7 @@ def _has(envelopes: list[bytes], record: RecordId) -> bool:
     return any(parse_untrusted(envelope).id == record for envelope in envelopes)
 
 
+@pytest.mark.integration
 def test_streams_reopen_under_renewed_records_without_loss(
     tmp_path: Path, skew: Skew, monkeypatch: pytest.MonkeyPatch
 ) -> None:

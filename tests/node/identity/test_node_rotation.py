@@ -51,6 +51,7 @@ async def invited(folder: Path) -> AsyncIterator[tuple[Living, Living, Home]]:
             yield one, two, home
 
 
+@pytest.mark.integration
 def test_an_invited_node_and_its_agent_rotate_and_renew_through_the_issuer(
     tmp_path: Path,
 ) -> None:
@@ -89,6 +90,7 @@ def test_a_peer_can_first_meet_a_node_after_its_rotation(tmp_path: Path) -> None
     run(main)
 
 
+@pytest.mark.integration
 def test_nothing_acknowledged_is_lost_while_keys_rotate(tmp_path: Path) -> None:
     async def main() -> None:
         async with invited(tmp_path) as (one, two, _):
@@ -112,6 +114,7 @@ def test_nothing_acknowledged_is_lost_while_keys_rotate(tmp_path: Path) -> None:
     run(main)
 
 
+@pytest.mark.integration
 def test_an_old_key_is_revoked_later_if_the_issuer_went_down_meanwhile(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -137,6 +140,7 @@ def test_an_old_key_is_revoked_later_if_the_issuer_went_down_meanwhile(
     run(main)
 
 
+@pytest.mark.integration
 def test_an_impostor_that_answers_with_another_revocation_cannot_keep_an_old_key_valid(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -284,6 +288,7 @@ def test_a_remote_rotation_changes_only_the_keys(tmp_path: Path) -> None:
     run(main)
 
 
+@pytest.mark.integration
 def test_a_newly_rotated_key_can_revoke_only_its_predecessor_and_only_once(
     tmp_path: Path,
 ) -> None:

@@ -67,6 +67,7 @@ async def refused(node, code, operation, **arguments):
         await node.call(operation, **arguments)
 
 
+@pytest.mark.integration
 def test_a_standby_renews_nodes_and_agents_and_keeps_them_fresh(tmp_path, skew):
     skew.ms = -3 * DAY_MS  # TLS uses the real clock, so the outage must end at the real time
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
@@ -153,6 +154,7 @@ def enrol_bell(realm):
     return realm.member("bell")
 
 
+@pytest.mark.integration
 def test_without_freshness_an_organisation_writes_only_private_data_on_its_issuer_node(
     tmp_path, skew
 ):
@@ -181,6 +183,7 @@ def test_without_freshness_an_organisation_writes_only_private_data_on_its_issue
     run(main)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("moved", ["port", "host"])
 def test_an_expired_node_finds_its_issuer_at_a_new_address(tmp_path, skew, moved):
     async def main():

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
+import pytest
 from node_processes import Process
 from node_world import eventually, found
 
@@ -73,6 +74,7 @@ def anything_over_tls(target: tuple[str, int]) -> None:
             stream.sendall(length.to_bytes(4, "big") + piece)
 
 
+@pytest.mark.integration
 def test_garbage_on_the_stream_port_is_counted_and_dropped(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:

@@ -72,6 +72,7 @@ CASES: list[tuple[str, Make]] = [
 ]
 
 
+@pytest.mark.integration
 def test_deltas_that_fail_a_check_are_counted_and_neither_stored_nor_forwarded(
     tmp_path: Path,
 ) -> None:
@@ -151,6 +152,7 @@ def test_a_fork_is_proven_to_all_peers_and_ended_by_a_key_rotation(
     run(main)
 
 
+@pytest.mark.integration
 def test_a_delta_from_ten_minutes_ahead_is_refused_and_not_kept(tmp_path: Path, skew: Skew) -> None:
     realm = found(tmp_path)
     homes = [realm.member(org) for org in ("acme", "bell", "corp")]

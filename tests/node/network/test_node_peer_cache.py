@@ -239,6 +239,7 @@ def test_doctor_reports_a_node_that_reaches_none_of_its_peers(tmp_path: Path, sk
     run(main)
 
 
+@pytest.mark.integration
 def test_one_forged_dns_answer_does_not_isolate_a_node_for_ever(
     tmp_path: Path, names: Names, monkeypatch: pytest.MonkeyPatch
 ) -> None:

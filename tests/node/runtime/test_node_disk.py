@@ -44,6 +44,7 @@ def fill(client: Client) -> tuple[list[str], HiveError]:
     raise AssertionError("it never filled")
 
 
+@pytest.mark.integration
 def test_a_full_store_refuses_writes_but_reads_and_forgets_until_its_cap_is_raised(
     home: Home,
 ) -> None:
@@ -108,6 +109,7 @@ def found(client: Client, text: str, id: str) -> bool:
         return False
 
 
+@pytest.mark.integration
 def test_a_disk_quota_refuses_writes_and_the_node_resumes_once_there_is_space(
     home: Home, start: Start
 ) -> None:
@@ -127,6 +129,7 @@ def test_a_disk_quota_refuses_writes_and_the_node_resumes_once_there_is_space(
     assert "Traceback" not in process.stderr
 
 
+@pytest.mark.integration
 def test_a_full_file_system_refuses_writes_and_the_node_resumes_once_there_is_space(
     small_disk: Path, start: Start
 ) -> None:
@@ -150,6 +153,7 @@ def test_a_full_file_system_refuses_writes_and_the_node_resumes_once_there_is_sp
         assert all(client.call("show", id=each)["state"] == "live" for each in kept)
 
 
+@pytest.mark.integration
 def test_a_full_map_accepts_writes_again_after_a_forget(home: Home, start: Start) -> None:
     write(home.config_file, home.settings(map_mib_max=8))
     process = start(home)

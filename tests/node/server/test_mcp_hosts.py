@@ -245,6 +245,7 @@ def line(id, method, **params):
     return json.dumps(message) + "\n"
 
 
+@pytest.mark.integration
 def test_the_handshake_imports_no_node_code_and_a_late_cancellation_loses_no_answer(served):
     # With a URL nothing is started, so every import is one that the handshake or a call needs.
     command = [HIVE[0], "-X", "importtime", *HIVE[1:], "mcp", "--url", served.url, "-n", "late"]

@@ -41,6 +41,7 @@ def test_ten_hits_are_short(lean):
     assert lean.use("recall", query="who won the football cup", limit=1).get("match") != "strong"
 
 
+@pytest.mark.integration
 def test_a_memory_can_be_stored_updated_and_deleted_over_stdio(served):
     async def main():
         options = "--home", served.home, "--profile", "lean", "--namespace", "cache"
@@ -149,6 +150,7 @@ def test_no_result_exceeds_the_cap(lean, served):
     assert json.loads("".join(each.get("metadata_json", "") for each in parts)) == worst["metadata"]
 
 
+@pytest.mark.integration
 def test_results_show_disputes_copies_and_invalidations_between_organisations(tmp_path):
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
     with (

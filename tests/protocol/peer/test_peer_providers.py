@@ -235,6 +235,7 @@ def test_a_provider_record_is_renewed_before_it_expires_and_expires_with_its_sig
     assert record_at(two, SPACE) is None, "nobody republishes the record of a stopped node"
 
 
+@pytest.mark.integration
 def test_the_provider_record_of_a_namespace_that_is_no_longer_held_expires() -> None:
     world, one, two, agent = pair(ProviderConfig(life_us=3 * MINUTE_US))
     request = world.remember(one, agent, "otters", namespace=SPACE)
@@ -248,6 +249,7 @@ def test_the_provider_record_of_a_namespace_that_is_no_longer_held_expires() -> 
     assert record_at(two, SPACE) is None
 
 
+@pytest.mark.integration
 def test_peers_with_too_many_namespaces_advertise_different_subsets() -> None:
     world, one, two, agent = pair(ProviderConfig(provided_max=6))
     for number in range(20):

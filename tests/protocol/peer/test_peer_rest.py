@@ -78,6 +78,7 @@ def mesh(
     return world, nodes
 
 
+@pytest.mark.integration
 def test_freshness_statements_come_from_at_most_three_of_six_neighbours() -> None:
     world, nodes = mesh(7)
     world.run(50)
@@ -148,6 +149,7 @@ def test_a_silent_issuer_causes_no_stream_to_open() -> None:
     assert world.frame_count == 0
 
 
+@pytest.mark.integration
 def test_freshness_statements_are_requested_over_streams_if_datagrams_are_lost() -> None:
     world, nodes = mesh(4)
     victim = nodes[-1].peer.core.own.peer

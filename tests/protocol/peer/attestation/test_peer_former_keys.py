@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from itertools import permutations
 
+import pytest
+
 from hive.memory.delta import Delta
 from hive.memory.fork import ForkProof, fork_proof
 from hive.protocol.messages import Deltas, Forks, Records
@@ -53,6 +55,7 @@ def rotated() -> tuple[Federation, list[Record], list[Delta], list[Delta], ForkP
     return federation, records, former, later, fork_proof(one, other)
 
 
+@pytest.mark.integration
 def test_a_fork_by_a_rotated_key_removes_nothing_that_its_successor_wrote() -> None:
     federation, records, former, later, proof = rotated()
     told = [Deltas((each.to_bytes(),)) for each in (*former, *later)]
@@ -66,6 +69,7 @@ def test_a_fork_by_a_rotated_key_removes_nothing_that_its_successor_wrote() -> N
     assert list(digests.values()) == [[True] * 4]
 
 
+@pytest.mark.integration
 def test_rewriting_positions_that_a_seal_removed_is_no_fork_in_any_order() -> None:
     """A stolen session wrote, its revocation cut the log, and the agent continued from the cut."""
     federation = found("acme", "bell", threshold=1)

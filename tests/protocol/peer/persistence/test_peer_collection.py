@@ -125,6 +125,7 @@ def test_only_uncited_records_that_expired_30_days_ago_go_and_exports_still_veri
         assert list(before.values()) == [2]
 
 
+@pytest.mark.integration
 def test_a_running_node_collects_by_itself_and_frees_its_memory():
     world = Old()
     world.run(600)
