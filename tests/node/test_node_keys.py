@@ -128,7 +128,8 @@ def test_expiry_times_survive_a_restart_and_follow_the_current_version(tmp_path,
             await until(lambda: is_gone(node, ids["brief"]), "it expired")
             gone = [name for name, id in ids.items() if is_gone(node, id)]
             assert gone == ["brief", "early", "edit"]
-            assert await texts(node, "list") == ["kept", "renewed"]
+            assert await texts(node, "list") == ["renewed"]
+            assert await texts(node, "list", include_superseded=True) == ["kept", "renewed"]
             assert (await node.call("get", id=ids["early"]))["id"] == ids["renewed"]
 
     run(write)

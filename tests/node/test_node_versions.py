@@ -3,6 +3,7 @@
 from functools import partial
 
 import pytest
+import trio
 
 from hive import NotFound
 
@@ -17,11 +18,12 @@ async def listed(call, **filters):
     return sorted(each["text"] for each in (await call("list", **filters))["memories"])
 
 
-async def require_approval_of_forgets(world, namespace):
-    source = f'namespace = "{namespace}"\n[approval]\napprovers = ["acme"]\nactions = ["forget"]\n'
+async def set_policy(world, rules):
+    source = f'namespace = "acme/x"\n{rules}'
     action = await world.call("acme-1", "policy_propose", source=source, approve=True)
-    while (await world.call("acme-1", "policy_action", id=action["id"]))["state"] != "active":
-        await world.advance(1)
+    with trio.fail_after(60):
+        while (await world.call("acme-1", "policy_action", id=action["id"]))["state"] != "active":
+            await world.advance(1)
 
 
 async def assert_erased(world, text):
@@ -36,10 +38,11 @@ def test_a_later_policy_does_not_revive_what_an_expiry_replaced(in_world):
         a, b, *_ = clients(world)
         key = {"key": "code", "namespace": "acme/x"}
         first = await a("remember", text="door zq1111", **key)
+        await set_policy(world, "")
         await world.settle()
         await world.stop("acme-2")
         await a("remember", text="door zq2222", ttl_s=3_600, **key)
-        await require_approval_of_forgets(world, "acme/x")
+        await set_policy(world, '[approval]\napprovers = ["acme"]\nactions = ["forget"]')
         await world.jump(0.1)
         await world.settle()
         for call in (a, b):
@@ -48,7 +51,7 @@ def test_a_later_policy_does_not_revive_what_an_expiry_replaced(in_world):
             for named in (key, {"id": first["id"]}, {"id": first["id"], "reach": "federation"}):
                 with pytest.raises(NotFound):
                     await call("get", **named)
-        await world.advance(3)
+        await world.advance(10)
         await assert_erased(world, "door zq")
 
 
@@ -83,18 +86,18 @@ def test_an_edit_that_missed_a_forget_does_not_revive_the_text(in_world, fault):
     @in_world
     async def _(world):
         a, b, bell, _ = clients(world)
-        id = (await b("remember", text="gate zq4711", created_at_ms="2020-01-01", **KEY))["id"]
+        id = (await a("remember", text="gate zq4711", created_at_ms="2020-01-01", **KEY))["id"]
         await world.settle()
         if fault == "revert":
-            await world.snapshot("acme-2")
-            await b("forget", ids=[id])
-            await world.settle()
-            world.partition("acme-2")
-            await world.revert("acme-2")
-        else:
-            world.partition("acme-2")
+            await world.snapshot("acme-1")
             await a("forget", ids=[id])
-        await b("update", id=id, tags=["checked"])
+            await world.settle()
+            world.partition("acme-1")
+            await world.revert("acme-1")
+        else:
+            world.partition("acme-1")
+            await b("forget", ids=[id])
+        await a("update", id=id, tags=["checked"])
         await world.settle()
         for call in (a, b, bell):
             assert await listed(call, include_superseded=True) == []

@@ -20,6 +20,7 @@ from hive.memory.log import Held, State
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.policy.decisions import ALLOW
 from hive.protocol.core import Core
+from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.ports import DropBody, PutMeta, Row, Write, is_dropped
 from hive.protocol.state.cut_check import CutCheck
 from hive.trust.capability import FORGET_ANY, FORGET_OWN
@@ -30,6 +31,8 @@ DEADLINES_META: Final = "expiry-deadlines-2"
 """A schedule under the former name may have passed over earlier versions, so it is not used."""
 BLOCK_ROWS: Final = 1_024
 RETRY_MS_MIN: Final = 1_000
+RETRY_MS_MAX: Final = 600_000
+WAITING_COUNT_MAX: Final = 65_536
 VERSION_COUNT_MAX: Final = 4_096
 """Earlier versions that one expiry erases. After reading this many, a sweep defers the rest."""
 
@@ -66,6 +69,8 @@ class Deadlines:
         """Rows up to this one were stored before `note_write` could report them."""
         self._has_writes = False
         self._walked_count = 0
+        self._waiting_since_ms: BoundedMap[DeltaId, int] = BoundedMap(WAITING_COUNT_MAX)
+        """When each expiry first had to be retried. The pauses grow with the time since."""
 
     def note_write(self) -> None:
         """Records a write of an expiring memory. Until there is one, sweeps skip new rows."""
@@ -130,9 +135,9 @@ class Deadlines:
                 found[held.delta.id] = held
                 if self._add_earlier_versions(held, found):
                     continue
-                # A new removal is retried at once; after that the pause doubles each time.
-                pause_ms = now_ms - at_ms if is_dropped(reader, held) else 0
-                at_ms = now_ms + max(RETRY_MS_MIN, pause_ms)
+                since_ms = self._waiting_since_ms.get(held.delta.id) or now_ms
+                self._waiting_since_ms.put(held.delta.id, since_ms)
+                at_ms = now_ms + min(RETRY_MS_MAX, max(RETRY_MS_MIN, (now_ms - since_ms) // 4))
             block = (held.row - 1) // BLOCK_ROWS
             self._due_ms[block] = min(at_ms, self._due_ms.get(block, at_ms))
         return [
@@ -183,7 +188,7 @@ class Deadlines:
     ) -> bool:
         """Otherwise a backdated expiry could erase what a new policy protects from forgets."""
         cut = self.cuts and self.cuts.required_cut(header, Kind.FORGET, leaf, region, at_ms)
-        if not (self.cuts and cut):
+        if not (self.cuts and cut) or header.writer == self._core.own.inception:
             return True
         return (
             self.cuts.coverage(cut, header.namespace, header.chain, None).length >= header.sequence
