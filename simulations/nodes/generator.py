@@ -90,6 +90,8 @@ class _Generator:
 
     def step(self, number: int) -> Step:
         verb = self._choose(self._verbs) if self._written else "remember"
+        if number == 4 and self._uses("policy") and self._chance(60):
+            verb = "policy"  # early, so that many steps meet a pending action
         required, optional = (each.split() for each in VERBS[verb])
         node, known = self._choose((*NODES, *NODES[:2])), dict[str, str]()
         if self._written and ("of" in required or self._chance(80)):
@@ -104,6 +106,8 @@ class _Generator:
                 options |= {name: known[name]} if name in known else {}
             elif self._chance(OPTION_PERCENT.get(name, 50)):
                 options[name] = self._value(name)
+        if options.get("approval") == "write":  # it leaves few memories to work on
+            options["approval"] = self._value("approval")
         if verb == "tag":
             options["tag"] = self._value("tag")
         if "of" in options and "ttl" in options and self._chance(25):
