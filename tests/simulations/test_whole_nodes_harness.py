@@ -201,3 +201,10 @@ def test_an_exception_in_a_node_ends_the_run(in_world):
 
     with pytest.raises(ZeroDivisionError):
         in_world(scenario, names=PAIR)
+
+
+def test_the_product_never_switches_to_seeded_secrets():
+    root = Path(__file__).parents[2]
+    sources = [*root.glob("hive/**/*.py"), *root.glob("cli/**/*.py")]
+    users = [path for path in sources if "SIMULATED" in path.read_text(encoding="utf-8")]
+    assert users == [root / "hive/node/clocks.py"]
