@@ -42,6 +42,7 @@ from hive.wire.schema import label_of_untrusted
 
 SEED_BYTES: Final = 32
 GOODBYE_S: Final = 1.5
+RENEWAL_RETRY_S: Final = 2
 
 
 class Listening(Renewing, Copy, Protocol):
@@ -245,8 +246,11 @@ class Listener:
             await self._node.driver.ask(Join(known))
 
     async def _maintain(self, links: Links) -> None:
-        """Periodically renews records, contacts known addresses and closes expired links."""
-        node = self._node
+        """Periodically renews records, contacts known addresses and closes expired links.
+
+        A node without a valid record cannot write or replicate, so it retries sooner, with backoff.
+        """
+        node, retry_s = self._node, RENEWAL_RETRY_S
         while True:
             try:
                 await node.renewer.renew_what_is_due()
@@ -259,8 +263,10 @@ class Listener:
             except (HiveError, OSError) as error:
                 hint = getattr(error, "hint", "")
                 node.log.write("warning", "upkeep_failed", reason=str(error), hint=hint)
-            with trio.move_on_after(CHECK_INTERVAL_S):
+            is_valid = node.records.live_chain(node.own.record) is not None
+            with trio.move_on_after(CHECK_INTERVAL_S if is_valid else retry_s):
                 await self._maintenance_due.wait()
+            retry_s = RENEWAL_RETRY_S if is_valid else min(2 * retry_s, CHECK_INTERVAL_S)
             self._maintenance_due = trio.Event()
 
     def _save_addresses(self) -> None:
