@@ -36,7 +36,6 @@ def attempt(invite):
     return OrgJoin(Path(invite.name), invite, settings, NodePlace("local", "zone-1", "cell-1"))
 
 
-@pytest.mark.integration
 def test_two_organisations_share_only_what_the_invite_names(world):
     world.start()
     world.ask("acme", "remember 'our bid'")

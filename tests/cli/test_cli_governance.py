@@ -14,7 +14,6 @@ from tests.cli.shell import Laptop
 from tests.compatibility.release import eventually
 
 
-@pytest.mark.integration
 def test_a_laptop_is_its_own_voter_and_its_log_verifies_offline(laptop, tmp_path):
     assert "not enabled" in laptop.type("governance", "status").stdout
     assert laptop.ask("governance", "enable") == {"generation": 1, "index": 1}

@@ -121,7 +121,6 @@ def test_an_empty_path_is_not_the_present_folder(laptop: Laptop) -> None:
         assert (refused.exit_code, "the path is empty" in refused.stderr) == (2, True)
 
 
-@pytest.mark.integration
 def test_a_backup_restores_into_an_empty_home_with_recovered_keys(
     laptop: Laptop, tmp_path: Path
 ) -> None:

@@ -48,7 +48,6 @@ def test_every_read_of_healthcare_needs_the_assertion(org):
             client.call("policy_propose", source='namespace = "org/healthcare"', agent="clerk")
 
 
-@pytest.mark.integration
 def test_a_forget_waits_for_two_approvers_and_a_revoked_one_does_not_count(org):
     with connect(org.home) as client:
         for name in ("legal", "privacy"):

@@ -17,7 +17,6 @@ from tests.postgres.postgres_world import is_in_files, sql
 OLD = "acme/chat-2027"
 
 
-@pytest.mark.integration
 def test_a_retired_namespace_leaves_the_disk_and_its_bundle_revives_nothing(tmp_path):
     laptop, bundle = Laptop(tmp_path / "home"), str(tmp_path / "old.bundle")
     laptop.ask("init", "--org", "acme")

@@ -25,7 +25,6 @@ def problems(content):
     return verify_certificate(parse_certificate(content.encode()), None, now_ms)["problems"]
 
 
-@pytest.mark.integration
 def test_forget_by_text_says_what_it_left_and_subject_erase_removes_it(laptop, tmp_path):
     with connect(laptop.home) as hive:
         hive.remember(f"{NAME} ordered a pump")

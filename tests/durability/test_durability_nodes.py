@@ -160,7 +160,6 @@ def test_an_unanswered_read_is_repeated_elsewhere_but_a_write_is_not(pair, urls,
             assert client.remember("next", namespace="commons/doubt")["sequence"] == 1
 
 
-@pytest.mark.integration
 def test_only_reads_are_repeated():
     assert all(operations()[name].read_only for name in READS)
 

@@ -174,7 +174,6 @@ async def bad_disputes_are_refused(acme, bell, corp):
         await acme.confirm(id=await acme.write("kg_invalidate", id=secret))
 
 
-@pytest.mark.integration
 def test_recall_shows_invalidations_disputes_and_corrections(tmp_path):
     check(
         tmp_path,

@@ -58,7 +58,6 @@ def is_told(heard: list[bytes], *marks: bytes) -> bool:
     return any(mark in each for each in heard for mark in marks)
 
 
-@pytest.mark.integration
 def test_neither_bytes_nor_ids_reach_a_node_of_another_region(tmp_path: Path) -> None:
     realm = found(tmp_path)
     rule = f"{SPACE}=eu-west+ap-south"

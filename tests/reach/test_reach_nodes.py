@@ -43,7 +43,6 @@ async def three(stack, folder):
     return nodes
 
 
-@pytest.mark.integration
 def test_recall_merges_filters_and_stores_nothing(tmp_path):
     async def main():
         async with AsyncExitStack() as stack:

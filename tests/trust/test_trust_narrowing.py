@@ -57,7 +57,6 @@ def rights_of(capability: Capability) -> frozenset[Right]:
     return frozenset(right for right in universe if capability.allows(*right))
 
 
-@pytest.mark.integration
 def test_effective_right_is_within_every_link_of_random_chains() -> None:
     stream = Stream(b"narrowing", "chains")
     accepted = refused = 0

@@ -309,7 +309,6 @@ def test_the_issuer_renews_a_member_even_after_its_record_expired(
     run(after)
 
 
-@pytest.mark.integration
 def test_streams_and_logs_continue_after_a_node_key_rotation(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     homes = [realm.member(org) for org in ("acme", "bell")]

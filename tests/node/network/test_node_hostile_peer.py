@@ -72,7 +72,6 @@ CASES: list[tuple[str, Make]] = [
 ]
 
 
-@pytest.mark.integration
 def test_deltas_that_fail_a_check_are_counted_and_neither_stored_nor_forwarded(
     tmp_path: Path,
 ) -> None:

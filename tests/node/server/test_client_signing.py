@@ -96,7 +96,6 @@ def with_header(**changes):
     return alter
 
 
-@pytest.mark.integration
 def test_the_client_signs_every_kind_of_write_and_the_home_has_no_secret(served, agent):
     rows = served.rows
     with connect(served.url, token=agent.token, key=agent.key) as client:

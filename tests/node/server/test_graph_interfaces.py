@@ -32,7 +32,6 @@ def run(served):
     return run
 
 
-@pytest.mark.integration
 def test_every_interface_gives_the_same_answer(served, run):
     question = {"entity": "Ada", "depth": 2, "valid_at": "2021"}
 

@@ -12,7 +12,6 @@ from cli.main import main as cli
 from hive import AsyncClient, Conflict
 
 
-@pytest.mark.integration
 def test_a_keyed_memory_is_the_same_through_every_interface(served):
     at = {"namespace": "home/users", "scope_id": "Ann@example.org"}
 

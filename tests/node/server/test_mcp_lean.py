@@ -41,7 +41,6 @@ def test_ten_hits_are_short(lean):
     assert lean.use("recall", query="who won the football cup", limit=1).get("match") != "strong"
 
 
-@pytest.mark.integration
 def test_a_memory_can_be_stored_updated_and_deleted_over_stdio(served):
     async def main():
         options = "--home", served.home, "--profile", "lean", "--namespace", "cache"
