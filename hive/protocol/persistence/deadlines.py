@@ -168,7 +168,8 @@ class Deadlines:
         if leaf is None or writer is None or self._walked_count >= VERSION_COUNT_MAX:
             return False
         region, at_ms = writer.region, receipt.admitted_at_ms
-        if not self._is_before_later_policies(header, leaf, region, at_ms):
+        cuts = None if header.writer == core.own.inception else self.cuts
+        if cuts and not cuts.may_have_forgotten(header, leaf, region, at_ms):
             return False
 
         def may_erase(earlier: Header) -> bool:
@@ -182,17 +183,6 @@ class Deadlines:
             else:
                 found[held.delta.id] = held
         return is_complete
-
-    def _is_before_later_policies(
-        self, header: Header, leaf: Chain, region: str, at_ms: int
-    ) -> bool:
-        """Otherwise a backdated expiry could erase what a new policy protects from forgets."""
-        cut = self.cuts and self.cuts.required_cut(header, Kind.FORGET, leaf, region, at_ms)
-        if not (self.cuts and cut) or header.writer == self._core.own.inception:
-            return True
-        return (
-            self.cuts.coverage(cut, header.namespace, header.chain, None).length >= header.sequence
-        )
 
     def _find(self, id: DeltaId) -> list[Held]:
         reader = self._core.reader

@@ -74,7 +74,7 @@ class CutReview(Component):
     def deadline(self) -> MonotonicUs | None:
         if not self.core.policies.cuts.all:
             return None
-        if self._review or self._is_due or self._seen != self._inputs:
+        if self._review or self._is_due or self._check.wanted or self._seen != self._inputs:
             return MonotonicUs(self._step_at_us)
         return MonotonicUs(self._idle_until_us) if self._check.unsettled else None
 
@@ -121,6 +121,8 @@ class CutReview(Component):
 
     def _run(self) -> Iterator[Effects]:
         unsettled: dict[str, None] = {}
+        while self._check.wanted:
+            self._fetch(self._check.wanted.popitem()[1])
         for cut in list(self.core.policies.cuts.all.values()):
             for root in cut.roots:  # after a restart, this loads the stored pages to serve them
                 self._pages.heads(root)

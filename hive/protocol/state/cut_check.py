@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from hive.memory.delta import Header
+from hive.memory.delta import Header, Kind
 from hive.policy.cuts import Cut
 from hive.policy.model import ACTION_NAMES
 from hive.protocol.state.access_policy import AccessPolicy
@@ -32,6 +32,8 @@ class CutCheck:
     """The namespaces with held deltas that may yet prove to be within their cut."""
     held_count: int = 0
     """How many deltas ingress has held since the start."""
+    wanted: dict[int, Cut] = field(default_factory=dict)
+    """The cuts, by epoch, whose pages an expiry waits for."""
 
     def later_cuts(self, header: Header) -> list[Cut]:
         """The cuts of the policies that came after a delta's epochs."""
@@ -59,6 +61,18 @@ class CutCheck:
         epochs = self.access.versions_refusing(*write, max(header.epochs, default=0))
         refusing = [later[epoch] for epoch in epochs if epoch in later]
         return min(refusing, key=lambda cut: (not cut.closed_index, cut.closed_index), default=None)
+
+    def may_have_forgotten(self, header: Header, agent: Chain, region: str, at_ms: int) -> bool:
+        """Whether a delta provably precedes each later policy that would refuse its agent a forget.
+
+        Without this, a backdated expiry could erase the earlier versions that a policy protects.
+        """
+        if (cut := self.required_cut(header, Kind.FORGET, agent, region, at_ms)) is None:
+            return True
+        length, may_grow = self.coverage(cut, header.namespace, header.chain, None)
+        if length < header.sequence and may_grow:
+            self.wanted[cut.epoch] = cut
+        return length >= header.sequence
 
     def note_held(self, namespace: str) -> None:
         """Makes the next review look at a newly held delta."""
