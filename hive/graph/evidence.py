@@ -10,7 +10,7 @@ federation-wide question with the deltas used, and the asker runs the same reade
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import chain
 from typing import Final, NamedTuple
 
@@ -20,6 +20,7 @@ from hive.graph.lineage import Lineage
 from hive.graph.marks import Mark, MarkKind, in_turns
 from hive.graph.model import Scope
 from hive.graph.view import VERSION_COUNT_MAX, View
+from hive.lazy_dataclass import dataclass
 from hive.memory.bodies import Content, ForgetBody, content_of
 from hive.memory.delta import Kind
 from hive.memory.expiry import has_expired, replaced_by

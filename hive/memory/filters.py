@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.where import Clause
 
 

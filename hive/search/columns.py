@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TypeVar
 
 import numpy as np
 import simsimd
 from numpy.typing import NDArray
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.filters import RecallFilter
 from hive.search.backend import NO_ATTRIBUTES, Attributes
 from hive.search.catalogue import Catalogue

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Annotated, Final, TypedDict
 
 import trio
@@ -17,6 +17,7 @@ from hive.api.cut_off.restoring import restored_as
 from hive.api.operation import operation
 from hive.api.pacing import paced_map, to_base64
 from hive.errors import DAMAGED_HINT, MalformedFrame, NotFound, StateError, StoreError
+from hive.lazy_dataclass import dataclass
 from hive.memory.bundle import parse_bundle_untrusted, write_bundle
 from hive.memory.delta import ACTION_OF, PERMANENT_KINDS, Delta, Kind
 from hive.memory.log import State
