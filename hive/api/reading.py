@@ -172,6 +172,8 @@ async def recollection(
     final: bool,
 ) -> Recollection:
     """The result for ranked hits."""
+    if answer.warning:
+        call.warnings.append(answer.warning)
     found = await paced_map(partial(_hit_view, call, {}), answer.hits)
     hits, tokens = await within_budget(found, budget_tokens)
     spare_bytes = None if budget_tokens is None else (budget_tokens - tokens) * BYTES_PER_TOKEN

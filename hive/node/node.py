@@ -14,7 +14,7 @@ import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
-from functools import cached_property, partial
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -25,6 +25,7 @@ from hive.custody.passphrase import Passphrase
 from hive.errors import DAMAGED_HINT, HiveError, StoreError
 from hive.node import clocks
 from hive.node.config import NodeConfig, cache_folder, ssh_agent
+from hive.node.embedding import Embedding, require_models
 from hive.node.facades.approvals import Approvals
 from hive.node.facades.governance import Governance
 from hive.node.facades.history import History
@@ -71,6 +72,7 @@ from hive.node.runtime.graph_indexer import GraphIndexer
 from hive.node.runtime.indexer import Indexer, is_made_from
 from hive.node.runtime.questions import Questions
 from hive.node.runtime.scrubber import Scrubber
+from hive.node.runtime.vectoriser import Vectoriser
 from hive.node.signers import Signers
 from hive.node.workloads.service import Workloads
 from hive.policy.durability import ReplicatedDurability
@@ -85,7 +87,7 @@ from hive.protocol.persistence.damage import damaged_records
 from hive.protocol.policy.vouching import Vouching
 from hive.protocol.refusals import BODY_MISMATCH
 from hive.search.backend import SearchBackend
-from hive.search.models import make_embedder, make_reranker, require_installed
+from hive.search.models import make_reranker
 from hive.store.backup import RESTORED
 from hive.store.lmdb.store import LmdbStore
 from hive.store.postgres.url import require_usable
@@ -95,8 +97,7 @@ from hive.wire.ids import RecordId
 
 if TYPE_CHECKING:
     from hive.node.runtime.postgres_follower import PostgresFollower
-    from hive.search.embedders.static import Embedder
-    from hive.search.index import SearchIndex, SearchIndexConfig
+    from hive.search.index import SearchIndex
 
 SEED_BYTES: Final = 32
 SWITCH_INTERVAL_S: Final = 0.0001
@@ -184,7 +185,14 @@ class Node:
         self.render = Renderer(core)
         self.retention = Retention(self.peer)
         self.writes = Writes(self.peer)
-        self.recaller = Recaller(self.driver, self.indexer)
+        calibration = None if store.is_read_only else home.path / "calibration"
+        self.embedding = Embedding(
+            settings, home.path, calibration, core.own.org, core.access.rules.regions
+        )
+        self.vectoriser = Vectoriser(store, self.indexer, self.embedding, log)
+        if self.embedding.is_deferred:
+            self.driver.followers.add(self.vectoriser)
+        self.recaller = Recaller(self.driver, self.indexer, self.vectoriser)
         self.head_collector = HeadCollector(
             self.driver, lambda: self.address is not None, self.peer_cache
         )
@@ -209,7 +217,7 @@ class Node:
             self.graph,
         )
         self.graph.erase_bodies = self.eraser.drop_bodies
-        self.questions: Questions = Questions(self.driver, self.graph)
+        self.questions: Questions = Questions(self.driver, self.graph, self.vectoriser)
         for follower in filter(None, (self.graph, self.questions.aggregator, self.postgres)):
             self.driver.followers.add(follower)
         signer, seeds = partial(keyring.signer, NODE), lambda: self.peer_cache.seeds
@@ -241,17 +249,11 @@ class Node:
         self.has_new_identity = False
         self.nursery: trio.Nursery
 
-    @cached_property
-    def _embedding(self) -> tuple[Embedder, SearchIndexConfig]:
-        folder = self.settings.model_folder(self.home.path)
-        embedder, config = make_embedder(self.settings.embedder, cache_folder(), folder)
-        return embedder, replace(config, memory_mib_max=self.settings.search_memory_mib_max)
-
     def empty_index(self) -> SearchIndex:
         """An index in memory with this node's embedder. Call it in a worker thread."""
         from hive.search.index import SearchIndex
 
-        return SearchIndex(None, *self._embedding)
+        return SearchIndex(None, *self.embedding.for_index())
 
     def _make_postgres(self) -> PostgresFollower:
         require_usable(self.settings.postgres_url)
@@ -286,10 +288,10 @@ class Node:
         if self.store.is_read_only:
             return self.empty_index()
         if self.postgres and self.postgres.searches:
-            return self.postgres.open_index(*self._embedding)
+            return self.postgres.open_index(*self.embedding.for_index())
         from hive.search.index import SearchIndex
 
-        made = self._embedding
+        made = self.embedding.for_index()
         opened = SearchIndex(self.home.recall, *made)
         if not is_made_from(opened, self.store):
             self.log.write("warning", "projection_rebuilt", reason="it belongs to another store")
@@ -369,9 +371,7 @@ async def running(
     """Opens a home and runs its peer until the block ends. Online, it also opens its ports."""
     log = log or Log(level=settings.log_level)
     log.node = settings.name
-    require_installed(
-        settings.embedder, settings.model_folder(home.path), reranks=settings.rerank_count > 0
-    )
+    require_models(settings, home.path)
     keyring = await trio.to_thread.run_sync(home.open_keyring, passphrase)
     store = await trio.to_thread.run_sync(home.open_store, settings, not is_online)
     try:
@@ -393,6 +393,7 @@ async def running(
             await node.renewer.renew_what_is_due()
             if is_online:
                 node.indexer.start()
+                node.vectoriser.start()
                 await node.nursery.start(node.listener.serve)
                 node.nursery.start_soon(node.departure.run)
             node.nursery.start_soon(node.eraser.run)
@@ -461,6 +462,7 @@ async def _driven(node: Node) -> AsyncIterator[Node]:
     finally:
         with trio.CancelScope(shield=True):
             await trio.to_thread.run_sync(node.indexer.close)
+            node.embedding.close()
             await node.graph.close()
             await node.agents.close()
             if node.postgres:

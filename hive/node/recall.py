@@ -14,6 +14,7 @@ from hive.node import clocks, views
 from hive.node.memory_cache import DecodedMemory
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.indexer import Indexer
+from hive.node.runtime.vectoriser import Vectoriser
 from hive.protocol import recall
 from hive.protocol.commands import Recall, Recalled, Subscribe
 from hive.search.backend import Query, SearchBackend
@@ -24,7 +25,8 @@ from hive.wire.ids import DeltaId
 class Recaller:
     """Answers recalls. The caller must have checked that the agent may read the namespaces."""
 
-    def __init__(self, driver: Driver, indexer: Indexer) -> None:
+    def __init__(self, driver: Driver, indexer: Indexer, vectoriser: Vectoriser) -> None:
+        self._vectoriser = vectoriser
         self._driver, self._indexer = driver, indexer
 
     def readable_namespaces(
@@ -49,13 +51,14 @@ class Recaller:
             asked.folds,
             asked.now_ms,
         )
+        query, warning = await self._vectoriser.prepare(query)
         with self._driver.foreground():
             while True:
                 candidates, is_exact, memories = await self._rank(query)
                 hits = recall.select_hits(candidates, memories, asked.count)
                 has_more = len(candidates) == query.count < recall.SOUGHT_COUNT_MAX
                 if len(hits) == asked.count or not has_more:
-                    return Recalled(hits, namespaces, is_exact)
+                    return Recalled(hits, namespaces, is_exact, warning)
                 query = replace(query, count=min(4 * query.count, recall.SOUGHT_COUNT_MAX))
 
     async def _rank(self, query: Query) -> tuple[list[Candidate], bool, dict[bytes, Held]]:

@@ -142,6 +142,8 @@ class Recalled(Answer):
     hits: tuple[Hit, ...]
     namespaces: tuple[str, ...]
     is_exact: bool
+    warning: str = ""
+    """Why vectors were missing from the ranking."""
 
 
 @dataclass(frozen=True, slots=True)

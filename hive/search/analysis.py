@@ -42,12 +42,13 @@ from hive.search.languages import (
     split_elisions,
 )
 
-ANALYSER_VERSION: Final = f"terms 6, {vars(tantivy)['__version__'].partition(',')[0]}"
+ANALYSER_VERSION: Final = f"terms 6.1, {vars(tantivy)['__version__'].partition(',')[0]}"
 """Saved with an index, which is rebuilt when it differs. tantivy supplies the stemmer."""
 SHORT_HASH_LENGTHS: Final = range(7, 13)
 """A long hexadecimal id is also found by its abbreviations of these lengths."""
 CODE_LENGTH_MIN: Final = 5
 """A word this long that contains a digit counts as an identifier."""
+KEYWORD_COUNT_MAX: Final = 4
 TERM_BYTES_MAX: Final = 1_024
 
 _IDEOGRAPHS: Final = "\u3005\u3400-\u4dbf\u4e00-\u9fff\uac00-\ud7a3\U00020000-\U000323af"
@@ -155,13 +156,15 @@ def analyse_query(text: str, count_max: int, *, is_question: bool = False) -> Qu
     """
     code, candidates = detect(text)
     words = _CONTRACTION.sub("", text).split()
+    if len(words) <= KEYWORD_COUNT_MAX and text.isascii() and not text.endswith("?"):
+        code = ENGLISH  # "van door broken" must not lose two Dutch stop words
     if is_question and code != ENGLISH:
         words = split_elisions(re.sub(UNSPACED_WORDS, ",", " ".join(words))).split()
     stop_code = code if is_question else ENGLISH
     kept = " ".join([x for at, x in enumerate(words) if not _is_stop_word(x, at, stop_code)])
     if not (found := _query_terms(kept, count_max)).terms:
         found = _query_terms(kept := text, count_max)
-    if ENGLISH in candidates:
+    if ENGLISH in candidates and text.isascii():
         return found
     wanted = found.terms
     if stop_code == VIETNAMESE:

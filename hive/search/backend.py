@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Final, Protocol
@@ -87,6 +87,8 @@ class Entry:
     namespace: str
     text: str
     attributes: Attributes = NO_ATTRIBUTES
+    vector: bytes = b""
+    """8-bit components, if the model runs outside the index."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,6 +108,8 @@ class Query:
     """The time against which validity and dates such as "yesterday" are judged."""
     is_pooled: bool = False
     """Return the best `count` of all organisations together, and a few of each other one."""
+    vector: bytes = b""
+    """As `Entry.vector`."""
 
 
 class SearchBackend(Protocol):
@@ -131,6 +135,12 @@ class SearchBackend(Protocol):
 
     def forget(self, row_ids: Sequence[int]) -> None:
         """Durably removes rows from all results, including rows that are not fed yet."""
+
+    def unembedded(self, after_row: int, last_row: int, count: int) -> list[tuple[int, bytes]]:
+        """The row and delta ids of the first entries in this range whose vector is zero."""
+
+    def set_vectors(self, vectors: Mapping[int, bytes]) -> None:
+        """Gives rows their vectors. Rows that have been forgotten are skipped."""
 
     def still_found(self, row_ids: Sequence[int]) -> list[int]:
         """Those of the rows that are indexed and not forgotten."""

@@ -17,12 +17,13 @@ ENGLISH_WORDS: Final = (
 LISTED: Final = ("de", "es", "fr", "pt", "it", "nl", "sv", "da", "no", "fi", "hu", "ru")
 
 WORDS: Final = {
-    "de": "wer wen wem wessen wann warum wieso woher wohin womit wofür wogegen viele wurde wurden",
+    "de": "wer wen wem wessen wann warum wieso wie wo woher wohin womit wofür wogegen welche "
+    "welcher welches viele wurde wurden",
     "es": "cuál cuáles quién quiénes cómo cuándo dónde cuánto cuánta cuántos cuántas",
-    "fr": "quand où combien pourquoi quoi a est les été",
-    "pt": "quais onde quanto quanta quantos quantas porque é",
-    "it": "quando cosa qual quali",
-    "nl": "waar wanneer waarom welk welke hoeveel",
+    "fr": "qui que quel quelle quand où combien pourquoi quoi a est les été",
+    "pt": "quem qual quais onde quanto quanta quantos quantas porque é",
+    "it": "chi quanto quando cosa qual quali",
+    "nl": "wie wat hoe waar wanneer waarom welk welke hoeveel",
     "sv": "många",
     "da": "hvem hvornår hvorfor hvordan hvilken hvilket hvilke",
     "no": "hvilket",

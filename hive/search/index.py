@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import shutil
 import threading
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import islice
 from pathlib import Path
@@ -25,7 +25,7 @@ from hive.memory.filters import NO_CORRECTIONS, NO_FILTER, RecallFilter
 from hive.memory.ranking import Candidate, RankingConfig
 from hive.search.analysis import ANALYSER_VERSION, analyse_query
 from hive.search.backend import Attributes, Entry, IndexFull, Query, split_source
-from hive.search.embedders.coverage import embed_covered
+from hive.search.embedders.coverage import entry_vectors
 from hive.search.embedders.static import Embedder, StaticEmbedder
 from hive.search.fields import estimate_bytes
 from hive.search.hnsw import VectorsConfig
@@ -158,13 +158,20 @@ class SearchIndex:
         remaining = iter(entries)
         added_count = 0
         while batch := list(islice(remaining, self._config.feed_rows_max)):
-            vectors = embed_covered(self._embedder, [entry.text for entry in batch])
+            vectors = entry_vectors(self._embedder, batch)
             batch_terms = [entry_terms(entry) for entry in batch]
             with self._lock:
                 self._require_open()
                 self._reserve(batch_terms, [entry.attributes for entry in batch])
                 added_count += sum(map(self._add, batch, vectors, batch_terms))
         return added_count
+
+    def set_vectors(self, vectors: Mapping[int, bytes]) -> None:
+        with self._lock:
+            self._require_open()
+            for row_id, vector in vectors.items():
+                self._vectors.set_vector(row_id, np.frombuffer(vector, np.int8))
+            self._unsaved_count += len(vectors)
 
     def grow_graphs(self, count_max: int) -> int:
         with self._lock:
@@ -202,6 +209,10 @@ class SearchIndex:
                 self._closed = True
 
     # Reading.
+
+    def unembedded(self, after_row: int, last_row: int, count: int) -> list[tuple[int, bytes]]:
+        with self._lock:
+            return list(islice(self._vectors.unembedded(after_row, last_row), count))
 
     def still_found(self, row_ids: Sequence[int]) -> list[int]:
         with self._lock:

@@ -43,6 +43,7 @@ STEMMERS: Final = {ENGLISH: "English", **LATIN_STEMMERS, **SCRIPT_STEMMERS}
 SAMPLE_CHARACTERS: Final = 400
 VOTES_MIN: Final = 2
 """One vote proves little: "door" is a Dutch function word, and "café" is also English."""
+FUNCTION_WORD_LETTERS_MAX: Final = 9
 CANDIDATES_MAX: Final = 4
 
 _LATIN: Final = "latin"
@@ -56,8 +57,8 @@ _SCRIPTS: Final = {
     "THAI": "th",
     "HANGUL": "ko",
     "CJK": "zh",
-    "HIRAGANA": "zh",
-    "KATAKANA": "zh",
+    "HIRAGANA": "ja",
+    "KATAKANA": "ja",
 }
 CODES: Final = (*LETTERS, *sorted(set(_SCRIPTS.values()) - {_LATIN}), OTHER)
 """Every language that `detect` can name, besides English."""
@@ -97,6 +98,11 @@ def detect(text: str) -> Language:
     if (most := max(votes.values())) == votes[ENGLISH]:
         return _PLAIN_ENGLISH
     leaders = tuple(code for code in (*LETTERS, OTHER) if votes[code] == most)[:CANDIDATES_MAX]
+    if sample.endswith("?") and not votes[ENGLISH]:  # one question word is enough
+        for code in leaders:
+            own = _own_words(code).intersection(word.rstrip("?") for word in words)
+            if words[0] in own or any(len(word) > 4 for word in own):
+                return Language(code, leaders)
     is_certain = most >= max(VOTES_MIN, len(words) // 10)
     return Language(leaders[0] if is_certain else ENGLISH, leaders)
 
@@ -125,6 +131,8 @@ def _main_script(text: str) -> str:
     for letter, count in Counter(filter(str.isalpha, text)).items():
         script = script_of(letter)
         weights[script] += count * (1 if script == _LATIN else 4 if script in ("zh", "ko") else 2)
+    if weights["ja"]:
+        weights["ja"] += weights.pop("zh", 0)
     return max(weights, key=weights.__getitem__, default=_LATIN)
 
 
@@ -133,8 +141,8 @@ def _votes(word: str) -> tuple[str, ...]:
     word = word.strip(PUNCTUATION)
     if not (word.isalpha() and word.islower()):
         return (ENGLISH,) if word.istitle() and word.lower() in _ENGLISH_WORDS else ()
-    found = [ENGLISH] if word in _ENGLISH_WORDS else []
-    if word.isascii() and len(word) > 8:
+    found = [ENGLISH] if word in _ENGLISH_WORDS or not _stop_filter(ENGLISH).analyze(word) else []
+    if word.isascii() and len(word) > FUNCTION_WORD_LETTERS_MAX:
         return ()
     found += [code for code in LETTERS if is_function_word(word, code)]
     if accented := {each for each in word if not each.isascii() and script_of(each) == _LATIN}:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from functools import cached_property, partial
+from functools import cached_property
 from typing import Final
 
 import numpy as np
@@ -47,7 +47,7 @@ PRIOR_LETTERS: Final = 18
 """Added to the length of the question: half of a short one matches by chance too often."""
 ENOUGH_PERCENT: Final = 33
 """The share of those letters that makes a match strong."""
-ENOUGH_BY_LANGUAGE: Final = {"ar": 30, "de": 30, "tr": 32, "zh": 27, "th": 51, "vi": 48}
+ENOUGH_BY_LANGUAGE: Final = {"ar": 30, "de": 30, "tr": 32, "zh": 27, "ja": 41, "th": 51, "vi": 48}
 """Compounds and affixes make shared terms rarer; pairs of syllables make them more common."""
 
 _KEY_WORD: Final = re.compile(r"(?<=[\s(\"])[A-Z\d\u00c0-\u00de\u0391-\u03a9\u0400-\u042f]\w*+")
@@ -139,7 +139,9 @@ class Question:
             found = max(found, STRONG_PERCENT)
         # "Bo drives a red car" does not say what Bo is allergic to.
         has_only_names = matched and not matched & ~names and wanted != names
-        is_doubtful = found >= STRONG_PERCENT and has_only_names and is_subject
+        is_doubtful = (
+            found >= STRONG_PERCENT and has_only_names and (is_subject or matched.bit_count() == 1)
+        )
         if is_doubtful and not self._is_on_topic(similar, vector_of):
             return STRONG_PERCENT - 1
         return found
@@ -198,7 +200,7 @@ def read_question(query: Query, embedder: Embedder, terms_max: int) -> Question:
     return Question(
         text,
         words,
-        None if query.is_keyword else _vector(embedder, text, words),
+        None if query.is_keyword else _vector(embedder, text, words, query.vector),
         _names(words, text),
         dates,
         subject_phrases(text),
@@ -208,11 +210,13 @@ def read_question(query: Query, embedder: Embedder, terms_max: int) -> Question:
     )
 
 
-def strong_matches(embedder: Embedder, query: str, texts: Sequence[str]) -> list[bool]:
+def strong_matches(
+    embedder: Embedder, query: str, texts: Sequence[str], query_vector: bytes = b""
+) -> list[bool]:
     """Whether each text, taken alone, would be a strong hit for the query. Dates are not read."""
     words = analyse_query(query, MASK_BITS, is_question=True)
     names = _names(words, query)
-    vector, variants = _vector(embedder, query, words), words.variants()
+    vector, variants = _vector(embedder, query, words, query_vector), words.variants()
     question = Question(query, words, vector, names, 0, subject_phrases(query), (), 0, embedder)
     vectors = embed_covered(embedder, texts)
     subjects = {each | 1 for each in question.subjects}
@@ -225,13 +229,15 @@ def strong_matches(embedder: Embedder, query: str, texts: Sequence[str]) -> list
             int(vectors[row].dot(vector.astype(np.int32))),
             not subjects.isdisjoint(name_terms(text)),
             is_dated=False,
-            vector_of=partial(vectors.take, row, axis=0),
+            vector_of=vectors[row].copy,
         )
         found.append(closeness >= STRONG_PERCENT)
     return found
 
 
-def _vector(embedder: Embedder, text: str, words: QueryTerms) -> NDArray[np.int8]:
+def _vector(embedder: Embedder, text: str, words: QueryTerms, given: bytes) -> NDArray[np.int8]:
+    if given:
+        return np.frombuffer(given, np.int8)
     if not covers(embedder, words.language):
         return np.zeros(embedder.dimensions, dtype=np.int8)
     vector: NDArray[np.int8] = embedder.embed([text])[0]

@@ -180,11 +180,31 @@ class VectorIndex:
         held = self._numbered[number][1]
         if not held.columns.live[slot]:
             return False
+        had_vector = held.columns.vectors[slot].any()
         held.columns.forget(slot)
-        if held.graph is not None and slot < held.graphed_count:
+        if held.graph is not None and had_vector and slot < held.graphed_count:
             held.graph.forget(slot)
         held.saved = None
         return True
+
+    def unembedded(self, after_row: int, last_row: int) -> Iterator[tuple[int, bytes]]:
+        """The row and delta ids of the live rows in this range whose vector is zero."""
+        for row, number, slot in self._places.above(after_row):
+            if row > last_row:
+                return
+            columns = self._numbered[number][1].columns
+            if columns.live[slot] and not columns.vectors[slot].any():
+                yield row, columns.delta_id(slot)
+
+    def set_vector(self, row_id: int, vector: NDArray[np.int8]) -> None:
+        """Gives a row its vector, unless it has been forgotten."""
+        if (place := self._places.find(row_id)) is None:
+            return
+        held, slot = self._numbered[place[0]][1], place[1]
+        if held.columns.live[slot]:
+            held.columns.vectors[slot], held.saved = vector, None
+            if held.graph is not None and slot < held.graphed_count:
+                held.graph.add(held.columns, np.array([slot]))
 
     def is_live(self, row_id: int) -> bool:
         """Whether a row is held and not forgotten."""
@@ -402,6 +422,7 @@ class VectorIndex:
             held.graph.begin(held.columns)
         first, end = held.graphed_count, min(held.graphed_count + count_max, held.columns.count)
         fresh = np.flatnonzero(held.columns.live[first:end]) + first
+        fresh = fresh[held.columns.vectors[fresh].any(axis=1)]  # zeros have no nearest neighbours
         held.graph.add(held.columns, fresh)
         held.graphed_count = end
         if len(fresh):

@@ -11,6 +11,7 @@ from hive.api.operation import operation
 from hive.node.metrics import ARRIVAL_COUNT_MAX
 from hive.node.monitoring import prometheus, topology
 from hive.node.monitoring import status as reports
+from hive.node.monitoring.embedder import embedder_advice, embedder_findings
 from hive.node.monitoring.writes import await_first_lease
 from hive.node.runtime.replication_lag import replication_status
 from hive.node.views import View
@@ -82,7 +83,9 @@ async def doctor(call: Call) -> View:
     await call.node.driver.ask(MeasureLag(may_connect=True))
     writes = reports.write_findings(call.node)
     advice = [UPGRADE_ADVICE] if call.node.governance.is_ready_to_upgrade() else []
-    return {**await trio.to_thread.run_sync(reports.doctor, call.node, writes), "advice": advice}
+    found = await trio.to_thread.run_sync(reports.doctor, call.node, writes)
+    found["findings"] += await embedder_findings(call.node)
+    return {**found, "advice": advice + await embedder_advice(call.node)}
 
 
 @operation(read_only=True)

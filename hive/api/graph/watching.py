@@ -37,6 +37,7 @@ from hive.memory.reissue import cited_parents
 from hive.node import views
 from hive.protocol.ports import binding_forgets
 from hive.protocol.reach.kinds import RecallQuestion, pack_time
+from hive.search.backend import Query
 from hive.wire.ids import DeltaId
 
 SEED_COUNT: Final = 200
@@ -73,10 +74,13 @@ class Watch:
         watch = cls(call, query, prefix, state or WatchState())
         if state is None:
             watch._state.blind_until_row = call.node.store.last_row() if is_resumed else 0
-            found = await call.node.indexer.search(
-                query, call.namespaces(prefix), SEED_COUNT, False
+            asked, _ = await call.node.vectoriser.prepare(
+                Query(query, call.namespaces(prefix), SEED_COUNT)
             )
-            await watch.relevant(list(filter(None, (call.get(each[0]) for each in found[0]))))
+            hits, _ = await call.node.indexer.rank(asked)
+            await watch.relevant(
+                [held for hit in hits if (held := call.get(DeltaId(hit.delta_id)))]
+            )
         call.shared.watches.put(key, watch._state)
         return watch
 
@@ -85,7 +89,7 @@ class Watch:
         events = list(filter(None, await paced_map(self._event, arrived)))
         about = {id: self._text(id) for each in events for id in each.targets}
         texts = list(filter(None, {*about.values(), *(each.text for each in events)}))
-        verdicts = await self._call.node.indexer.matches(self._query, texts) if texts else []
+        verdicts = await self._call.node.vectoriser.matches(self._query, texts) if texts else []
         strong = {text for text, is_strong in zip(texts, verdicts, strict=True) if is_strong}
         found, matched = [], self._state.matched
         for each in events:

@@ -53,6 +53,7 @@ async def recall_everywhere(
         edits = await paced_map(lambda each: version_of(each, views.body_of(each)), updates)
         lists.append([_retargeted(entry, edits) for entry in entries if entry])
     query = Query(text, (), command.count, False, filter, is_keyword, command.folds, command.now_ms)
+    query, lists, warning = await _with_vectors(call, query, lists, held)
     best = await trio.to_thread.run_sync(
         lambda: merge(call.node.empty_index(), lists, query, offset)
     )
@@ -67,4 +68,20 @@ async def recall_everywhere(
         for each in best
     )
     names = {*gathering.local_namespaces, *(each.delta.header.namespace for each in held.values())}
-    return Recalled(hits, tuple(sorted(names)), is_exact=False), gathering.report()
+    return Recalled(hits, tuple(sorted(names)), is_exact=False, warning=warning), gathering.report()
+
+
+async def _with_vectors(
+    call: Call, query: Query, lists: list[list[Entry]], held: dict[bytes, Held]
+) -> tuple[Query, list[list[Entry]], str]:
+    """Runs a model that the index does not run itself. The last result is a warning."""
+    entries, vectoriser = [entry for each in lists for entry in each], call.node.vectoriser
+    if not (entries and call.node.embedding.is_deferred):
+        return query, lists, ""
+    namespaces = tuple(sorted({entry.namespace for entry in entries}))
+    query, warning = await vectoriser.prepare(replace(query, namespaces=namespaces))
+    if not query.vector:
+        return query, lists, warning
+    vectors, missing = await vectoriser.embed_hits(entries, held)
+    lists = [[replace(x, vector=vectors.get(x.delta_id, b"")) for x in each] for each in lists]
+    return query, lists, missing or warning

@@ -25,6 +25,7 @@ from hive.node.monitoring import (
     seals,
     writes,
 )
+from hive.node.monitoring.embedder import embedder_status
 from hive.node.monitoring.policy import policy_status
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
@@ -137,7 +138,7 @@ def status(node: Node, held: Digest) -> View:
         "erasure": erasure.status(node),
         **({"postgres": postgres.status(node)} if node.postgres else {}),
         "policy": policy_status(node.peer, now),
-        "recall": {"row": node.indexer.followed_row},
+        "recall": {"row": node.indexer.followed_row, **embedder_status(node)},
         "peers": {"connected": len(core.connected), "known": len(node.peer.handshakes.known)},
         "providers": _provided_and_sought(node),
         "forks": len(core.quarantine.proofs()),

@@ -106,6 +106,7 @@ class Indexer(StoreFollower):
         then only decode each stored batch many times over."""
         self.is_behind = False
         """True if the last background step left more than `BEHIND_COUNT` rows to index."""
+        self.reopen_count = 0
         self._save_at_us = 0
         self._graphed_count = 0
 
@@ -136,6 +137,7 @@ class Indexer(StoreFollower):
             if self._projection is not None:
                 self._projection = await trio.to_thread.run_sync(self._make)
                 self.row = self._projection.last_row
+                self.reopen_count += 1
                 self._changed.set()
             self.recheck_erasures()
             await self.apply_erasures()

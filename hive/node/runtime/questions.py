@@ -20,6 +20,7 @@ from hive.node import clocks
 from hive.node.runtime.aggregator import Aggregator
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.graph_indexer import GraphIndexer
+from hive.node.runtime.vectoriser import Vectoriser
 from hive.node.views import is_damaged
 from hive.protocol.aggregates.holder import Compute
 from hive.protocol.events import Evaluate
@@ -37,7 +38,10 @@ ORG_CONCURRENCY: Final = 2
 class Questions:
     """Evaluates other nodes' questions. `evaluators` has a function for each kind."""
 
-    def __init__(self, driver: Driver, graph: GraphIndexer) -> None:
+    def __init__(
+        self, driver: Driver, graph: GraphIndexer, vectoriser: Vectoriser | None = None
+    ) -> None:
+        self._vectoriser = vectoriser
         self._driver, self._graph, self._peer = driver, graph, driver.peer
         self.aggregator = Aggregator(driver)
         self._limiters: dict[bytes, trio.CapacityLimiter] = {}
@@ -73,17 +77,12 @@ class Questions:
             return Findings()
         filter = asked.filter(self._hidden(job.namespaces, unpack_time(asked.as_of)))
         index, folds = self._driver.indexer, not filter.include_superseded
-        hits, _ = await index.rank(
-            Query(
-                asked.text,
-                job.namespaces,
-                asked.count,
-                asked.is_exact,
-                filter,
-                asked.is_keyword,
-                folds,
-            )
+        query = Query(
+            asked.text, job.namespaces, asked.count, asked.is_exact, filter, asked.is_keyword, folds
         )
+        if self._vectoriser:
+            query = await self._vectoriser.prepare_for_peer(query, job.agent.org)
+        hits, _ = await index.rank(query)
         # Take the hits' copies round-robin, so that one hit with many cannot fill the answer.
         turns = zip_longest(*(hit.copies for hit in hits))
         copies = [copy.delta_id for turn in turns for copy in turn if copy][: EXTRA_COUNT_MAX // 2]

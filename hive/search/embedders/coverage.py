@@ -12,6 +12,7 @@ from collections.abc import Sequence
 import numpy as np
 from numpy.typing import NDArray
 
+from hive.search.backend import Entry
 from hive.search.embedders.static import Embedder
 from hive.search.languages import detect
 
@@ -26,6 +27,15 @@ def is_multilingual(embedder: Embedder) -> bool:
     """Whether the model can match a question with a text in another language."""
     languages = getattr(embedder, "languages", None)
     return languages is None or len(languages) > 1
+
+
+def entry_vectors(embedder: Embedder, entries: Sequence[Entry]) -> NDArray[np.int8]:
+    """`embed_covered`, except for entries that bring their vector."""
+    vectors = embed_covered(embedder, [entry.text for entry in entries])
+    for row, entry in enumerate(entries):
+        if entry.vector:
+            vectors[row] = np.frombuffer(entry.vector, np.int8)
+    return vectors
 
 
 def embed_covered(embedder: Embedder, texts: Sequence[str]) -> NDArray[np.int8]:

@@ -10,6 +10,19 @@ from hive.lazy_dataclass import dataclass
 
 WEIGHTS: Final = "model.safetensors"
 TOKENIZER: Final = "tokenizer.json"
+WEIGHT_FILES: Final = ("model.onnx", "onnx/model.onnx", WEIGHTS)
+FOLDER_HINT: Final = (
+    f"`embedder_model` must name a folder with {TOKENIZER} and model.onnx, "
+    f"or for a BERT model config.json and {WEIGHTS}"
+)
+
+
+def weights_in(folder: Path) -> Path:
+    """The weights of a user's own model. Raises `ConfigError`."""
+    for name in WEIGHT_FILES:
+        if (folder / name).is_file() and (folder / TOKENIZER).is_file():
+            return folder / name
+    raise ConfigError(f"there is no model in {folder}", hint=FOLDER_HINT)
 
 
 @dataclass(frozen=True, slots=True)

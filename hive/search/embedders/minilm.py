@@ -61,7 +61,6 @@ class Encoder:
         model, folder = self._model, self._model.locate(self._folder)
         graph = graph_bytes(folder / WEIGHTS, self._cache / f"{model.name}.int8-2", model)
 
-        import onnxruntime
         from tokenizers import Tokenizer
 
         try:
@@ -72,10 +71,17 @@ class Encoder:
             ) from error
         tokenizer.no_padding()
         tokenizer.enable_truncation(model.tokens_max)
-        onnxruntime.disable_telemetry_events()
-        options = onnxruntime.SessionOptions()
-        options.intra_op_num_threads = options.inter_op_num_threads = THREADS
-        return tokenizer, onnxruntime.InferenceSession(graph, options, ["CPUExecutionProvider"])
+        return tokenizer, open_session(graph)
+
+
+def open_session(graph: bytes | str) -> Any:
+    """An onnxruntime session for a serialised graph or a path."""
+    import onnxruntime
+
+    onnxruntime.disable_telemetry_events()
+    options = onnxruntime.SessionOptions()
+    options.intra_op_num_threads = options.inter_op_num_threads = THREADS
+    return onnxruntime.InferenceSession(graph, options, ["CPUExecutionProvider"])
 
 
 class MiniLmEmbedder:

@@ -34,26 +34,37 @@ Tensors = Callable[[str], Floats]
 def build(weights: Path) -> bytes:
     """The serialised graph. Its input is `ids`, and for a cross-encoder also `segments`."""
     _, names = _header(weights)
-    layer_count = sum(name.endswith("intermediate.dense.bias") for name in names)
-    return _Graph(tensors(weights), "classifier.weight" in names).encoder(layer_count)
+    return _Graph(tensors(weights), "classifier.weight" in names).encoder(_layer_count(names))
+
+
+def build_unpooled(weights: Path, head_count: int) -> bytes:
+    """The graph of a BERT encoder of any size, whose output is the state of each token."""
+    graph = _Graph(tensors(weights), is_cross_encoder=False, head_count=head_count)
+    return graph.encoder(_layer_count(_header(weights)[1]), is_pooled=False)
+
+
+def _layer_count(names: dict[str, Any]) -> int:
+    return sum(name.endswith("intermediate.dense.bias") for name in names)
 
 
 def _header(weights: Path) -> tuple[int, dict[str, Any]]:
     with weights.open("rb") as file:
         size = int.from_bytes(file.read(8), "little")
-        entries = json.loads(file.read(size))
+        entries = json.loads(file.read(min(size, weights.stat().st_size)))
     return size, {name.removeprefix("bert."): entry for name, entry in entries.items()}
 
 
 def tensors(weights: Path) -> Tensors:
-    """Looks tensors up by name in a safetensors file of 32-bit floats."""
+    """Looks tensors up by name in a safetensors file of 32-bit or 16-bit floats."""
     header_bytes, header = _header(weights)
 
     def tensor(name: str) -> Floats:
         entry = header[name]
         shape = tuple(entry["shape"])
         offset = 8 + header_bytes + entry["data_offsets"][0]
-        return np.asarray(np.memmap(weights, "<f4", "c", offset, shape))
+        if (kind := {"F32": "<f4", "F16": "<f2"}.get(entry["dtype"])) is None:
+            raise ValueError(f"weights of type {entry['dtype']} are not supported")
+        return np.asarray(np.memmap(weights, kind, "c", offset, shape), np.float32)
 
     return tensor
 
@@ -61,34 +72,36 @@ def tensors(weights: Path) -> Tensors:
 class _Graph:
     """Nodes and constants as they are added; every method names the value it made."""
 
-    def __init__(self, tensor: Tensors, is_cross_encoder: bool) -> None:
+    def __init__(self, tensor: Tensors, is_cross_encoder: bool, head_count: int = HEADS) -> None:
         import onnx
 
         self._onnx = onnx
         self._tensor = tensor
+        self._head_count, self._width = head_count, len(tensor("embeddings.LayerNorm.bias"))
         self._is_cross_encoder = is_cross_encoder
         self._nodes: list[Any] = []
         self._constants: list[Any] = []
 
-    def encoder(self, layer_count: int) -> bytes:
+    def encoder(self, layer_count: int, *, is_pooled: bool = True) -> bytes:
         onnx = self._onnx
         state = self._embedding()
         for layer in range(layer_count):
             state = self._layer(state, f"encoder.layer.{layer}")
-        axis = self._constant("axis", np.array([0], dtype=np.int64))
-        inputs, width = [INPUT], WIDTH
+        axis = self._constant("axis", np.array([0], dtype=np.int64)) if is_pooled else ""
+        inputs, width = [INPUT], self._width
         if self._is_cross_encoder:
             inputs, width = [INPUT, SEGMENTS], 1
             first = self._add("Gather", [state, axis], "first")
             pooled = self._add("Tanh", [self._linear(first, ["pooler.dense"])], "pooled")
             state = self._linear(pooled, ["classifier"])
-        self._add("ReduceMean", [state, axis], OUTPUT, keepdims=0)
+        if is_pooled:
+            state = self._add("ReduceMean", [state, axis], OUTPUT, keepdims=0)
         kinds, value = onnx.TensorProto, onnx.helper.make_tensor_value_info
         graph = onnx.helper.make_graph(
             self._nodes,
             "minilm",
             [value(name, kinds.INT64, ["pieces"]) for name in inputs],
-            [value(OUTPUT, kinds.FLOAT, [width])],
+            [value(state, kinds.FLOAT, [width] if is_pooled else ["pieces", width])],
             self._constants,
         )
         opset = onnx.helper.make_opsetid("", OPSET)
@@ -136,17 +149,18 @@ class _Graph:
         self._nodes.append(
             self._onnx.helper.make_node("Split", [joined], made, axis=1, num_outputs=len(made))
         )
-        shape = self._constant(f"{name}.heads", np.array([-1, HEADS, HEAD_WIDTH], dtype=np.int64))
+        heads, head_width = self._head_count, self._width // self._head_count
+        shape = self._constant(f"{name}.heads", np.array([-1, heads, head_width], dtype=np.int64))
         query, key, value = (self._add("Reshape", [one, shape], f"{one}.heads") for one in made)
         query = self._add("Transpose", [query], f"{query}.turned", perm=[1, 0, 2])
         key = self._add("Transpose", [key], f"{key}.turned", perm=[1, 2, 0])
         value = self._add("Transpose", [value], f"{value}.turned", perm=[1, 0, 2])
-        root = self._constant(f"{name}.root", np.array(HEAD_WIDTH**0.5, dtype=np.float32))
+        root = self._constant(f"{name}.root", np.array(head_width**0.5, dtype=np.float32))
         scores = self._add("Div", [self._add("MatMul", [query, key], f"{name}.dots"), root], name)
         weights = self._add("Softmax", [scores], f"{name}.weights", axis=-1)
         mixed = self._add("MatMul", [weights, value], f"{name}.mixed")
         turned = self._add("Transpose", [mixed], f"{name}.turned", perm=[1, 0, 2])
-        flat = self._constant(f"{name}.flat", np.array([-1, WIDTH], dtype=np.int64))
+        flat = self._constant(f"{name}.flat", np.array([-1, self._width], dtype=np.int64))
         return self._add("Reshape", [turned, flat], f"{name}.states")
 
     def _linear(self, state: str, names: Sequence[str]) -> str:

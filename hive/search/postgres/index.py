@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import struct
 import threading
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import islice
 from typing import Any, Final
@@ -33,12 +33,12 @@ from hive.search.catalogue import (
     labels_of,
 )
 from hive.search.columns import Columns
-from hive.search.embedders.coverage import embed_covered
+from hive.search.embedders.coverage import entry_vectors
 from hive.search.embedders.static import Embedder
 from hive.search.index import SearchIndexConfig, entry_terms, index_version, similarity_min
 from hive.search.postgres.conditions import AMENDS, visible
 from hive.search.postgres.estimate import Estimate, mask_of
-from hive.search.postgres.shortlist import Shortlist
+from hive.search.postgres.shortlist import Shortlist, vector_text
 from hive.search.postgres.sketch import Sketch, SketchRow, author_label, label_terms
 from hive.search.question import Question, read_question, strong_matches
 from hive.search.retrieval import Retrieval, rarity_vector, weighted_vector
@@ -71,6 +71,10 @@ _SKETCH_ROWS: Final = f"""
     FROM entries WHERE row_id > %s AND row_id <= %s AND role <> {Role.INVALIDATE.value}
         AND {label_hash(UNINDEXED, "")} <> ALL(labels)
     ORDER BY row_id
+"""
+_UNEMBEDDED: Final = """
+    SELECT row_id, id FROM entries WHERE row_id > %s AND row_id <= %s AND l2_norm(embedding) = 0
+    ORDER BY row_id LIMIT %s
 """
 _COLUMNS: Final = {
     "row_id": "int8",
@@ -156,6 +160,21 @@ class PostgresIndex:
                 self._sketch = Sketch(self._embedder.dimensions)
             with self._transaction(writes=True) as connection:
                 connection.execute(_DELETE_ROWS, {"rows": list(row_ids)})
+
+    def unembedded(self, after_row: int, last_row: int, count: int) -> list[tuple[int, bytes]]:
+        with self._transaction() as connection:
+            return connection.execute(_UNEMBEDDED, [after_row, last_row, count]).fetchall()
+
+    def set_vectors(self, vectors: Mapping[int, bytes]) -> None:
+        arrays = {row: np.frombuffer(vector, np.int8) for row, vector in vectors.items()}
+        with self._changing:
+            with self._transaction(writes=True) as connection:
+                connection.cursor().executemany(
+                    "UPDATE entries SET embedding = %s::halfvec WHERE row_id = %s",
+                    [(vector_text(vector), row) for row, vector in arrays.items()],
+                )
+            for row, vector in arrays.items():
+                self._sketch.set_vector(row, vector)
 
     def still_found(self, row_ids: Sequence[int]) -> list[int]:
         with self._transaction() as connection:
@@ -305,7 +324,7 @@ class PostgresIndex:
             return last - first
 
     def _add(self, batch: list[Entry]) -> int:
-        vectors = embed_covered(self._embedder, [entry.text for entry in batch])
+        vectors = entry_vectors(self._embedder, batch)
         halves, header = vectors.astype(">f2"), struct.pack(">HH", vectors.shape[1], 0)
         rows = [_table_row(e, header + v.tobytes()) for e, v in zip(batch, halves, strict=True)]
         with self._changing:

@@ -124,6 +124,12 @@ class Sketch:
             for column in (self.live, self.created, self.lengths, self.fingerprints, self.signs):
                 column[..., slots] = 0
 
+    def set_vector(self, row_id: int, vector: NDArray[np.int8]) -> None:
+        """Replaces the sign bits of a row, if it was added and not forgotten."""
+        with self._lock:
+            slots = self.slots_of([row_id])
+            self.signs[:, slots[self.live[slots]]] = sign_words(np.packbits(vector > 0)[None])
+
     def slots_of(self, row_ids: Sequence[int] | Integers) -> Integers:
         """The slots of those rows that were added."""
         count, wanted = self.count, np.asarray(row_ids, dtype=np.int64)

@@ -1,0 +1,89 @@
+"""What `status` and `doctor` report about the embedding model."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from hive.node.views import View
+from hive.protocol.ports import Row
+from hive.search.embedders.errors import ModelUnavailable
+from hive.search.entries import entry_of
+from hive.search.models import CUSTOM, MINILM_HINT
+
+if TYPE_CHECKING:
+    from hive.node.node import Node
+
+SAMPLE_COUNT: Final = 256
+SAMPLE_REACH_ROWS: Final = 8
+"""Rows read at each sampled place, because many rows are not memories."""
+UNCOVERED_PERCENT_MIN: Final = 10
+
+
+def embedder_status(node: Node) -> View:
+    """The progress of a model that runs in the background; empty for the default model."""
+    if not node.embedding.is_deferred:
+        return {}
+    vectoriser = node.vectoriser
+    return {
+        "embedder": node.settings.embedder,
+        "embedded_percent": vectoriser.percent,
+        "withheld_count": vectoriser.withheld_count,
+        "embedder_error": str(vectoriser.failure or ""),
+    }
+
+
+async def embedder_findings(node: Node) -> list[View]:
+    """Tries an endpoint or a folder's model. A built-in model is not downloaded for this."""
+    failure = node.vectoriser.failure
+    if failure is None and node.settings.embedder in CUSTOM:
+        try:
+            await node.vectoriser.check()
+        except ModelUnavailable as error:
+            failure = error
+    if failure is None:
+        return []
+    return [
+        {
+            "code": "embedder_unavailable",
+            "step": -1,
+            "severity": "warning",
+            "cause": "The embedding model is not working, so recall ranks by words only.",
+            "remedy": failure.hint,
+            "detail": str(failure),
+        }
+    ]
+
+
+async def embedder_advice(node: Node) -> list[str]:
+    """Says which memories are found only by their words, and what would change that."""
+    advice = await trio.to_thread.run_sync(_language_advice, node)
+    if count := node.vectoriser.withheld_count:
+        advice.append(
+            f"Memories that may not go to the embeddings endpoint ({count}) are found by words "
+            "only. See `embedder_allow_foreign` and `embedder_allow_residency`."
+        )
+    return advice
+
+
+def _language_advice(node: Node) -> list[str]:
+    from hive.search.embedders.coverage import covers
+    from hive.search.languages import detect
+
+    last, codes = node.store.last_row(), dict[int, str]()
+    for row in range(0, last, last // SAMPLE_COUNT + 1):
+        held = node.store.rows_after(Row(row), SAMPLE_REACH_ROWS)
+        entries = (entry_of(each, lambda leaf: None) for each in held)
+        if entry := next((each for each in entries if each and each.text), None):
+            codes[entry.row_id] = detect(entry.text).code
+    embedder, _ = node.embedding.for_index()
+    uncovered = Counter(code for code in codes.values() if not covers(embedder, code))
+    if (percent := 100 * uncovered.total() // max(1, len(codes))) < UNCOVERED_PERCENT_MIN:
+        return []
+    return [
+        f"About {percent}% of the memories are in languages that the embedding model does not "
+        "know, so they are found by words only. To find them by meaning and across languages, "
+        f'{MINILM_HINT} and set embedder = "multilingual".'
+    ]
