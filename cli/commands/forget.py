@@ -52,7 +52,8 @@ def forget(
 ) -> None:
     """Permanently forget memories on every node.
 
-    Give IDS, --key or filters. Every version of each memory is forgotten.
+    Give IDS, --key or filters. Every version of each memory is forgotten. --scope-id without
+    another filter also takes that scope's links and entities.
 
     This cannot be undone, even by importing an old copy. Nodes stop returning the text and keep
     only the proof that it was forgotten. Its bytes leave each node's files within
@@ -83,17 +84,29 @@ def forget(
         done = call("forget", ids=list(ids), dry_run=dry_run)
     else:
         done = call("forget_matching", dry_run=dry_run or not yes, **filters)
-        if done["targets"] and not (dry_run or yes):
-            # Forget exactly what was confirmed, not what matches by the time of the answer.
-            confirmed = [each["id"] for each in done["targets"]]
-            session.confirm(f"Permanently forget {len(confirmed)} memories and versions?")
-            done |= call("forget", ids=confirmed)
+        # Forget exactly what is confirmed, not what matches by the time of the answer.
+        shown = [*(each["id"] for each in done["targets"]), *done.get("pending_writes", ())]
+        if shown and not (dry_run or yes):
+            session.confirm(f"Permanently forget {_described(done)}?")
+            report = {name: done[name] for name in ("left", "warnings") if name in done}
+            done |= call("forget", ids=shown) | report
     session.warn(done)
-    session.emit(done, outline({n: done[n] for n in done if n not in ("memory", "warnings")}))
+    hidden = ("memory", "warnings") if done.get("left") else ("memory", "warnings", "left")
+    session.emit(done, outline({name: done[name] for name in done if name not in hidden}))
     if done["dry_run"]:
         session.say("Nothing was changed.")
     if done.get("more"):
         session.say("More memories match than one command forgets; repeat it for the rest.")
+
+
+def _described(plan: dict[str, Any]) -> str:
+    versions = sum(each["kind"] in ("memory", "supersede") for each in plan["targets"])
+    counts = {
+        "memories and versions": versions,
+        "links, entities and invalidations": len(plan["targets"]) - versions,
+        "pending writes": len(plan.get("pending_writes", ())),
+    }
+    return "; ".join(f"{count} {name}" for name, count in counts.items() if count)
 
 
 def _show_status(session: Session, id: str) -> None:

@@ -116,6 +116,7 @@ def forget(
         count = len(session.call("org_forget", dry_run=True, **wanted)["targets"])
         session.confirm(f"Ask to erase {count} deltas of {name} on every node?")
     done = session.call("org_forget", reason=reason, dry_run=dry_run, **wanted)
+    session.warn(done)
     counted = f"{len(done['targets'])} deltas of {name} match."
     session.emit(done, "\n\n".join([counted, *map(describe_action, done["actions"])]))
     if done["more"]:

@@ -314,6 +314,7 @@ def describe_action(action: dict[str, Any]) -> str:
         lines.append(f"not yet durable; to check again: hive policy pending {id}")
     elif action["epoch"]:
         lines.append(f"activated {moment(action['changed_at_ms'])}")
+    lines += [action["note"]] if "note" in action else action.get("warnings", ())
     lines += [f"stored as {each}" for each in action.get("ids", ())]
     return "\n  ".join([*map(unbroken, lines), *_warnings(action.get("changes", {}))])
 

@@ -26,7 +26,9 @@ OUTCOMES: Final = {
 }
 """The words for each outcome in a dry run, and in a real one."""
 REMEDIES: Final = {
-    "not forgotten": "see `hive policy pending` and `hive subject requests`",
+    "not forgotten": "see `hive policy pending` and `hive subject requests`; a version that "
+    "was added later needs a forget of its own",
+    "not searched": "a pending write's node was unreachable; repeat `hive subject erase`",
     "not_forgotten": "that holder has not received the forget yet",
     "pending": "that holder confirms after its next erasure pass, or after `hive compact` there",
     "no_answer": "that holder must be running and reachable",
@@ -141,10 +143,11 @@ def erase(
     done = session.call(
         "subject_erase", dry_run=dry_run or not yes, allow_broad=allow_broad, **wanted
     )
-    if done["entries"] and not (dry_run or yes):
-        session.say(_entries(done))
-        _explain(session, done)
-        session.confirm(f"Permanently erase {len(done['entries']):,} entries?")
+    if not (dry_run or yes):
+        if done["entries"]:
+            session.say(_entries(done))
+            _explain(session, done)
+            session.confirm(f"Permanently erase {len(done['entries']):,} entries?")
         done = session.call(
             "subject_erase", allow_broad=True, if_selection=done["selection"], **wanted
         )

@@ -11,8 +11,6 @@ from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from typing import Final
 
-import trio
-
 from hive.api.admission import require_admissible, require_repeatable
 from hive.api.arguments import DURABILITY_TIMEOUT_S, digits_of, require_namespace
 from hive.api.cursors import Cursors
@@ -93,6 +91,7 @@ class CallScope:
     base: str = ""
     """In a read with `scope_id`: the namespace whose other children are other users' scopes."""
     confines_ids: bool = False
+    has_scope_id: bool = False
 
     def hides(self, namespace: str) -> bool:
         """Whether the namespace belongs to another scope."""
@@ -130,8 +129,7 @@ class SharedState:
         self.watches: BoundedMap[object, WatchState] = BoundedMap(WATCH_COUNT_MAX)
         self.reading_count = 0
         """The reads whose handlers are running, without long polls."""
-        self.editing = trio.Lock()
-        """Serialises updates and forgets, so that neither misses a version being written."""
+        self.editing = node.editing
 
     def require_valid(self, node: Node, caller: Caller, now_ms: int) -> None:
         """Raises `Unauthenticated` if the credential, or its parent, expired or was revoked."""
@@ -444,7 +442,12 @@ class Call:
         answer = await self.node.driver.ask(command)
         if isinstance(answer, Declined) and answer.refusal.reason is APPROVAL_REQUIRED:
             action = await request_approval(
-                self.node, self.chain, namespace, drafts[len(answer.already) :], self.durability
+                self.node,
+                self.chain,
+                namespace,
+                drafts[len(answer.already) :],
+                self.durability,
+                requested_at_ms=self.now_ms,
             )
             detail = f"pending action {action.hex()[:16]}; {answer.refusal.detail}"
             answer = Declined(Refusal(APPROVAL_REQUIRED, detail))

@@ -1,13 +1,18 @@
-"""Operations that forget memories, by id or by filter. Both erase every version."""
+"""Operations that forget memories, by id, by key or by filter.
+
+Each takes every version of a memory, all parts of a split item, and the pending writes that would
+bring it back. Each reports the related entries that it leaves.
+"""
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import aclosing
-from dataclasses import replace
+from dataclasses import field, replace
 from functools import partial
-from itertools import compress
-from typing import Annotated, Final, Unpack, cast
+from typing import Annotated, Unpack, cast
+
+import trio
 
 from hive.api.arguments import (
     ITEM_COUNT_MAX,
@@ -23,30 +28,48 @@ from hive.api.call import Call
 from hive.api.cut_off.lookup import (
     cut_off_with_key,
     find_to_forget,
-    matching_cut_off,
     with_cut_off_relatives,
 )
-from hive.api.drafts import forgetting, normalised, require_forgettable
-from hive.api.erasure.leftovers import leftovers
+from hive.api.drafts import forgetting, require_forgettable
+from hive.api.erasure.filtering import MEMORY_KINDS, ForgetFilter, require_no_empty, stored_versions
+from hive.api.erasure.filtering import SCAN_COUNT as SCAN_COUNT
+from hive.api.erasure.leftovers import LEFT_COUNT_MAX, Leftovers
+from hive.api.erasure.pending import as_target, own_open_writes, require_droppable, with_drafts
+from hive.api.erasure.selection import match_of
 from hive.api.filters import parse_filter
 from hive.api.log import entry
-from hive.api.memories.keys import current_in, lives_by_key, require_version, require_within
+from hive.api.memories.keys import current_in, lives_by_key, require_version
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.results import Forgotten, ForgottenMatches, Written
 from hive.api.schema import Range
-from hive.api.versions import live_memory, version_ids
+from hive.api.versions import live_memory
 from hive.errors import ConfigError, NotPermitted, Refused
+from hive.lazy_dataclass import dataclass
+from hive.memory.authoring import Draft, OnConflict
 from hive.memory.filters import RecallFilter
 from hive.memory.log import Held
+from hive.memory.parts import item_key
 from hive.node import views
+from hive.node.split_items import item_of, pieces_of, with_whole_items
+from hive.policy.actions import Action
 from hive.protocol.refusals import APPROVAL_REQUIRED
 from hive.trust.capability import FORGET_ANY, FORGET_OWN
 from hive.wire.ids import DeltaId
 
-SCAN_COUNT: Final = 512
-
 Reason = Annotated[str, "Why. It is kept permanently, so do not repeat the content."]
+
+
+@dataclass(slots=True)
+class _Plan:
+    """What one call has selected."""
+
+    left: Leftovers
+    targets: list[Held] = field(default_factory=list)
+    pending_writes: list[Action] = field(default_factory=list)
+    keys: set[tuple[str, str]] = field(default_factory=set)
+    """Namespaces and keys whose pending puts go too, beside those of the targets."""
+    on_conflict: OnConflict = OnConflict.DEFAULT
 
 
 @operation(agents=True, destructive=True, tool="memory_delete", needs=FORGET_OWN | FORGET_ANY)
@@ -67,14 +90,19 @@ async def forget(
             "forget: the argument 'ids' is missing" if ids is None else "ids and key are mixed",
             hint="give either ids, or `key` with its namespace and `if_version`",
         )
-    named = await paced_map(
-        lambda id: require_within(find_to_forget(call, id), namespace), dict.fromkeys(ids)
-    )
+    writes = {each.id.hex(): each for each in own_open_writes(call, namespace or "")}
+    plan = _Plan(Leftovers(call), pending_writes=[writes[id] for id in ids if id in writes])
+    for action in plan.pending_writes:
+        require_droppable(call, action)
+    stored = dict.fromkeys(id for id in ids if id not in writes)
+    named = await paced_map(partial(find_to_forget, call), stored)
     async with call.shared.editing:
-        targets = [
-            each for held in named for each in _forgettable(call, await _versions(call, held))
-        ]
-        return await _erase(call, targets, reason, dry_run)
+        versions: dict[DeltaId, Held] = {}
+        for held in named:
+            if held.delta.id not in versions:
+                versions |= {each.delta.id: each for each in await stored_versions(call, held)}
+        plan.targets = _forgettable(call, await with_whole_items(call.node, [*versions.values()]))
+        return await _erase(call, plan, reason, dry_run)
 
 
 async def _forget_key(
@@ -83,94 +111,66 @@ async def _forget_key(
     """A key without a memory is no error, so that a retry succeeds."""
     async with call.shared.editing:
         await call.node.driver.wait_for_writes()
-        (life,) = await lives_by_key(call, namespace, [key])
+        (life,) = await lives_by_key(call, namespace, [key], whole=True)
         current = current_in(call, life)
         if if_version is not None:
             require_version(key, current, if_version)
         memory = live_memory(call, current)
-        versions = await _versions(call, current) if current else []
+        versions = list(filter(None, await paced_map(call.get, life.stored_ids)))
         versions += await cut_off_with_key(call, namespace, key)
-        done = await _erase(call, _forgettable(call, versions), reason, dry_run)
+        targets = _forgettable(call, await with_whole_items(call.node, versions))
+        plan = _Plan(Leftovers(call), targets, keys={(namespace, key)})
+        plan.on_conflict = OnConflict.FAIL if if_version else OnConflict.DEFAULT
+        done = await _erase(call, plan, reason, dry_run)
     return {**done, "memory": memory} if memory else done
 
 
 @operation(agents=True, destructive=True, tool="memory_forget", needs=FORGET_OWN | FORGET_ANY)
 async def forget_matching(
     call: Call,
-    prefix: Prefix = "",
-    contains: Annotated[str, Range(0, 1_024), "Only with this in text or title, in any case."] = "",
+    prefix: Prefix | None = None,
+    contains: Annotated[str, Range(0, 1_024), "Only with this in text or title, in any case."]
+    | None = None,
     reason: Reason = "",
     dry_run: DryRun = False,
     **filters: Unpack[Filters],
 ) -> ForgottenMatches:
     """Erase the memories that match a filter, up to 4,096 a call. Try `dry_run` first."""
+    require_no_empty({"namespace": prefix, "contains": contains, **filters})
     wanted = parse_filter(call, {**filters, "as_of": None, "include_superseded": False})
-    if not (prefix or contains.strip()) and wanted == RecallFilter():
+    if not (prefix or contains) and wanted == RecallFilter():
         raise ConfigError("no filter was given", hint="filter by namespace, tag, text or time")
-    matches: list[list[Held]] = []
-    decided: set[DeltaId] = set()
-    skipped, more = 0, False
-    async with call.shared.editing, aclosing(_matching(call, prefix, wanted, contains)) as found:
-        async for held in found:
-            if held.delta.id in decided:
-                continue
-            versions = await _versions(call, held)
-            if held.delta.id in (outdated := await _outdated(versions)):
-                decided |= outdated
-                continue
-            decided.update(each.delta.id for each in versions)
+    selector = ForgetFilter(call, prefix or "", wanted, contains or "")
+    plan, matches, skipped, more = _Plan(Leftovers(call)), list[list[Held]](), 0, False
+
+    def is_allowed(group: list[Held]) -> bool:
+        nonlocal skipped
+        try:
+            _forgettable(call, group)
+        except NotPermitted:
+            skipped += 1
+            plan.left.add([match_of(call, group[-1])])
+            return False
+        return True
+
+    plan.pending_writes = await selector.pending_writes()
+    async with call.shared.editing, aclosing(selector.groups()) as groups:
+        async for group in groups:
             if more := len(matches) == ITEM_COUNT_MAX:
                 break
-            try:
-                matches.append(_forgettable(call, versions))
-            except NotPermitted:
-                skipped += 1
-        done = await _erase(call, (each for some in matches for each in some), reason, dry_run)
-    result = cast("ForgottenMatches", {**done, "skipped": skipped, "more": more})
-    if contains and not more:
-        result["left"] = await leftovers(call, contains, prefix, done["targets"])
-    return result
-
-
-async def _matching(
-    call: Call, prefix: str, wanted: RecallFilter, contains: str
-) -> AsyncGenerator[Held, None]:
-    namespaces, needle, before = call.namespaces(prefix), normalised(contains).casefold(), None
-    wanted = replace(wanted, include_superseded=True)
-    while True:
-        ids = await call.node.indexer.select(namespaces, wanted, SCAN_COUNT, before)
-        page = list(filter(None, await paced_map(call.get, ids)))
-        if not page:
-            break
-        for held in compress(page, await paced_map(partial(_contains, needle), page)):
-            yield held
-        before = page[-1].delta.header.hlc, page[-1].delta.id
-    for held in await matching_cut_off(call, prefix, wanted, partial(_contains, needle)):
-        yield held
-
-
-def _contains(needle: str, held: Held) -> bool:
-    content = views.content_in(held.delta)
-    return content is not None and needle in f"{content.title}\n{content.text}".casefold()
-
-
-async def _versions(call: Call, held: Held) -> list[Held]:
-    """The versions in logs, oldest first. A cut-off delta stands alone."""
-    stored = filter(None, await paced_map(call.get, await version_ids(call, held)))
-    return list(stored) or [held]
-
-
-async def _outdated(versions: Sequence[Held]) -> set[DeltaId]:
-    """The versions that filters ignore. The last text of a removed memory still counts."""
-    contents = await paced_map(lambda held: views.content_in(held.delta), versions)
-    if any(each and each.key is not None for each in contents):
-        return {held.delta.id for held in versions[:-1]}
-    replaced = {each.supersedes for each in contents if each and each.supersedes}
-    return replaced - {
-        content.supersedes
-        for held, content in zip(versions, contents, strict=True)
-        if content and content.is_removal and held.delta.id not in replaced
-    }
+            matches += filter(is_allowed, [group])
+            await trio.lowlevel.checkpoint()
+        pieces = await pieces_of(call.node, [group[-1] for group in matches])
+        for group in matches:
+            item = item_of(call.node, group[-1].delta) if pieces else None
+            whole = [*group, *pieces.get(item, ())] if item else group
+            plan.targets += whole if whole is group or is_allowed(whole) else ()
+        if not more:
+            room = len(plan.targets) + LEFT_COUNT_MAX + 1
+            await plan.left.add_containing(contains or "", prefix or "", room)
+            plan.left.add(await selector.rest(room))
+        done = await _erase(call, plan, reason, dry_run)
+    return cast("ForgottenMatches", {**done, "skipped": skipped, "more": more})
 
 
 def _forgettable(call: Call, versions: list[Held]) -> list[Held]:
@@ -188,27 +188,83 @@ def _require_task_may_forget(call: Call, held: Held) -> None:
         raise task.refusal(f"forget {held.delta.id.hex()[:12]}")
 
 
-async def _erase(call: Call, found: Iterable[Held], reason: str, dry_run: bool) -> Forgotten:
-    targets = await with_cut_off_relatives(call, found)
+def _key_of(held: Held) -> tuple[str, str] | None:
+    """The namespace and key of a memory. A part has the key of its item."""
+    content, namespace = views.content_in(held.delta), held.delta.header.namespace
+    if content is None or content.key is None:
+        return None
+    return namespace, item_key(namespace, content.kind, content.key) or content.key
+
+
+async def _pending_puts(call: Call, plan: _Plan) -> list[Action]:
+    """The pending writes of a forgotten key. They need not build on any of its versions."""
+    if not (others := [x for x in own_open_writes(call, "") if x not in plan.pending_writes]):
+        return []
+    keys = plan.keys.union(filter(None, await paced_map(_key_of, plan.targets)))
+    names = {namespace for namespace, _ in keys}
+    nearby = [
+        each
+        for each in others
+        if each.proposal.namespace in names
+        if any(ref.kind in MEMORY_KINDS for ref in each.proposal.writes)
+    ]
+    writes = await with_drafts(call, nearby)
+    warnings = [each.unsearched_warning for each in writes if not each.drafts]
+    call.warnings += [each for each in warnings if each not in call.warnings]
+    return [each.action for each in writes if not keys.isdisjoint(map(_key_of, each.drafts))]
+
+
+def _droppable(call: Call, actions: Iterable[Action]) -> list[Held]:
+    """The pending writes that the agent may forget, as targets. It warns of the others."""
+    found = []
+    for id, action in {each.id: each for each in actions}.items():
+        call.disclose(action.proposal.namespace)
+        try:
+            require_droppable(call, action)
+            call.require_key_on_node(f"forget the pending write {id.hex()[:16]}")
+        except NotPermitted as error:
+            call.warnings.append(f"{error}; see `hive policy pending {id.hex()[:16]}`")
+        else:
+            found.append(as_target(call, id, action.proposal))
+    return found
+
+
+async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgotten:
+    targets = await with_cut_off_relatives(call, plan.targets)
     for each in targets:
         _require_task_may_forget(call, each)
-    drafts = forgetting(targets, reason)
+    writes = _droppable(call, [*plan.pending_writes, *await _pending_puts(call, plan)])
+    drafts = forgetting([*targets, *writes], reason)
     entries = await paced_map(lambda held: entry(call, held), targets)
-    made: list[Written] = []
+    done = Forgotten(
+        dry_run=dry_run, targets=entries, forgets=[], left=await plan.left.report(targets)
+    )
+    if writes:
+        done["pending_writes"] = [each.delta.id.hex() for each in writes]
     if not dry_run:
-        waiting: list[Refused] = []
-        for namespace, draft in drafts:
-            try:
-                made += map(call.written, await call.write(namespace, (draft,)))
-            except Refused as error:
-                if error.reason != APPROVAL_REQUIRED.code:
-                    error.hint += f" Forgets already done: {len(made)}." if made else ""
-                    raise
-                waiting.append(error)  # the other targets must not be dropped
-        if waiting:
-            if len(drafts) > 1:
-                waiting[0].hint += f" Forgets pending: {len(waiting)}; already done: {len(made)}."
-            raise waiting[0]
+        done["forgets"] = await _write(call, drafts, plan.on_conflict)
         for target in entries:
             target["state"] = "forgotten"
-    return {"dry_run": dry_run, "targets": entries, "forgets": made}
+        await call.node.held_review.drop_forgotten()
+    return done
+
+
+async def _write(
+    call: Call, drafts: Sequence[tuple[str, Draft]], on_conflict: OnConflict
+) -> list[Written]:
+    made, waiting = list[Written](), list[Refused]()
+    for namespace, draft in drafts:
+        try:
+            ids = await call.write(namespace, (replace(draft, on_conflict=on_conflict),))
+            made += map(call.written, ids)
+        except Refused as error:
+            if error.reason != APPROVAL_REQUIRED.code:
+                error.hint += f" Forgets already done: {len(made)}." if made else ""
+                raise
+            waiting.append(error)  # the other targets must not be dropped
+    if waiting:
+        if len(drafts) > 1:
+            waiting[0].hint += f" Forgets pending: {len(waiting)}; already done: {len(made)}."
+        waiting[0].hint += "".join(f" Warning: {each}." for each in call.warnings)
+        raise waiting[0]
+    return made

@@ -294,6 +294,20 @@ class Entry(TypedDict):
     is_cut: Annotated[bool, "Whether `text` was truncated."]
 
 
+class SubjectEntry(TypedDict):
+    """A stored delta that concerns a search term or a forget, without its content."""
+
+    id: str
+    kind: str
+    state: Annotated[str, "current, superseded, expired, cut_off or pending."]
+    namespace: str
+    author_name: str
+    org_name: str
+    foreign: bool
+    hlc_ms: int
+    fields: Annotated[list[str], "Where the term is; empty for a related entry."]
+
+
 class Forgotten(Acknowledged):
     """What was forgotten, or would be, and the forget deltas that record it."""
 
@@ -301,20 +315,10 @@ class Forgotten(Acknowledged):
     targets: list[Entry]
     forgets: list[Written]
     memory: NotRequired[Annotated[Memory, "What the key held, for a forget by key."]]
-
-
-class SubjectEntry(TypedDict):
-    """A stored delta that concerns a search term, without its content."""
-
-    id: str
-    kind: str
-    state: Annotated[str, "current, superseded, expired or cut_off."]
-    namespace: str
-    author_name: str
-    org_name: str
-    foreign: bool
-    hlc_ms: int
-    fields: Annotated[list[str], "Where the term is; empty for another version of a match."]
+    left: NotRequired[Annotated[list[SubjectEntry], "Up to 100 related entries that remain."]]
+    pending_writes: NotRequired[
+        Annotated[list[str], "Actions that it names, to erase their drafts."]
+    ]
 
 
 class ForgottenMatches(Forgotten):
@@ -322,7 +326,6 @@ class ForgottenMatches(Forgotten):
 
     skipped: Annotated[int, "Matching memories that the agent may not forget."]
     more: Annotated[bool, "Whether the limit was reached; repeat the call for the rest."]
-    left: NotRequired[Annotated[list[SubjectEntry], "Up to 100 that still contain `contains`."]]
 
 
 class Change(Entry):

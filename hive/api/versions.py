@@ -15,6 +15,7 @@ from hive.api.cursors import open_cursor, seal_cursor
 from hive.api.drafts import checked_content, require_authority, written
 from hive.api.graph.evidence import get_everywhere, mark_memories
 from hive.api.memories.keys import current_in, find_memory, life_of
+from hive.api.memories.part_expiry import expire_parts
 from hive.api.memories.succession import given_date_ms, next_version
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
@@ -134,4 +135,6 @@ async def update(
         if draft is None:
             return {**written(held.delta), "supersedes": None}
         (made,) = await call.write(memory["namespace"], (draft,))
+        if new.expires_at_ms != memory.get("expires_at_ms", 0):
+            await expire_parts(call, [made], extends=True)
     return {**call.written(made), "supersedes": memory["id"]}

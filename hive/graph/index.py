@@ -312,6 +312,20 @@ class GraphIndex:
             OR EXISTS (SELECT 1 FROM versions WHERE id IN {_marks(targets)})"""
         return bool(self.db.execute(sql, [*targets, *map(bytes.fromhex, targets)]).fetchone()[0])
 
+    def referring(
+        self, ids: Sequence[bytes], namespaces: Iterable[str] | None, count: int
+    ) -> list[bytes]:
+        """Up to `count` links, invalidations and citing memories that name one of these ids."""
+        names = self.spaces if namespaces is None else namespaces
+        spaces = ",".join(str(self.spaces[name]) for name in names if name in self.spaces)
+        found: dict[bytes, None] = {}
+        for start in range(0, len(ids), ROWS_PER_STATEMENT):
+            targets = [id.hex() for id in ids[start : start + ROWS_PER_STATEMENT]]
+            sql = f"""SELECT DISTINCT id FROM marks WHERE target IN {_marks(targets)}
+                AND space IN ({spaces}) LIMIT ?"""
+            found |= {id: None for (id,) in self.db.execute(sql, (*targets, count))}
+        return list(found)[:count]
+
     def children(self, id: bytes) -> list[bytes]:
         """Id prefixes of the deltas that may name this id as a parent."""
         return self._candidates("children", id)

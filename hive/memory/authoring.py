@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from enum import IntEnum
 from typing import Final
 
 from hive.memory.bodies import Body, parse_body_untrusted
@@ -33,6 +34,18 @@ class Pen:
     residency: tuple[str, ...]
 
 
+class OnConflict(IntEnum):
+    """What becomes of a draft if its memory changes while it waits for approval."""
+
+    DEFAULT = 0
+    """A version fails. A forget is written, and the newer versions get a follow-up forget."""
+    FAIL = 1
+    """Its whole action is dropped."""
+    OVERWRITE = 2
+    OMIT = 3
+    """The rest of its action is written without it."""
+
+
 @dataclass(frozen=True, slots=True)
 class Draft:
     """One thing to say: its kind, body and the deltas that informed it."""
@@ -40,6 +53,7 @@ class Draft:
     kind: Kind
     body: Body
     parents: tuple[DeltaId, ...] = ()
+    on_conflict: OnConflict = OnConflict.DEFAULT
 
 
 @dataclass(frozen=True, slots=True)

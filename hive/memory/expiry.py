@@ -56,6 +56,10 @@ def without_marker(parents: Sequence[bytes]) -> tuple[bytes, ...]:
     return tuple(each for each in parents if not each.startswith((_LABEL, TASK_LABEL)))
 
 
+def without_expiry(parents: Sequence[bytes]) -> tuple[bytes, ...]:
+    return tuple(each for each in parents if not each.startswith(_LABEL))
+
+
 def markers_of(header: Header) -> tuple[DeltaId, ...]:
     """The markers of its expiry and its task."""
     task = (each for each in header.parents if each.startswith(TASK_LABEL))

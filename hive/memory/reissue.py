@@ -49,7 +49,12 @@ class Origin(NamedTuple):
 
 def origins_of(header: Header) -> tuple[Origin, ...]:
     """What a delta was restored from, oldest first; empty for an ordinary delta."""
-    parents, found = header.parents, list[Origin]()
+    return origins_in(header.parents) if header.parents else ()
+
+
+def origins_in(parents: Sequence[bytes]) -> tuple[Origin, ...]:
+    """`origins_of` for the parents of a draft."""
+    found: list[Origin] = []
     while len(parents) >= 2 and len(found) < ORIGIN_COUNT_MAX and parents[-1].startswith(_MARKER):
         fields = parents[-1][len(_MARKER) :]
         at_ms = int.from_bytes(fields[:_TIME_BYTES])

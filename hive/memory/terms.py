@@ -1,12 +1,14 @@
 """Finds a search term, such as a person's name, in every text field of a body.
 
-Matching is by substring. It ignores case, the Unicode normal form, invisible characters and JSON
-escapes. A space in the term also matches any run of whitespace, or one of `_`, `-` and `.`, so
-"Anna Schmidt" finds the key `anna_schmidt`. Accents count: "Muller" does not find "Müller".
+Matching is by substring. It ignores case, the Unicode normal form, invisible characters, the style
+of apostrophes and dashes, and the dot of a Turkish i. It reads JSON, URL and HTML escapes, also
+nested ones. A space in the term also matches any run of whitespace, or one of `_`, `-`, `.` and
+`+`, so "Anna Schmidt" finds the key `anna_schmidt`. Accents count: "Muller" does not find "Müller".
 """
 
 from __future__ import annotations
 
+import html
 import re
 import unicodedata
 from collections.abc import Iterable, Iterator
@@ -15,6 +17,7 @@ from typing import Final
 from hive.errors import ConfigError, MalformedFrame
 from hive.memory.bodies import Body, fields_of
 from hive.memory.delta import BODY_BYTES_MAX
+from hive.memory.scopes import id_of, segment_of
 from hive.wire.codec import decode_typed
 
 TERM_BYTES_MAX: Final = 1_024
@@ -22,15 +25,44 @@ TERM_BYTES_MAX: Final = 1_024
 _INVISIBLE: Final = re.compile("[\u00ad\u200b-\u200f\u202a-\u202e\u2060-\u2069\ufeff]")
 _ESCAPE: Final = re.compile(r"""\\++(?:u([0-9a-fA-F]{4})|([ntrf])|(["/]))?""")
 """Any number of backslashes, because JSON may be nested in a JSON string."""
+_APOSTROPHE: Final = re.compile("[`\u00b4\u02b9\u02bb\u02bc\u2018\u2019\u201b\u2032]")
+_DASH: Final = re.compile("[\u2010-\u2015\u2212]")
+_HTML_REFERENCE: Final = re.compile("&#?[0-9A-Za-z]{1,32};?")
+"""Bounded, because `html.unescape` raises on a number with thousands of digits."""
+_URL_ESCAPES: Final = re.compile("(?:%[0-9A-Fa-f]{2})+")
+_NESTING_MAX: Final = 3
 _ID_FIELDS: Final = ("target", "targets")
 _ID: Final = re.compile("[0-9a-f]{64}")
 
 
 def _fold(text: str) -> str:
     if text.isascii():
-        return text.lower()
-    text = unicodedata.normalize("NFKD", _INVISIBLE.sub("", text))
-    return unicodedata.normalize("NFKC", text.casefold())
+        return text.lower().replace("`", "'")
+    text = unicodedata.normalize("NFKD", _APOSTROPHE.sub("'", _INVISIBLE.sub("", text)))
+    text = _DASH.sub("-", text).casefold().replace("\u0131", "i").replace("i\u0307", "i")
+    return unicodedata.normalize("NFKC", text)
+
+
+def _readings(text: str) -> Iterator[str]:
+    """The text, and then what each step of decoding its escapes gives."""
+    yield text
+    for _ in range(_NESTING_MAX):
+        before = text
+        for sign, decode in (("\\", _unescape), ("&", _unescape_html), ("%", _unescape_url)):
+            if sign in text and (decoded := decode(text)) != text:
+                yield (text := decoded)
+        if text is before:
+            return
+
+
+def _unescape_url(text: str) -> str:
+    return _URL_ESCAPES.sub(
+        lambda found: bytes.fromhex(found[0].replace("%", "")).decode(errors="replace"), text
+    )
+
+
+def _unescape_html(text: str) -> str:
+    return _HTML_REFERENCE.sub(lambda found: html.unescape(found[0]), text)
 
 
 def _unescape(text: str) -> str:
@@ -67,15 +99,31 @@ class Term:
         self.text = text.strip()
         self.folded = " ".join(words)
         """Equal for two spellings that match the same texts."""
-        self._pattern = re.compile(r"(?:\s+|[_.-])".join(map(re.escape, words)))
+        self._segment = segment_of(self.text.encode("utf-8", "replace").decode())
+        self._pattern = re.compile(r"(?:\s+|[_.+-])".join(map(re.escape, words)))
 
     def is_in(self, text: str) -> bool:
-        if self._pattern.search(_fold(text)):
-            return True
-        return "\\" in text and self._pattern.search(_fold(_unescape(text))) is not None
+        if "\\" in text or "&" in text or "%" in text:
+            return any(self._pattern.search(_fold(each)) for each in _readings(text))
+        return self._pattern.search(_fold(text)) is not None
 
     def equals(self, name: str) -> bool:
-        return self._pattern.fullmatch(_fold(name).strip()) is not None
+        return any(self._pattern.fullmatch(_fold(each).strip()) for each in _readings(name))
+
+    def scope_in(self, namespace: str) -> str:
+        """The segment of a namespace whose scope id is the term; empty if there is none.
+
+        A long id is stored as a hash, which matches only its exact spelling.
+        """
+        for segment in namespace.split("/")[1:]:
+            if segment == self._segment or self.equals(id_of(segment) or ""):
+                return segment
+        return ""
+
+    def is_in_namespace(self, namespace: str) -> bool:
+        """Whether the name of a namespace, or one of its scope ids, contains the term."""
+        ids = filter(None, map(id_of, namespace.split("/")))
+        return bool(self.scope_in(namespace)) or any(map(self.is_in, (namespace, *ids)))
 
     def may_be_in(self, untrusted_body: bytes) -> bool:
         """A fast filter that needs no header. It accepts every body that `fields_in` matches."""

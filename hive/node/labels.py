@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 from hive.trust.chain import Chain
@@ -13,6 +14,16 @@ DIGITS: Final = 8
 def full_label(name: str, inception: bytes) -> str:
     """The name with the start of the inception id. `hive revoke` accepts it."""
     return f"{name}#{inception.hex()[:DIGITS]}"
+
+
+NAME_COUNT_MAX: Final = 5
+
+
+def listed_names(names: Iterable[str]) -> str:
+    """The first few distinct names, for a message."""
+    unique = list(dict.fromkeys(names))
+    more = f" and {len(unique) - NAME_COUNT_MAX} more" if unique[NAME_COUNT_MAX:] else ""
+    return ", ".join(unique[:NAME_COUNT_MAX]) + more or "none known"
 
 
 class NodeLabels:

@@ -35,6 +35,7 @@ from hive.node.facades.records import Records
 from hive.node.facades.rendering import Renderer
 from hive.node.facades.retention import Retention
 from hive.node.facades.writes import Writes
+from hive.node.held_review import HeldReview
 from hive.node.home import NODE, Home
 from hive.node.identity.addresses import AdvertisedAddresses
 from hive.node.identity.agent_table import AgentTable
@@ -207,6 +208,9 @@ class Node:
         self.lives = Lives(self.graph, self.retention)
         self.indexer.correct = self.graph.corrected
         self.postgres = self._make_postgres() if settings.postgres_url else None
+        self.editing = trio.Lock()
+        """Serialises updates, forgets and approved writes, so that none misses a new version."""
+        self.held_review: HeldReview = HeldReview(self)
         self.eraser = Eraser(
             home,
             store,
@@ -215,6 +219,7 @@ class Node:
             settings.erase_within_s,
             self.postgres,
             self.graph,
+            self.held_review.before_erasure,
         )
         self.graph.erase_bodies = self.eraser.drop_bodies
         self.questions: Questions = Questions(self.driver, self.graph, self.vectoriser)
@@ -320,6 +325,9 @@ class Node:
                 durability=ReplicatedDurability(),
                 is_copy=self.is_copy,
                 erasure_progress=lambda held: self.eraser.progress(held),
+                draft_progress=lambda action: self.eraser.draft_progress(action),
+                check_edits=lambda *ask: self.nursery.start_soon(self.eraser.check_edits, *ask),
+                wake_reviewer=lambda: self.held_review.wake(),
             ),
             seed=clocks.entropy(SEED_BYTES),
         )
@@ -397,6 +405,7 @@ async def running(
                 await node.nursery.start(node.listener.serve)
                 node.nursery.start_soon(node.departure.run)
             node.nursery.start_soon(node.eraser.run)
+            node.nursery.start_soon(node.held_review.run)
             await node.devices.statement_signed()
             node.nursery.start_soon(node.devices.run)
             try:

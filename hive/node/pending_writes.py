@@ -4,31 +4,56 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Any, Final, Protocol
+
+import trio
 
 from hive.errors import DeltaTooLarge, QuorumNotMet, StateError
 from hive.memory.authoring import Draft
+from hive.memory.expiry import without_expiry
 from hive.node import clocks
-from hive.node.monitoring.writes import describe_voters
-from hive.node.node import Node
-from hive.policy.actions import PROPOSE, WRITE_COUNT_MAX, OrgBinding, Party, Proposal
+from hive.node.facades.governance import Governance
+from hive.node.runtime.driver import Driver
+from hive.policy.actions import PROPOSE, WRITE_COUNT_MAX, OrgBinding, Party, Proposal, WriteRef
 from hive.protocol.commands import Declined
 from hive.protocol.consensus.service import Decided, Propose
-from hive.protocol.policy.held_writes import CONTENT_BYTES_MAX, HeldDraft, HeldWrite
+from hive.protocol.peer import Peer
+from hive.protocol.policy.held_writes import CONTENT_BYTES_MAX, HeldDraft, HeldWriteV2
+from hive.protocol.ports import StoreReader
+from hive.store.lmdb.store import LmdbStore
 from hive.trust.chain import Chain
 from hive.trust.records import chain_digest
+from hive.wire.ids import DeltaId, Inception
+
+_TIME_FIELDS: Final = ("expires_at_ms", "valid_from_ms", "valid_until_ms", "created_at_ms")
+_PAGE_COUNT: Final = 256
+
+
+class Proposing(Protocol):
+    """The parts of a node that request an approval."""
+
+    peer: Peer
+    driver: Driver
+    store: LmdbStore
+    governance: Governance
 
 
 async def request_approval(
-    node: Node,
+    node: Proposing,
     agent: Chain,
     namespace: str,
     drafts: Sequence[Draft],
     durability: str,
     orgs: tuple[OrgBinding, ...] = (),
+    requested_at_ms: int = 0,
 ) -> bytes:
-    """Stores and proposes the write; returns the action's id. A retry gets the same action."""
+    """Stores and proposes the write; returns the action's id. A retry gets the same action.
+
+    `requested_at_ms` is when the client's call began, before any relative time was resolved.
+    """
     core, service = node.peer.core, node.peer.policy
     now_ms = clocks.read().wall_us // 1_000
+    requested_at_ms = requested_at_ms or now_ms
     held = tuple(HeldDraft(int(d.kind), d.body.to_body(), d.parents) for d in drafts)
     if len(held) > WRITE_COUNT_MAX or sum(len(each.body) for each in held) > CONTENT_BYTES_MAX:
         raise DeltaTooLarge(
@@ -41,7 +66,7 @@ async def request_approval(
         action, earlier = service.approvals.actions.get(id), entry.write.proposal
         is_same_log = (earlier.author, earlier.namespace) == (agent.identity, namespace)
         is_open = is_same_log and action is not None and action.is_open(now_ms)
-        if is_open and _unsalted([d.to_draft() for d in entry.write.drafts]) == _unsalted(drafts):
+        if is_open and _is_repeat(entry.write, drafts, requested_at_ms, now_ms):
             return id
     proposal = Proposal(
         node=core.own.inception,
@@ -57,12 +82,16 @@ async def request_approval(
     hint = "see `hive governance status` and `hive policy pending`, then repeat the write"
     if core.access.gate.is_unavailable:
         raise QuorumNotMet(
-            f"the write needs approval, but the voters are unreachable; {describe_voters(node)}",
+            "the write needs approval, but the voters are unreachable; "
+            f"{node.governance.describe_voters()}",
             hint=hint,
         )
     head = node.store.head(chain_digest(agent.identity, core.own.inception, namespace))
+    rules = tuple(int(each.on_conflict) for each in drafts)
     stored = await node.driver.ask(
-        HeldWrite(proposal, head.sequence if head else 0, held, durability)
+        HeldWriteV2(
+            proposal, head.sequence if head else 0, held, durability, requested_at_ms, rules
+        )
     )
     if isinstance(stored, Declined):
         refusal = stored.refusal
@@ -75,5 +104,45 @@ async def request_approval(
     return proposal.id
 
 
-def _unsalted(drafts: Sequence[Draft]) -> list[Draft]:
-    return [replace(each, body=replace(each.body, salt=b"")) for each in drafts]
+def _is_repeat(held: HeldWriteV2, drafts: Sequence[Draft], began_ms: int, now_ms: int) -> bool:
+    """Whether drafts, made between the two times, come from the same request as a held write.
+
+    A `ttl_s` or a time `now` gives a later time in each call. It is the same request if that time
+    has moved by as much as the clock has between the two calls.
+    """
+    first_call = range(held.requested_at_ms, held.proposal.at_ms + 1)
+    elapsed = range(began_ms - held.proposal.at_ms, now_ms - held.requested_at_ms + 1)
+
+    def is_same(old: Draft, new: Draft) -> bool:
+        ignored: dict[str, Any] = {"salt": old.body.salt}
+        for name in _TIME_FIELDS:
+            before, after = getattr(old.body, name, None), getattr(new.body, name, None)
+            if isinstance(before, int) and isinstance(after, int):
+                is_relative = name == "expires_at_ms" or before in first_call
+                ignored[name] = before if is_relative and after - before in elapsed else after
+        has_same_parents = without_expiry(old.parents) == without_expiry(new.parents)
+        return has_same_parents and replace(new.body, **ignored) == old.body
+
+    return (
+        len(held.drafts) == len(drafts)
+        and held.on_conflict in ((), tuple(each.on_conflict for each in drafts))
+        and all(map(is_same, (each.to_draft() for each in held.drafts), drafts))
+    )
+
+
+async def written_by(store: StoreReader, proposal: Proposal) -> list[DeltaId]:
+    """The stored deltas of an approved write, which the governance log does not name."""
+    head = store.head(chain_digest(Inception(proposal.author), proposal.node, proposal.namespace))
+    found, last = list[DeltaId](), head.sequence if head else 0
+    while head and last and len(found) < len(proposal.writes):
+        count = min(last, _PAGE_COUNT)
+        last -= count
+        page = await trio.to_thread.run_sync(store.chain_slice, head.chain, last + 1, count)
+        found[:0] = [
+            delta.id
+            for delta in (each.delta for each in page)
+            if WriteRef.of(delta.header.kind, delta.header.commitment) in proposal.writes
+        ]
+        if page and page[0].delta.header.hlc >> 16 < proposal.at_ms:
+            break
+    return found

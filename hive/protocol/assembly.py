@@ -282,7 +282,9 @@ class Assembly:
         core, dispatcher = self.core, self.dispatcher
         pins, disseminator = self.replication.pins, self.replication.disseminator
         agents, sessions = self.record_sync.agents, self.record_sync.sessions
-        self.erasure = ErasureReceipts(core, pins, ports.erasure_progress)
+        self.erasure = ErasureReceipts(
+            core, pins, ports.erasure_progress, ports.draft_progress, ports.check_edits
+        )
         self.repairs = Repairs(dispatcher)
         self.governance: Governance = Governance(
             core, config.governance, pins, self.record_sync.admit, is_copy=ports.is_copy
@@ -299,7 +301,7 @@ class Assembly:
             copied=lambda receipt, copy: self.lag.receipt_counted(receipt, copy),
         )
         self.lag: LagMonitor = LagMonitor(self.receipts)
-        self._build_policy()
+        self._build_policy(ports)
         self.healing: Healing = Healing(core, dispatcher, placement.ranked)
         reading = ReadAccess(core, lambda: disseminator.interest)
         kinds = dict.fromkeys((*RECALL_KINDS, GraphQuestion.LABEL), reading)
@@ -311,11 +313,11 @@ class Assembly:
             core, self.aggregates.budgets, routing, (sessions, agents)
         )
 
-    def _build_policy(self) -> None:
+    def _build_policy(self, ports: PeerPorts) -> None:
         log, anchoring, pages = self.governance.log, self.governance.anchoring, self.head_pages
         make_cuts = partial(CutCommands, log, anchoring, pages)
         self.policy: PolicyService = PolicyService(
-            log, self.dispatcher, self.receipts, self.lag, make_cuts
+            log, self.dispatcher, self.receipts, self.lag, make_cuts, ports.wake_reviewer
         )
         assert self.policy.cuts is not None
         self.cut_proofs: CutProofs = CutProofs(

@@ -18,6 +18,7 @@ from hive.protocol.ingress.deferred import DeferredConfig
 from hive.protocol.ingress.verdicts import IngressConfig
 from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.limits.rate_limits import BudgetConfig
+from hive.protocol.machine import Token
 from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.rings import HierarchyConfig
 from hive.protocol.membership.view import View
@@ -81,3 +82,9 @@ class PeerPorts:
     """Whether the store was restored or copied: another copy may have voted as this node."""
     erasure_progress: Callable[[Held], Progress] = lambda held: Progress.PENDING
     """How far a forgotten body is erased from the node's files."""
+    draft_progress: Callable[[bytes], Progress] = lambda action: Progress.NOT_STORED
+    """The same for the drafts of a pending write, by the id of its action."""
+    check_edits: Callable[[Token, Held], None] | None = None
+    """Asks whether the edits that repeat an erased text are gone. `EditsChecked` must follow."""
+    wake_reviewer: Callable[[], None] | None = None
+    """Called while writes are held, if the host checks them before they are carried out."""

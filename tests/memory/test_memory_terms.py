@@ -56,3 +56,26 @@ def test_a_body_that_does_not_decode_is_searched_as_text():
 def test_a_blank_or_long_term_is_refused(text):
     with pytest.raises(ConfigError):
         Term(text)
+
+
+@pytest.mark.parametrize(
+    ("term", "stored"),
+    [
+        ("Pat O'Example", "Pat O\u2019Example"),
+        ("Pat O\u2019Example", "Pat O&#39;Example"),
+        ("Pat O'Example", "Pat O\u00b4Example"),
+        ("\u0130pek Y\u0131ld\u0131z", "\u0130PEK YILDIZ"),
+        ("ipek yildiz", "\u0130pek Y\u0131ld\u0131z"),
+        ("Ana Roe-Doe", "Ana Roe\u2011Doe"),
+        ("Ana Roe Doe", "Ana Roe\u2013Doe"),
+        ("pat@example.org", "?to=pat%40example.org"),
+        ("pat@example.org", "?next=%3Fto%3Dpat%2540example.org"),
+        ("Ilse Müster", "?q=Ilse+M%C3%BCster"),
+        ("Ilse Müster", "Ilse&nbsp;M&uuml;ster"),
+        ("Ilse Müster", "Ilse M\\u0026amp;#xFC;ster"),
+        pytest.param("Ilse Müster", f"&#{'9' * 5_000}; %ff Ilse M&uuml;ster", id="bad escapes"),
+    ],
+)
+def test_ordinary_spellings_of_a_name_match(term, stored):
+    assert Term(term).is_in(stored)
+    assert not Term(f"{term}x").is_in(stored)

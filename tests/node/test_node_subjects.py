@@ -266,7 +266,11 @@ def test_under_a_policy_reads_are_audited_and_a_forget_waits_in_its_case(home):
 
             for dry_run in (True, False):
                 done = await node.call("subject_erase", term=NAME, dry_run=dry_run)
-                assert [x["outcome"] for x in done["entries"]] == ["awaiting_approval", "forgotten"]
+                assert [x["outcome"] for x in done["entries"]] == [
+                    "awaiting_approval",
+                    "forgotten",
+                    "awaiting_approval",
+                ]
             again = await node.call("subject_erase", term=NAME)
             assert (again["case"], again["pending_actions"]) == (
                 done["case"],
@@ -274,9 +278,6 @@ def test_under_a_policy_reads_are_audited_and_a_forget_waits_in_its_case(home):
             )
             assert (await node.call("subject_certificate", case=done["case"]))["outstanding"]
 
-            (held_link,) = re.findall(r"hive policy withdraw (\w+)", str(done["warnings"]))
-            await node.call("policy_withdraw", id=held_link)
-            await until(lambda: len(node.node.approvals.held_writes()) == 1, "the link is dropped")
             (action,) = done["pending_actions"]
             await node.call("policy_approve", id=action, agent="legal", wait_s=60)
             assert not (await node.call("subject_certificate", case=done["case"]))["outstanding"]

@@ -14,6 +14,7 @@ from hive.api.admin.trust import Wait
 from hive.api.arguments import ITEM_COUNT_MAX, DryRun, Encoded, Id, Prefix
 from hive.api.call import Call
 from hive.api.drafts import forgetting
+from hive.api.erasure.leftovers import Leftovers
 from hive.api.forgetting import Reason
 from hive.api.governance import enable_solo, read_index
 from hive.api.operation import operation
@@ -39,6 +40,7 @@ from hive.node.issuer.head_collector import WAIT_S
 from hive.node.node import Node
 from hive.node.pending_writes import request_approval
 from hive.node.runtime.replication_lag import replication_status
+from hive.node.split_items import with_whole_items
 from hive.node.views import View
 from hive.policy.actions import Party
 from hive.policy.decisions import DENY
@@ -227,6 +229,7 @@ async def org_forget(
         "dry_run": dry_run,
         "targets": [held.delta.id.hex() for held in found[:ITEM_COUNT_MAX]],
         "more": len(found) > ITEM_COUNT_MAX,
+        "left": await Leftovers(call).report(found),
         "actions": [],
     }
     if dry_run or not targets:
@@ -276,7 +279,8 @@ async def _named(call: Call, departure: Departure, ids: Sequence[str]) -> list[H
             raise NotPermitted(problem, hint="`hive show ID` names its author")
         versions = filter(None, await paced_map(call.get, await version_ids(call, held)))
         found |= {each.delta.id: each for each in versions}
-    return [each for each in found.values() if _is_forgettable(call.node, departure, each)]
+    whole = await with_whole_items(call.node, list(found.values()))
+    return [each for each in whole if _is_forgettable(call.node, departure, each)]
 
 
 async def _under(call: Call, departure: Departure, prefix: str) -> list[Held]:

@@ -12,9 +12,11 @@ from hive.api.erasure.receipts import (
     is_erased,
     issue_certificate,
     orgs_without_known_nodes,
+    with_remains,
 )
 from hive.api.operation import operation
 from hive.errors import CustodyUnavailable, StateError
+from hive.memory.log import State
 from hive.node.views import View
 from hive.protocol.persistence.erasure import erasable
 
@@ -48,9 +50,16 @@ async def forget_status(call: Call, id: Id, wait_s: Wait = 5) -> View:
         "from_roster": call.node.governance.is_enabled,
         "orgs_without_known_nodes": orgs_without_known_nodes(call, namespace, rows),
     }
+    ids = [held.delta.id]
+    if held.state is State.FORGOTTEN:  # a memory outlives the expiry of an earlier version
+        ids = await with_remains(call, ids)
+    if ids[1:]:
+        call.warnings.append(
+            f"{len(ids) - 1} other versions remain: run `hive forget {id[:12]}` again"
+        )
     try:
         report["certificate"] = await issue_certificate(
-            call, [held.delta.id], receipts, report_digest=report_digest(report)
+            call, ids, receipts, report_digest=report_digest(report)
         )
     except (CustodyUnavailable, StateError) as error:
         call.warnings.append(f"`hive verify` cannot check this report: {error}")

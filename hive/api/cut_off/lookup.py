@@ -177,11 +177,12 @@ async def matching_cut_off(
         page := await restorable(call, prefix, is_candidate, ITEM_COUNT_MAX, after)
     ):
         by_id, after = {kept.delta.id: as_held(kept) for kept in page}, page[-1].position
-        found += [by_id[id] for id in await _select(call, by_id.values(), wanted)]
+        found += [by_id[id] for id in await passing(call, by_id.values(), wanted)]
     return found
 
 
-async def _select(call: Call, page: Iterable[Held], wanted: RecallFilter) -> list[DeltaId]:
+async def passing(call: Call, page: Iterable[Held], wanted: RecallFilter) -> list[DeltaId]:
+    """Applies a filter to deltas of this organisation that are in no index."""
     rows = [Held(row, held.delta, State.LIVE) for row, held in enumerate(page, 1)]
     entries = await paced_map(lambda held: entry_of(held, lambda leaf: call.node.own.org), rows)
     namespaces = sorted({held.delta.header.namespace for held in rows})

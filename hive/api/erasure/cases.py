@@ -2,25 +2,30 @@
 
 A case does not store its term, only a hash of the term with each matching salted body. These hashes
 match a repeated request to its case, and reveal nothing once the bodies are erased.
+
+A pending write whose node was unreachable has no known body. Until a repeated request has checked
+it, the case keeps a short hash of the term with its action's id.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from typing import Final
 
 import trio
 
 from hive.api.call import Call
-from hive.api.erasure.selection import Match
-from hive.memory.terms import Term
+from hive.api.erasure.selection import Match, Selection
 from hive.node import clocks
+from hive.policy.actions import Proposal, WriteRef
 from hive.protocol.ports import PutMeta, StoreReader, noted
+from hive.trust.capability import covers_namespace
 from hive.wire.ids import DIGEST_BYTES, digest
 
 _TAG_BYTES: Final = 8
+_UNSEARCHED_TAG_BYTES: Final = 3
 
 
 @dataclass(slots=True)
@@ -30,6 +35,17 @@ class Case:
     opened_at_ms: int
     ids: list[str] = field(default_factory=list)
     tags: list[str] = field(default_factory=list)
+    pending: dict[str, str] = field(default_factory=dict)
+    """By action id: the proposal of a selected pending write, with only its matching drafts."""
+    unsearched: dict[str, list[str]] = field(default_factory=dict)
+    """By action id: the namespace of a pending write that could not be searched, and a tag."""
+
+    @property
+    def proposals(self) -> dict[bytes, Proposal]:
+        return {
+            bytes.fromhex(id): Proposal.from_body_untrusted(bytes.fromhex(body))
+            for id, body in self.pending.items()
+        }
 
 
 def _key(number: int) -> str:
@@ -44,20 +60,59 @@ def stored_cases(store: StoreReader) -> list[Case]:
     return found
 
 
-async def record_case(call: Call, term: Term, matches: Sequence[Match]) -> Case:
-    """Adds matches to the case that has the same term, or to a new one. Hold the editing lock."""
-    store, suffix = call.node.store, term.folded.encode()
+async def record_case(
+    call: Call, selection: Selection, matches: Sequence[Match], prefix: str
+) -> Case | None:
+    """Adds matches to the case that has the same term, or to a new one. Hold the editing lock.
+
+    Returns None if there is nothing to record.
+    """
+    store, suffix = call.node.store, selection.term.folded.encode()
     new_id, now_ms = clocks.entropy(DIGEST_BYTES).hex(), call.now_ms
 
-    def record() -> Case:
-        bodies = (each.held.delta.body for each in matches)
-        tags = {digest("hive/subject-case", body + suffix)[:_TAG_BYTES].hex() for body in bodies}
+    def tag(secret: bytes, size: int = _TAG_BYTES) -> str:
+        return digest("hive/subject-case", secret + suffix)[:size].hex()
+
+    def unsearched_tag(action: str) -> str:
+        return tag(action.encode(), _UNSEARCHED_TAG_BYTES)
+
+    def record() -> Case | None:
+        tags = {tag(body) for each in matches if (body := each.held.delta.body)}
         cases = stored_cases(store)
-        same = (each for each in cases if not tags.isdisjoint(each.tags))
-        case = next(same, Case(len(cases), new_id, now_ms))
-        case.ids = list(dict.fromkeys([*case.ids, *(each.id.hex() for each in matches)]))
+        same = [
+            each
+            for each in cases
+            if not tags.isdisjoint(each.tags)
+            or any(unsearched_tag(id) == kept for id, (_, kept) in each.unsearched.items())
+        ]
+        if not (same or matches or selection.unsearched):
+            return None
+        case = same[0] if same else Case(len(cases), new_id, now_ms)
+        case.ids = list(dict.fromkeys([*case.ids, *(x.id.hex() for x in matches if not x.action)]))
         case.tags = sorted({*case.tags, *tags})
-        store.apply([PutMeta(_key(case.number), json.dumps(asdict(case)).encode())])
+        case.pending |= _matching_proposals(matches)
+        case.unsearched = {
+            id: kept
+            for id, kept in case.unsearched.items()
+            if not covers_namespace(prefix, kept[0])
+        } | {
+            id: [each.proposal.namespace, unsearched_tag(id)]
+            for each in selection.unsearched
+            if (id := each.id.hex()) not in case.pending
+        }
+        # Earlier releases refuse a field that they do not know, so empty ones are left out.
+        fields = {name: value for name, value in asdict(case).items() if value != {}}
+        store.apply([PutMeta(_key(case.number), json.dumps(fields).encode())])
         return case
 
     return await trio.to_thread.run_sync(record)
+
+
+def _matching_proposals(matches: Sequence[Match]) -> dict[str, str]:
+    headers = (each.held.delta.header for each in matches if each.action)
+    refs = {WriteRef.of(each.kind, each.commitment) for each in headers}
+    return {
+        id.hex(): replace(proposal, writes=matching or proposal.writes).to_body().hex()
+        for id, proposal in {x.id: x.action.proposal for x in matches if x.action}.items()
+        for matching in [tuple(each for each in proposal.writes if each in refs)]
+    }

@@ -41,7 +41,9 @@ class CertifiedReceipt(TypedDict):
 
 class CertifiedEntry(TypedDict):
     id: str
-    state: Annotated[str, "At the issuing node: forgotten, not_forgotten or not_stored."]
+    state: Annotated[
+        str, "At the issuing node: forgotten, not_forgotten, not_stored or not_searched."
+    ]
     receipts: list[CertifiedReceipt]
     unconfirmed: Annotated[dict[str, str], "The other holders, each with its answer."]
     orgs_without_known_nodes: list[str]

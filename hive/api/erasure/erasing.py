@@ -10,6 +10,7 @@ from typing import Final
 
 from hive.api.call import Call
 from hive.api.drafts import forgetting, require_forgettable
+from hive.api.erasure.pending import as_target, require_droppable
 from hive.api.erasure.receipts import org_names
 from hive.api.erasure.requests import Request, send_request, stored_requests
 from hive.api.erasure.selection import Match, Selection
@@ -43,7 +44,11 @@ class Erasure:
 
     def _plan(self, group: list[Match]) -> None:
         call, first, outcome = self._call, group[0], "failed"
-        if first.held.delta.header.kind == Kind.FORGET:
+        if first.action:
+            with self._recording(f"cannot forget in {first.namespace}"):
+                require_droppable(call, first.action)
+                outcome = "forgotten"
+        elif first.held.delta.header.kind == Kind.FORGET:
             outcome = "permanent"
         elif first.org != call.node.own.org and first.org not in self._departed:
             holders = call.node.access.holders.of(first.namespace)
@@ -71,8 +76,13 @@ class Erasure:
         return [each for each in self._selection.matches if self.outcomes[each.id] in outcomes]
 
     async def forget(self, reason: str) -> None:
-        targets = [each.held for each in self.having("forgotten")]
-        for namespace, draft in forgetting(targets, reason):
+        targets = {
+            each.id: as_target(self._call, each.id, each.action.proposal)
+            if each.action
+            else each.held
+            for each in self.having("forgotten")
+        }
+        for namespace, draft in forgetting(list(targets.values()), reason):
             outcome = "failed"
             with self._recording(f"cannot forget in {namespace}"):
                 try:
@@ -105,6 +115,7 @@ class Erasure:
 
     async def remove_bytes(self) -> None:
         """Runs an erasure pass now, instead of within `erase_within_s`."""
+        await self._call.node.held_review.drop_forgotten()
         if self._call.node.eraser.pending_count:
             with self._recording("the text is forgotten, but still in this node's files"):
                 await self._call.node.eraser.erase()

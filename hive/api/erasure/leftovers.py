@@ -1,19 +1,24 @@
-"""Reports where a text remains after a forget by `contains`, which reads only current texts."""
+"""Reports what a forget leaves: entries that refer to its targets, or that it did not take."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from hive.api.call import Call
-from hive.api.erasure.selection import containing, entry_of
-from hive.api.results import Entry, SubjectEntry
+from hive.api.erasure.selection import Match, containing, entry_of, match_of
+from hive.api.pacing import paced_map
+from hive.api.results import SubjectEntry
 from hive.api.versions import version_ids
-from hive.errors import ConfigError
+from hive.errors import ConfigError, StoreError
+from hive.graph.index import GraphIndex
+from hive.memory.log import Held
 from hive.memory.terms import Term
+from hive.wire.ids import DeltaId
 
 LEFT_COUNT_MAX: Final = 100
+_NAMED_COUNT: Final = 5
 
 _PLACE_OF_STATE: Final = {
     "superseded": "earlier versions",
@@ -28,33 +33,75 @@ _PLACE_OF_KIND: Final = {
 }
 
 
-async def leftovers(
-    call: Call, text: str, prefix: str, targets: Sequence[Entry]
-) -> list[SubjectEntry]:
-    """The readable entries other than `targets` that contain the text. It also adds a warning."""
-    try:
-        term = Term(text)
-    except ConfigError as error:  # `contains` accepts more than a term does
-        call.warnings.append(f"other versions, fields and links were not searched: {error}")
-        return []
-    gone = {each["id"] for each in targets}
-    found = [
-        each
-        for each in await containing(call, term, prefix, len(gone) + LEFT_COUNT_MAX + 1)
-        if each.id.hex() not in gone and (each.org == call.node.own.org or not each.is_cut_off)
-    ]
-    left = [
-        entry_of(call, each, is_replaced=each.id in (await version_ids(call, each.held))[:-1])
-        for each in found[:LEFT_COUNT_MAX]
-    ]
-    if left:
-        places = ", ".join(f"{name} ({n})" for name, n in Counter(map(_place, left)).items())
+class Leftovers:
+    """Collects candidates for one forget. Only entries that the caller may read are reported."""
+
+    def __init__(self, call: Call) -> None:
+        self._call = call
+        self._found: dict[DeltaId, Match] = {}
+
+    def add(self, matches: Iterable[Match]) -> None:
+        for each in matches:
+            is_hidden = each.is_cut_off and each.org != self._call.node.own.org
+            if not is_hidden and (each.fields or each.id not in self._found):
+                self._found[each.id] = each
+
+    async def add_containing(self, text: str, prefix: str, count_max: int) -> None:
+        """Adds what has a text in any field or version. `contains` reads only current texts."""
+        if not text:
+            return
+        try:
+            term = Term(text)
+        except ConfigError as error:  # `contains` accepts more than a term does
+            self._call.warnings.append(
+                f"other versions, fields and links were not searched: {error}"
+            )
+        else:
+            self.add(await containing(self._call, term, prefix, count_max))
+
+    async def report(self, targets: Sequence[Held]) -> list[SubjectEntry]:
+        """Up to `LEFT_COUNT_MAX` entries that remain after the targets. It also adds a warning."""
+        call, gone = self._call, {each.delta.id for each in targets}
+        if targets:
+            await self._add_referring([each.delta.id for each in targets])
+        found = [each for id, each in self._found.items() if id not in gone]
+        left = [
+            entry_of(call, each, is_replaced=each.id in (await version_ids(call, each.held))[:-1])
+            for each in found[:LEFT_COUNT_MAX]
+        ]
         more = ", and more" if len(found) > len(left) else ""
-        call.warnings.append(
-            f"this forget leaves the text in: {places}{more}. The operator can review them with "
-            "`hive subject find` and erase them with `hive subject erase`"
+        if with_text := [each for each in left if each["fields"]]:
+            call.warnings.append(
+                f"this forget leaves the text in: {_places(with_text)}{more}. The operator can "
+                "review them with `hive subject find` and erase them with `hive subject erase`"
+            )
+        if others := [each for each in left if not each["fields"]]:
+            ids = ", ".join(each["id"][:12] for each in others[:_NAMED_COUNT])
+            call.warnings.append(
+                f"this forget leaves related entries: {_places(others)}{more}. An agent that may "
+                f"forget them can do so by id, starting with {ids}"
+            )
+        return left
+
+    async def _add_referring(self, ids: Sequence[DeltaId]) -> None:
+        call, namespaces = (
+            self._call,
+            None if self._call.sees_everything else self._call.namespaces(),
         )
-    return left
+
+        def look_up(index: GraphIndex) -> list[bytes]:
+            return index.referring(ids, namespaces, len(ids) + LEFT_COUNT_MAX + 1)
+
+        try:
+            referring = await paced_map(call.get, await call.node.graph.read(look_up))
+        except StoreError as error:  # a forget must work without the indexes
+            call.warnings.append(f"links to these memories were not searched: {error}")
+        else:
+            self.add(match_of(call, each) for each in referring if each and each.delta.body)
+
+
+def _places(entries: Iterable[SubjectEntry]) -> str:
+    return ", ".join(f"{name} ({count})" for name, count in Counter(map(_place, entries)).items())
 
 
 def _place(entry: SubjectEntry) -> str:
@@ -62,5 +109,5 @@ def _place(entry: SubjectEntry) -> str:
         return "entries of other organisations"
     if place := _PLACE_OF_STATE.get(entry["state"]) or _PLACE_OF_KIND.get(entry["kind"]):
         return place
-    is_text = not {"text", "title"}.isdisjoint(entry["fields"])
+    is_text = not entry["fields"] or not {"text", "title"}.isdisjoint(entry["fields"])
     return "other memories" if is_text else " and ".join(entry["fields"])

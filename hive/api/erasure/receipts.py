@@ -28,13 +28,15 @@ from hive.api.schema import Range
 from hive.errors import StateError
 from hive.memory.bundle import needed_records
 from hive.memory.delta import Header
+from hive.memory.life_cycle import BodyState
 from hive.memory.log import Held, State
 from hive.node import clocks
 from hive.node.labels import NodeLabels
+from hive.node.remains import remains_of, versions_of
 from hive.node.views import View
 from hive.policy.regions import admits
 from hive.protocol.consensus.members import Member
-from hive.protocol.persistence.erasure import AskHolder, HolderAnswer, Progress, erasable
+from hive.protocol.persistence.erasure import AskHolder, HolderAnswer, erasable
 from hive.protocol.ports import PutMeta, StoreReader, is_dropped, noted
 from hive.trust.departures import departures
 from hive.trust.records import OrgRecord
@@ -64,9 +66,9 @@ def _key(id: DeltaId) -> str:
     return f"erasure-receipts/{id.hex()}"
 
 
-def _saved(call: Call, id: DeltaId, held: Held | None) -> Rows:
+def _saved(call: Call, id: DeltaId, *, without_own: bool = False) -> Rows:
     found: Rows = noted(call.node.store, _key(id), json.loads) or {}
-    if held and call.node.eraser.progress(held) is Progress.PENDING:  # again, as after a failover
+    if without_own:
         found.pop(call.node.own.inception.hex(), None)
     return found
 
@@ -79,18 +81,46 @@ def _is_provable(call: Call, row: View) -> bool:
     return bool(call.node.trust.recalled(id) or call.node.store.record(id))
 
 
-async def collect_receipts(call: Call, erased: Sequence[Held], wait_s: int) -> dict[DeltaId, Rows]:
-    """Asks each holder about the deltas that it has not confirmed, until it fails to answer."""
+async def with_remains(
+    call: Call, ids: Sequence[DeltaId], *, with_forgotten: bool = False
+) -> list[DeltaId]:
+    """Adds the versions and parts that these memories still have, so that a proof shows them.
+
+    `with_forgotten` also adds the versions that another forget has named. An edit that shares a
+    forgotten text is not added, because each holder's receipt for that text covers it.
+    """
+    versions = (await versions_of(call.node, ids)).values()
+    remains = await remains_of(call.node, (each.id for each in versions if not each.is_forgotten))
+    named = [x.id for x in versions if x.body == BodyState.FORGOTTEN and not x.is_cut_off]
+    added = [*(each.delta.id for each in remains), *(named if with_forgotten else ())]
+    return list(dict.fromkeys([*ids, *added]))
+
+
+async def collect_receipts(
+    call: Call, erased: Sequence[Held], wait_s: int, pending_writes: Sequence[Held] = ()
+) -> dict[DeltaId, Rows]:
+    """Asks each holder about the deltas that it has not confirmed, until it fails to answer.
+
+    Only the node that requested a pending write has held it.
+    """
+    writers = {each.delta.id: each.delta.header.writer for each in pending_writes}
+    # A saved receipt of this node can become untrue, as after a failover or a late edit.
+    unerased = {x.delta.id for x in erased if await call.node.eraser.needs_pass(x)}
+    erased = [*erased, *pending_writes]
     names, labels = org_names(call), NodeLabels(call.node.trust)
     limiter, silent = trio.CapacityLimiter(ASKED_AT_ONCE), set[Member]()
     found: dict[DeltaId, Rows] = {held.delta.id: {} for held in erased}
     questions: dict[Member, list[Held]] = defaultdict(list)
     writes: list[PutMeta] = []
 
+    def saved(held: Held) -> Rows:
+        return _saved(call, held.delta.id, without_own=held.delta.id in unerased)
+
     def plan(held: Held) -> None:
-        earlier = _saved(call, held.delta.id, held)
+        earlier = saved(held)
         for member in _holders(call, held.delta.header):
-            if not _is_provable(call, earlier.get(member.node.hex(), {})):
+            is_holder = writers.get(held.delta.id) in (None, member.node)
+            if is_holder and not _is_provable(call, earlier.get(member.node.hex(), {})):
                 questions[member].append(held)
 
     async def ask(member: Member, queue: Iterator[Held]) -> None:
@@ -107,7 +137,7 @@ async def collect_receipts(call: Call, erased: Sequence[Held], wait_s: int) -> d
 
     def merge(held: Held) -> None:
         rows = found[held.delta.id]
-        earlier = _saved(call, held.delta.id, held)  # a concurrent call may have added receipts
+        earlier = saved(held)  # a concurrent call may have added receipts
         for node, row in earlier.items():
             if "receipt" in row and "receipt" not in rows.get(node, {}):
                 rows[node] = row
@@ -144,8 +174,12 @@ async def issue_certificate(
     case: str = "",
     requests: Sequence[CertifiedRequest] = (),
     report_digest: str = "",
+    unsearched: Sequence[str] = (),
 ) -> Certificate:
-    """Signs, with the node's key, what `collect_receipts` found for the erased among these ids."""
+    """Signs, with the node's key, what `collect_receipts` found for the erased among these ids.
+
+    `unsearched` are the actions of pending writes that could not be searched.
+    """
     node = call.node
     issuer = node.trust.chain_of(node.own.record)
     key = node.signers.find(issuer.key.digest) if issuer else None
@@ -157,7 +191,7 @@ async def issue_certificate(
 
     def entry(id: DeltaId) -> CertifiedEntry:
         held = erasable(node.store, id)
-        rows = receipts.get(id) or ({} if held else _saved(call, id, None))
+        rows = receipts.get(id) or ({} if held else _saved(call, id))
         state = "forgotten" if rows else "not_forgotten" if held else "not_stored"
         unknown = orgs_without_known_nodes(call, held.delta.header.namespace, rows) if held else []
         # A former member can never sign a receipt, so it is named instead of awaited. It keeps
@@ -195,6 +229,12 @@ async def issue_certificate(
         return found
 
     entries = await paced_map(entry, ids)
+    entries += [
+        CertifiedEntry(
+            id=id, state="not_searched", receipts=[], unconfirmed={}, orgs_without_known_nodes=[]
+        )
+        for id in unsearched
+    ]
     records = needed_records(node.trust, cited, node.store.record)
     certificate = Certificate(
         format=FORMAT,

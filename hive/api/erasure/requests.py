@@ -23,6 +23,7 @@ import trio
 
 from hive.api.call import Call
 from hive.api.drafts import memory_draft
+from hive.api.erasure.matching import Matcher
 from hive.api.erasure.receipts import is_erased, org_names
 from hive.api.pacing import paced_map
 from hive.errors import ConfigError, MalformedFrame, NotPermitted
@@ -54,6 +55,7 @@ SEGMENT: Final = "subject-requests"
 REQUEST_KIND: Final = "hive.subject-request"
 REPLY_KIND: Final = "hive.subject-reply"
 _CANDIDATE_COUNT_MAX: Final = 4_096
+_PIECE_COUNT_MAX: Final = 64
 _PADDING_BYTES: Final = 64
 
 
@@ -123,10 +125,19 @@ def term_of(call: Call, request: Request) -> Term | None:
             plain = open_secret(_key(held.delta), box[:NONCE_BYTES], box[NONCE_BYTES:])
             with suppress(ConfigError):  # the sender may have encrypted anything
                 term = Term((plain or b"").decode("utf-8", "replace").strip())
-                if term.may_be_in(held.delta.body):
+                if _concerns(call, term, held.delta, request):
                     call.disclose(held.delta.header.namespace, (held.delta.id,))
                     return term
     return None
+
+
+def _concerns(call: Call, term: Term, delta: Delta, request: Request) -> bool:
+    """Whether the term is in a delta, names its scope, or spans two listed parts of an item."""
+    if term.may_be_in(delta.body) or term.scope_in(delta.header.namespace):
+        return True
+    matcher = Matcher(term)
+    nearby = (_resolve(call, each, request.to) for each, _ in request.terms[:_PIECE_COUNT_MAX])
+    return matcher.is_candidate(delta.body) and any(matcher.fields(x.delta) for x in nearby if x)
 
 
 def is_message(delta: Delta) -> bool:
@@ -236,7 +247,9 @@ async def send_request(
 ) -> None:
     """Asks an organisation to erase its deltas of one namespace. Raises if that is not allowed."""
     namespace = _channel(call, f"{deltas[0].header.namespace}/{SEGMENT}", to)
-    has_term = await paced_map(lambda delta: term.may_be_in(delta.body), deltas)
+    matcher, is_scope = Matcher(term), bool(term.scope_in(deltas[0].header.namespace))
+    await paced_map(matcher.fields, deltas)  # so that a split term then matches both its pieces
+    has_term = await paced_map(lambda delta: is_scope or bool(matcher.fields(delta)), deltas)
     ranked = sorted(zip(has_term, deltas, strict=True), key=lambda each: not each[0])
     for first in range(0, len(ranked), ENTRY_COUNT_MAX):
         page = ranked[first : first + ENTRY_COUNT_MAX]

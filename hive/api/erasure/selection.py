@@ -1,21 +1,25 @@
 """The one selector behind `subject_find`, `subject_export` and `subject_erase`.
 
 It reads the stored bodies and not an index, so it also finds earlier versions, unindexed and
-expired memories, and cut-off deltas. Like a forget, it then takes every version of each memory.
+expired memories, and cut-off deltas. Like a forget, it then takes every version of each memory and
+every part of a split item. It also takes the scope that the term names, and pending writes.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
-from itertools import islice
+from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
+from contextlib import aclosing
+from dataclasses import dataclass, field, replace
+from itertools import chain, islice
 from typing import Final
 
 import trio
 
 from hive.api.call import Call
 from hive.api.cut_off.lookup import as_held, relatives_of
+from hive.api.erasure.matching import Matcher
+from hive.api.erasure.pending import as_target, open_writes, with_drafts
 from hive.api.erasure.requests import is_message
 from hive.api.graph.arguments import scope_of
 from hive.api.pacing import paced_map
@@ -26,10 +30,13 @@ from hive.graph.entities import Entities
 from hive.graph.index import GraphIndex
 from hive.graph.view import View, WorkLimitReached
 from hive.memory.bodies import EntityBody, LinkBody, LinkBodyV2
-from hive.memory.delta import Delta, Kind
+from hive.memory.delta import PERMANENT_KINDS, Delta, Kind
 from hive.memory.log import Held, State
 from hive.memory.terms import Term, text_in
 from hive.node import views
+from hive.node.pending_writes import written_by
+from hive.node.split_items import is_part, item_of, pieces_of
+from hive.policy.actions import Action
 from hive.protocol.ports import all_cut_offs
 from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.body_scan import scan_bodies
@@ -40,6 +47,7 @@ from hive.wire.ids import DeltaId, RecordId
 
 MATCH_COUNT_MAX: Final = 10_000
 PAGE_COUNT: Final = 2_048
+SCOPE_FIELD: Final = "scope_id"
 TERM_LENGTH_MIN: Final = 4
 BROAD_COUNT_MIN: Final = 10
 """Fewer matches than this are never "most of a namespace": a person can review them."""
@@ -54,10 +62,12 @@ class Match:
     fields: tuple[str, ...]
     """Where the term is. Empty for another version of a memory that matches."""
     is_cut_off: bool
+    action: Action | None = None
+    """Set for a draft that waits for approval. It has no id of its own, so it has its action's."""
 
     @property
     def id(self) -> DeltaId:
-        return self.held.delta.id
+        return DeltaId(self.action.id) if self.action else self.held.delta.id
 
     @property
     def namespace(self) -> str:
@@ -72,6 +82,8 @@ class Selection:
     aliases: list[str] = field(default_factory=list)
     replaced: set[DeltaId] = field(default_factory=set)
     """The versions that are not their memory's current one."""
+    unsearched: list[Action] = field(default_factory=list)
+    """This organisation's pending writes whose drafts could not be fetched."""
 
     @property
     def matches(self) -> list[Match]:
@@ -82,20 +94,87 @@ async def select(call: Call, term: Term, prefix: str) -> Selection:
     """Everything readable at or below a prefix that concerns the term; raises `StateError` if that
     is more than `MATCH_COUNT_MAX`."""
     selection = Selection(term)
-    found = {each.id: each for each in await containing(call, term, prefix, MATCH_COUNT_MAX + 1)}
+    # First, so that a write that is approved meanwhile is found in the store instead.
+    pending = await _pending(call, selection, prefix)
+    found = await _in_scope(call, term, prefix)
+    found |= {each.id: each for each in await containing(call, term, prefix, MATCH_COUNT_MAX + 1)}
     _require_few(len(found))
     if aliases := await _aliases(call, term, prefix, list(found.values())):
         selection.aliases = sorted({name for _, name in aliases})
         found = {each.id: each for each in await _using(call, prefix, aliases)} | found
     taken: set[DeltaId] = set()
+    pieces = await pieces_of(call.node, [each.held for each in found.values()])
     for match in sorted(found.values(), key=lambda each: (each.held.delta.header.hlc, each.id)):
         if match.id not in taken:
             versions = await _versions(call, match, selection.replaced)
-            new = [held for held in versions if held.delta.id not in taken]
-            selection.groups.append([found.get(x.delta.id) or _match(call, x, ()) for x in new])
+            if pieces and (item := item_of(call.node, match.held.delta)):
+                versions += pieces.get(item, ())
+            new = {x.delta.id: x for x in versions if x.delta.id not in taken}.values()
+            selection.groups.append([found.get(x.delta.id) or match_of(call, x, ()) for x in new])
             taken.update(held.delta.id for held in new)
             _require_few(len(taken))
+    selection.groups += pending
     return selection
+
+
+async def _in_scope(call: Call, term: Term, prefix: str) -> dict[DeltaId, Match]:
+    """Everything in the scopes whose id is the term, apart from erasure requests."""
+    named = await paced_map(lambda name: term.scope_in(name) and name, call.namespaces(prefix))
+    found: dict[DeltaId, Match] = {}
+    async with aclosing(stored_in(call, prefix, list(filter(None, named)))) as stored:
+        async for match in stored:
+            if term.scope_in(match.namespace) and not is_message(match.held.delta):
+                found[match.id] = replace(match, fields=(SCOPE_FIELD,))
+                _require_few(len(found))
+    return found
+
+
+async def stored_in(
+    call: Call, prefix: str, namespaces: Sequence[str]
+) -> AsyncGenerator[Match, None]:
+    """The erasable deltas with a body in these namespaces, and the cut-off ones under a prefix."""
+    store = call.node.store
+    logs = (views.log_of(store, head) for name in namespaces for head in store.heads(name))
+    deltas = chain(chain.from_iterable(logs), map(as_held, all_cut_offs(store)))
+
+    def judge(held: Held) -> Match | None:
+        header = held.delta.header
+        is_erasable = held.delta.body and header.kind not in PERMANENT_KINDS
+        is_wanted = is_erasable and covers_namespace(prefix, header.namespace)
+        return match_of(call, held) if is_wanted and call.may_read(header.namespace) else None
+
+    while page := await trio.to_thread.run_sync(lambda: list(islice(deltas, PAGE_COUNT))):
+        for match in filter(None, await paced_map(judge, page)):
+            yield match
+
+
+async def _pending(call: Call, selection: Selection, prefix: str) -> list[list[Match]]:
+    """One group for each of this organisation's pending writes that concerns the term."""
+    term, own, groups = selection.term, call.node.own.org, []
+    matcher, holders_of = Matcher(term), call.node.access.holders.of
+    actions = [x for x in open_writes(call, prefix) if own in holders_of(x.proposal.namespace)]
+    for write in await with_drafts(call, actions):
+        action, proposal = write.action, write.action.proposal
+        if action.state == "approved" and await written_by(call.node.store, proposal):
+            continue
+        scope = (SCOPE_FIELD,) if term.scope_in(proposal.namespace) else ()
+        group = [
+            Match(held, proposal.proposer.org, fields, False, action)
+            for held in write.drafts or [as_target(call, action.id, proposal)]
+            if (fields := matcher.fields(held.delta) or scope)
+        ]
+        if group and proposal.proposer.org == own:
+            groups.append(group)
+        elif group:
+            call.disclose(proposal.namespace)
+            call.warnings.append(
+                f"the pending write {action.id.hex()[:16]} of {proposal.proposer.org_name} "
+                "contains the term: ask that organisation to withdraw it"
+            )
+        elif not write.drafts:
+            call.warnings.append(write.unsearched_warning)
+            selection.unsearched += [action] if proposal.proposer.org == own else []
+    return groups
 
 
 def _require_few(count: int) -> None:
@@ -108,14 +187,13 @@ def _require_few(count: int) -> None:
 
 async def containing(call: Call, term: Term, prefix: str, count_max: int) -> list[Match]:
     """The readable deltas whose own body contains the term."""
+    matcher = Matcher(term)
 
     def fields(delta: Delta) -> tuple[str, ...]:
-        if (body := views.body_of(delta)) is None:
-            return ("body",)  # damaged, or of an unknown version
-        names = term.fields_in(body)
+        names = matcher.fields(delta)
         return tuple(x for x in names if x != "metadata") if is_message(delta) else names
 
-    return await _scan(call, prefix, term.may_be_in, fields, count_max)
+    return await _scan(call, prefix, matcher.is_candidate, fields, count_max)
 
 
 async def _scan(
@@ -130,7 +208,7 @@ async def _scan(
         is_content = held.delta.header.kind != Kind.READS
         is_visible = is_content and covers_namespace(prefix, name) and call.may_read(name)
         names = fields(held.delta) if is_visible else ()
-        return _match(call, held, names) if names else None
+        return match_of(call, held, names) if names else None
 
     damaged: list[int] = []
     narrow = None if call.sees_everything and not prefix else call.namespaces(prefix)
@@ -170,7 +248,7 @@ def _candidates(
     yield from pages(map(as_held, all_cut_offs(store)))
 
 
-def _match(call: Call, held: Held, fields: tuple[str, ...]) -> Match:
+def match_of(call: Call, held: Held, fields: tuple[str, ...] = ()) -> Match:
     org = call.node.trust.org_of(RecordId(held.delta.header.leaf)) or b""
     stored = call.node.store.delta(held.delta.id)
     return Match(held, org, fields, stored is None or stored.state is State.VOID)
@@ -248,10 +326,14 @@ async def _versions(call: Call, match: Match, replaced: set[DeltaId]) -> list[He
 
 def entry_of(call: Call, match: Match, *, is_replaced: bool) -> SubjectEntry:
     """A match without its content. It reveals that the term is there, so it counts as a read."""
-    call.disclose(match.namespace, (match.id,))
+    call.disclose(match.namespace, () if match.action else (match.id,))
     header = match.held.delta.header
     author = call.node.trust.chain_of(RecordId(header.leaf))
-    if match.is_cut_off:
+    author_name, org_name = (author.name, author.org_name) if author else ("", "")
+    if match.action:
+        proposer = match.action.proposal.proposer
+        state, author_name, org_name = "pending", proposer.agent, proposer.org_name
+    elif match.is_cut_off:
         state = "cut_off"
     elif call.node.retention.has_ended(header):
         state = "expired"
@@ -262,8 +344,8 @@ def entry_of(call: Call, match: Match, *, is_replaced: bool) -> SubjectEntry:
         "kind": Kind(header.kind).name.lower(),
         "state": state,
         "namespace": header.namespace,
-        "author_name": author.name if author else "",
-        "org_name": author.org_name if author else "",
+        "author_name": author_name,
+        "org_name": org_name,
         "foreign": match.org != call.node.own.org,
         "hlc_ms": header.hlc >> 16,
         "fields": list(match.fields),
@@ -276,8 +358,11 @@ async def why_broad(call: Call, selection: Selection) -> list[str]:
     if len(selection.term.folded) < TERM_LENGTH_MIN:
         reasons.append(f"the term is shorter than {TERM_LENGTH_MIN} characters")
     counts = Counter(match.namespace for match in selection.matches)
+    parts = Counter(x.namespace for x in selection.matches if is_part(x.held.delta))
     for name, count in sorted(counts.items()):
-        if count >= BROAD_COUNT_MIN:
+        # Only an escaped segment is certainly a scope id. A plain one may be a topic.
+        is_scope = "." in selection.term.scope_in(name)
+        if count - parts[name] >= BROAD_COUNT_MIN and not is_scope:
             live = await trio.to_thread.run_sync(_live_count, call.node.store, name, 2 * count)
             if live < 2 * count:
                 reasons.append(f"the term matches most of {name} ({count:,} entries)")
@@ -297,17 +382,18 @@ def _live_count(store: LmdbStore, namespace: str, enough: int) -> int:
 async def unerasable_places(call: Call, term: Term, prefix: str) -> list[str]:
     """Warnings about the places outside deltas that contain the term."""
     node = call.node
-    names = await paced_map(lambda name: term.is_in(name) and name, call.namespaces(prefix))
+    names = await paced_map(
+        lambda name: name if term.is_in_namespace(name) else "", call.namespaces(prefix)
+    )
     found = [
-        f"the name of the namespace {name} contains the term and cannot be erased; its memories "
-        f"are selected only if they contain it too: see `hive forget --namespace {name}`"
+        f"the name of the namespace {name} contains the term and cannot be erased; "
+        + (
+            "the term is its scope id, so all its entries are selected"
+            if term.scope_in(name)
+            else "its entries are selected only if they contain it too: use the whole scope id as "
+            f"the term, or see `hive forget --namespace {name}`"
+        )
         for name in islice(filter(None, names), BROAD_COUNT_MIN)
-    ]
-    found += [
-        f"the write {id.hex()[:16]} contains the term and waits for approval: run "
-        f"`hive policy withdraw {id.hex()[:16]}`, then `hive compact`"
-        for id, namespace, bodies in node.approvals.held_writes()
-        if covers_namespace(prefix, namespace) and any(map(term.may_be_in, bodies))
     ]
     return found + [
         f"the action {action.id.hex()[:16]} has the term in a policy or a comment, and the "

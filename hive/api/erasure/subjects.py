@@ -13,7 +13,14 @@ from hive.api.drafts import bounded_text
 from hive.api.erasure.cases import record_case, stored_cases
 from hive.api.erasure.certificates import Certificate, CertifiedRequest, outstanding
 from hive.api.erasure.erasing import Erasure, sent_requests
-from hive.api.erasure.receipts import Wait, collect_receipts, is_erased, issue_certificate
+from hive.api.erasure.pending import as_target
+from hive.api.erasure.receipts import (
+    Wait,
+    collect_receipts,
+    is_erased,
+    issue_certificate,
+    with_remains,
+)
 from hive.api.erasure.requests import (
     Request,
     SubjectRequest,
@@ -41,7 +48,8 @@ from hive.memory.bodies import NAME_TEXT_BYTES_MAX
 from hive.memory.metadata import parse_metadata
 from hive.memory.terms import Term
 from hive.node import views
-from hive.protocol.persistence.erasure import Progress, erasable
+from hive.node.pending_writes import written_by
+from hive.protocol.persistence.erasure import erasable
 from hive.wire.ids import DeltaId, digest
 
 T = TypeVar("T")
@@ -189,8 +197,8 @@ async def subject_erase(
         erasure, case = Erasure(call, selection, answering), None
         await erasure.plan()
         due = erasure.having("forgotten", "requested", "permanent", "failed")
-        if due and not dry_run:
-            case = bytes.fromhex((await record_case(call, wanted, due)).id)
+        if not dry_run and (recorded := await record_case(call, selection, due, prefix)):
+            case = bytes.fromhex(recorded.id)
             await erasure.request(case)
             await erasure.forget(reason or f"subject request {case.hex()[:12]}")
             if answering and erasure.having("forgotten", "awaiting_approval"):
@@ -283,15 +291,25 @@ async def subject_certificate(call: Call, case: Id, wait_s: Wait = 5) -> Certifi
     store, eraser = call.node.store, call.node.eraser
     cases = await trio.to_thread.run_sync(stored_cases, store)
     found = _find("case", case, cases, lambda each: each.id)
-    ids = _ids(found.ids)
+    ids, drafts = _ids(found.ids), []
+    for action, proposal in found.proposals.items():
+        if written := await written_by(store, proposal):  # it was approved before the forget came
+            ids += written
+        else:
+            drafts.append(as_target(call, action, proposal))
+    ids = await with_remains(call, ids, with_forgotten=True)
     stored = await paced_map(lambda id: erasable(store, id), ids)
     erased = [held for held in stored if held and is_erased(store, held)]
-    if Progress.PENDING in await paced_map(eraser.progress, erased):
+    unerased = [each for each in erased if await eraser.needs_pass(each)]
+    if unerased or (drafts and eraser.pending_count):
         await eraser.erase()
-    receipts = await collect_receipts(call, erased, wait_s)
+    receipts = await collect_receipts(call, erased, wait_s, drafts)
+    ids += [each.delta.id for each in drafts]
     sent = [await request_view(call, x) for x in await sent_requests(call, bytes.fromhex(found.id))]
     requests = [CertifiedRequest(id=x["id"], to_org=x["to_org"], state=x["state"]) for x in sent]
-    certificate = await issue_certificate(call, ids, receipts, case=found.id, requests=requests)
+    certificate = await issue_certificate(
+        call, ids, receipts, case=found.id, requests=requests, unsearched=list(found.unsearched)
+    )
     return {"certificate": certificate, "outstanding": outstanding(certificate)}
 
 

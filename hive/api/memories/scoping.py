@@ -36,7 +36,10 @@ def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) ->
         base = arguments.get(place) or call.default_namespace
         arguments[place] = _scoped(base, [ids] if isinstance(ids, str) else ids)
     call.scope = CallScope(
-        arguments.get(place) or "", base if operation.is_read else "", operation.confines_ids
+        arguments.get(place) or "",
+        base if operation.is_read else "",
+        operation.confines_ids,
+        ids is not None,
     )
     # Not for `forget_matching`, which must still refuse a call without any filter.
     if place == "prefix" and call.caller.task and operation.read_only:

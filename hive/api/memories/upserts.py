@@ -17,11 +17,12 @@ from hive.api.call import Call
 from hive.api.drafts import checked_content, memory_draft
 from hive.api.idempotency import LOOK_BACK_COUNT, Statement, recent_memories, statement_of
 from hive.api.memories.keys import current_in, life_of, lives_by_key, require_version
+from hive.api.memories.part_expiry import expire_parts
 from hive.api.memories.succession import is_unchanged, next_version
 from hive.api.pacing import paced_map
 from hive.api.schema import ECHO_MAX
 from hive.errors import ConfigError, Conflict, HiveError, NotPermitted
-from hive.memory.authoring import Draft
+from hive.memory.authoring import Draft, OnConflict
 from hive.memory.bodies import Content
 from hive.memory.expiry import expires_at_ms
 from hive.memory.life_cycle import Life
@@ -76,11 +77,21 @@ class Batch:
                     recent_memories, store, expiry, log, look_back_count
                 )
                 await self._drop_repeats(unkeyed, stored)
-            drafts = [put.draft for put in puts if put.draft]
+            drafts = [self._with_condition(put.draft, put.item) for put in puts if put.draft]
             made = iter(await call.write(self._namespace, drafts) if drafts or not puts else ())
-        for put in puts:
-            put.id = next(made) if put.draft else (put.repeats or put).id
+            for put in puts:
+                put.id = next(made) if put.draft else (put.repeats or put).id
+            if expiring := [put.id for put in puts if put.replaces and put.content.expires_at_ms]:
+                await expire_parts(call, expiring)
         return puts
+
+    def _with_condition(self, draft: Draft, item: Item) -> Draft:
+        """Keeps a put's condition with its draft, in case that has to wait for approval."""
+        if item.get("key") is None or item.get("if_version") is not None:
+            return draft
+        if not item.get("if_absent"):
+            return replace(draft, on_conflict=OnConflict.OVERWRITE)
+        return replace(draft, on_conflict=OnConflict.OMIT) if self._once else draft
 
     @contextmanager
     def _item(self, position: int) -> Iterator[None]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Annotated, Any, Final, NotRequired, TypedDict
@@ -15,25 +16,28 @@ from hive.api.governance import propose, read_index
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.policy.changes import Changes, changes
+from hive.api.results import Warned
 from hive.api.schema import Range
 from hive.errors import NotFound, NotPermitted, QuorumNotMet, StateError
 from hive.memory.bodies import ForgetBody
 from hive.node import views
 from hive.node.labels import NodeLabels
-from hive.policy.actions import COMMENT_BYTES_MAX, VOTE, WITHDRAW, Action, WriteRef, approver_of
+from hive.node.pending_writes import written_by
+from hive.policy.actions import COMMENT_BYTES_MAX, VOTE, WITHDRAW, Action, approver_of
 from hive.policy.model import ACTION_NAMES
 from hive.policy.table import overlaps
+from hive.protocol.policy.held_outcomes import HeldOutcome
 from hive.protocol.policy.held_writes import PendingContent, WantContent
 from hive.protocol.policy.proposals import signed_vote
 from hive.trust.chain import Chain
 from hive.trust.departures import departures
-from hive.trust.records import chain_digest
-from hive.wire.ids import Inception
 
 POLL_S: Final = 0.01
 REFRESH_S: Final = 1.0
 WAIT_S: Final = 20
 RECENT_COUNT: Final = 256
+_DROPPED_STATES: Final = {"pending": "withdrawn", "approved": "stale", "done": "stale"}
+"""How the requesting node shows a write that it has dropped, by the state in the log."""
 
 ActionId = Annotated[str, "The action's id, or a unique prefix of it."]
 Comment = Annotated[str, "Kept in the governance log, which every organisation can read."]
@@ -67,7 +71,7 @@ class Target(TypedDict):
     body: NotRequired[dict[str, Any]]
 
 
-class ActionView(TypedDict):
+class ActionView(Warned):
     """A policy change or a write. `waiting_for` lists nodes that have not confirmed a policy.
 
     A write is `done` once it meets its durability class. `ids` are its deltas, for `wait_durable`.
@@ -88,6 +92,10 @@ class ActionView(TypedDict):
     votes: list[VoteView]
     waiting_for: list[str]
     ids: NotRequired[list[str]]
+    note: NotRequired[
+        Annotated[str, "On the requesting node: why it was dropped, or what it left."]
+    ]
+    follow_up: NotRequired[Annotated[str, "The forget of the versions that this one left."]]
     departed: NotRequired[str]
     waits_for_departed: NotRequired[list[str]]
     source: NotRequired[str]
@@ -106,7 +114,8 @@ class Actions(TypedDict):
 async def policy_pending(call: Call) -> Actions:
     """List the policy changes and writes that wait for approval or are taking effect."""
     await refresh(call)
-    return {"actions": [view(call, each) for each in _visible(call) if each.is_open(call.now_ms)]}
+    found = (view(call, each) for each in _visible(call) if each.is_open(call.now_ms))
+    return {"actions": [each for each in found if each["state"] not in _DROPPED_STATES.values()]}
 
 
 @operation(agents=True, read_only=True)
@@ -149,7 +158,15 @@ async def policy_action(call: Call, id: ActionId) -> ActionView:
 def _target(call: Call, id: bytes) -> Target:
     held = call.get(id)
     if held is None:
-        return {"id": id.hex()}
+        write = next((each for each in _visible(call) if each.id == id), None)
+        if write is None:
+            return {"id": id.hex()}
+        return {
+            "id": id.hex(),
+            "kind": "pending write",
+            "author": str(write.proposal.proposer),
+            "body": {},
+        }
     call.disclose(held.delta.header.namespace, [id])
     shown = call.node.render.delta(call.node.retention.as_of_now(held))
     author = f"{shown['author_name']} of {shown['org_name']}"
@@ -166,7 +183,27 @@ async def policy_approve(
         while action.state in ("prepared", "approved"):
             await trio.sleep(POLL_S)
             action = call.node.approvals.refreshed(action)
-    return await _view_with_ids(call, action)
+    found = await _view_with_ids(call, action)
+    if "note" in found:
+        call.warnings.append(found["note"])
+    elif action.state == "done" and action.proposal.node != call.node.own.inception:
+        call.warnings += _remote_warnings(call, action, found)
+    return found
+
+
+def _remote_warnings(call: Call, action: Action, found: ActionView) -> Iterator[str]:
+    """Only the requesting node has an action's note, so other nodes point to it."""
+    hint, proposal = (
+        f"run `hive policy pending {found['id'][:12]}` on the requesting node",
+        action.proposal,
+    )
+    if found.get("ids") == []:
+        yield f"the write was dropped, or has not reached this node: {hint}"
+    for each in _visible(call) if found["kind"] == "forget" else ():
+        later = each.proposal
+        is_same_log = (later.author, later.namespace) == (proposal.author, proposal.namespace)
+        if is_same_log and each.state == "pending" and later.at_ms >= call.now_ms:
+            yield f"action {each.id.hex()[:16]} may cover versions that this forget left: {hint}"
 
 
 @operation(agents=True, tool="memory_pending_reject")
@@ -189,6 +226,12 @@ async def _vote(call: Call, id: str, comment: str, *, approves: bool) -> Action:
     node, comment = call.node, bounded_text("the comment", comment, COMMENT_BYTES_MAX)
     await read_index(node)
     action, chain = _find(call, id), signing_chain(call)
+    await node.held_review.review()
+    if (outcome := node.approvals.outcome(action.id)).is_dropped:
+        raise StateError(
+            f"action {action.id.hex()[:12]} is withdrawn: {_note(call, action, outcome)}",
+            hint="if the write is still wanted, its author can request it again",
+        )
     key = node.signers.find(chain.key.digest)
     if key is None:
         raise StateError("the approver's key is not on this node", hint="see `hive doctor`")
@@ -252,20 +295,21 @@ def _find(call: Call, prefix: str) -> Action:
 
 
 async def _view_with_ids(call: Call, action: Action) -> ActionView:
-    """The governance log names no ids, so they are looked up among the author's recent writes."""
-    found, proposal, store = view(call, action), action.proposal, call.node.store
-    if action.state not in ("approved", "done"):
-        return found
-    head = store.head(chain_digest(Inception(proposal.author), proposal.node, proposal.namespace))
-    if head and (call.may_read(proposal.namespace) or proposal.author == call.agent):
-        first = max(1, head.sequence - RECENT_COUNT + 1)
-        page = await trio.to_thread.run_sync(store.chain_slice, head.chain, first, RECENT_COUNT)
-        found["ids"] = [
-            delta.id.hex()
-            for delta in (each.delta for each in page)
-            if WriteRef.of(delta.header.kind, delta.header.commitment) in proposal.writes
-        ]
+    found, proposal = view(call, action), action.proposal
+    is_written = action.state in ("approved", "done")
+    if is_written and _may_see_ids(call, action) and call.node.store.heads(proposal.namespace, 1):
+        found["ids"] = [id.hex() for id in await written_by(call.node.store, proposal)]
     return found
+
+
+def _may_see_ids(call: Call, action: Action) -> bool:
+    return call.may_read(action.proposal.namespace) or action.proposal.author == call.agent
+
+
+def _note(call: Call, action: Action, outcome: HeldOutcome) -> str:
+    """A note names ids, so an approver that may not read the namespace gets a general one."""
+    note = outcome.note if _may_see_ids(call, action) else "the memory has changed"
+    return f"the write was dropped, because {note}" if outcome.is_dropped else note
 
 
 def view(call: Call, action: Action) -> ActionView:
@@ -310,6 +354,12 @@ def view(call: Call, action: Action) -> ActionView:
             labels.label(each.org, each.name, each.node) for each in awaited if labels
         ),
     }
+    if proposal.writes and (outcome := call.node.approvals.outcome(action.id)).note:
+        found["note"] = _note(call, action, outcome)
+        if outcome.is_dropped:
+            found["state"] = _DROPPED_STATES.get(action.state, action.state)
+        if outcome.follow_up:
+            found["follow_up"] = outcome.follow_up.hex()
     if proposal.departed:
         found["departed"] = proposal.departed.org_name
     if action.state == "pending" and not call.node.governance.is_upgraded:

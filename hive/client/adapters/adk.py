@@ -129,14 +129,12 @@ class HiveMemoryService(BaseMemoryService):
         entries = [
             MemoryEntry(
                 id=hit["key"].removeprefix(prefix),
-                content=Content(
-                    role=hit["metadata"].get("role"), parts=[Part(text=self._items.text_of(hit))]
-                ),
+                content=Content(role=hit["metadata"].get("role"), parts=[Part(text=hit["text"])]),
                 author=hit["metadata"].get("author"),
                 timestamp=hit["metadata"].get("timestamp"),
                 custom_metadata=hit["metadata"].get("custom", {}),
             )
-            for hit in self._items.recall(query, prefix, count=self._count)
+            for hit in self._items.whole(self._items.recall(query, prefix, count=self._count))
         ]
         return SearchMemoryResponse(memories=entries)
 

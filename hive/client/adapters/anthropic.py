@@ -14,7 +14,7 @@ from anyio import to_thread
 from hive.api.results import Memory
 from hive.client.adapters.collection import Collection, ScopeId
 from hive.client.client import Client
-from hive.errors import Conflict
+from hive.errors import Conflict, NotFound
 
 ROOT: Final = "/memories"
 LISTED_DEPTH: Final = 2
@@ -38,17 +38,17 @@ class HiveMemoryTool(BetaAbstractMemoryTool):
     def view(self, command: beta.BetaMemoryTool20250818ViewCommand) -> str:
         path = _checked(command.path)
         if file := self._files.get(path):
-            lines = self._files.text_of(file).split("\n")
+            lines = self._text_of(file).split("\n")
             first, last = command.view_range or (1, -1)
             numbered = [f"{number:6}\t{line}" for number, line in enumerate(lines, 1)]
             shown = numbered[max(first, 1) - 1 : None if last == -1 else last]
             return "\n".join([f"The content of {path}, with line numbers:", *shown])
         sizes = Counter({path: 0})
-        for file in self._below(path):
+        for file in self._files.whole(self._below(path)):
             names = file["key"].removeprefix(path).split("/")
             for depth in range(min(len(names), LISTED_DEPTH + 1)):
                 end = "/" if 0 < depth < len(names) - 1 else ""
-                sizes[path + "/".join(names[: depth + 1]) + end] += len(self._files.text_of(file))
+                sizes[path + "/".join(names[: depth + 1]) + end] += len(file["text"])
         rows = [f"{size}\t{name}" for name, size in sorted(sizes.items())]
         return "\n".join([f"Sizes and paths up to {LISTED_DEPTH} levels below {path}:", *rows])
 
@@ -93,13 +93,19 @@ class HiveMemoryTool(BetaAbstractMemoryTool):
         files = [file] if (file := self._files.get(old)) else self._below(old)
         self._require_free(new)
         for file in files:
-            self._add(new + file["key"].removeprefix(old), self._files.text_of(file))
+            self._add(new + file["key"].removeprefix(old), self._text_of(file))
             self._files.forget(file["key"], if_version=file["id"])
         return f"Renamed {old} to {new}"
 
     def clear_all_memory(self) -> str:
         self._files.forget_all(f"{ROOT}/")
         return "Deleted all files"
+
+    def _text_of(self, file: Memory) -> str:
+        try:
+            return self._files.text_of(file)
+        except NotFound:
+            raise ToolError(f"A part of {file['key']} was erased; delete the file") from None
 
     def _below(self, directory: str) -> list[Memory]:
         files = list(self._files.list(f"{directory}/"))
@@ -125,7 +131,7 @@ class HiveMemoryTool(BetaAbstractMemoryTool):
         for _ in range(EDIT_ATTEMPTS):
             if (file := self._files.get(path)) is None:
                 raise ToolError(f"The file {path} does not exist")
-            text = change(self._files.text_of(file))
+            text = change(self._text_of(file))
             try:
                 self._files.put([{"key": path, "text": text, "if_version": file["id"]}])
             except Conflict:

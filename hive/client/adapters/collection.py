@@ -2,19 +2,21 @@
 
 A text that exceeds a memory is split. Its first part is the memory under the key, and the other
 parts are written before it, under keys derived from the text. A reader therefore sees a whole
-version or none.
+version or none. The node knows this layout (`hive.memory.parts`), and erases an item whole.
 """
 
 from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import cached_property
 from typing import Any, Final
 
 from hive.api.results import Memory
 from hive.client.client import PAGE_COUNT, Client
 from hive.errors import ConfigError, NotFound
+from hive.memory.parts import PART_SUFFIX, PARTS_FIELD, listed_parts, parts_prefix
 
 ScopeId = str | Sequence[str] | None
 
@@ -22,8 +24,6 @@ TEXT_BYTES_MAX: Final = 64 * 1_024
 PART_CHARACTERS: Final = TEXT_BYTES_MAX // 4
 BATCH_CHARACTERS_MAX: Final = 256 * 1_024
 """As JSON escapes, this many characters still fit an HTTP request."""
-_PARTS: Final = "hive_parts"
-"""In the metadata of a split text: the keys of its further parts, as a prefix and a count."""
 
 
 class Collection:
@@ -73,10 +73,16 @@ class Collection:
 
     def text_of(self, memory: Memory) -> str:
         """The whole text; raises `NotFound` if a part is erased or has not arrived yet."""
-        prefix, count = memory["metadata"].get(_PARTS, ("", 0))
+        prefix, count = listed_parts(memory["metadata"])
         keys = (f"{prefix}{number}" for number in range(1, count + 1))
         parts = (self._client.get(key=key, namespace=self.namespace)["text"] for key in keys)
         return memory["text"] + "".join(parts)
+
+    def whole(self, memories: Iterable[Memory]) -> Iterator[Memory]:
+        """The items with their whole texts. One that has lost a part counts as erased."""
+        for memory in memories:
+            with suppress(NotFound):
+                yield {**memory, "text": self.text_of(memory)}
 
     def list(self, key_prefix: str = "", **options: Any) -> Iterator[Memory]:
         """The items, most recently written first."""
@@ -90,12 +96,13 @@ class Collection:
     def forget(self, key: str, if_version: str | None = None) -> bool:
         """Erases every version. Of several concurrent callers on one node, one gets True."""
         done = self._client.forget(key=key, namespace=self.namespace, if_version=if_version)
-        self._forget_matching(_parts_prefix(key), f"{self._name}.part")
+        # For parts without a head, and for nodes of earlier releases.
+        self._forget_matching(parts_prefix(key), self._name + PART_SUFFIX)
         return "memory" in done
 
     def forget_all(self, key_prefix: str) -> None:
         self._forget_matching(key_prefix, self._name)
-        self._forget_matching(f"\0{key_prefix}", f"{self._name}.part")
+        self._forget_matching(f"\0{key_prefix}", self._name + PART_SUFFIX)
 
     def _forget_matching(self, key_prefix: str, kind: str) -> None:
         wanted: dict[str, Any] = self._own | {"key_prefix": key_prefix, "kinds": [kind]}
@@ -111,26 +118,22 @@ class Collection:
         head = {**item, "kind": self._name, "verbatim": True}
         text = item["text"]
         if len(content := text.encode()) > TEXT_BYTES_MAX:
-            prefix = f"{_parts_prefix(item['key'])}{hashlib.sha256(content).hexdigest()[:32]}/"
+            prefix = f"{parts_prefix(item['key'])}{hashlib.sha256(content).hexdigest()[:32]}/"
             starts = range(PART_CHARACTERS, len(text), PART_CHARACTERS)
             for number, start in enumerate(starts, 1):
                 yield {
                     "key": f"{prefix}{number}",
                     "text": text[start : start + PART_CHARACTERS],
-                    "kind": f"{self._name}.part",
+                    "kind": self._name + PART_SUFFIX,
                     "verbatim": True,
                     "indexed": False,
-                    "ttl_s": item.get("ttl_s") and item["ttl_s"] + 60,  # it outlasts the first part
+                    "ttl_s": item.get("ttl_s"),
                 }
             head["text"] = text[:PART_CHARACTERS]
-            head["metadata"] = {**item.get("metadata", {}), _PARTS: [prefix, len(starts)]}
+            head["metadata"] = {**item.get("metadata", {}), PARTS_FIELD: [prefix, len(starts)]}
         yield head
 
 
 def key_prefix_of(*ids: str) -> str:
     """A key prefix that no other sequence of as many ids starts with."""
     return "".join(f"{len(id)}:{id}/" for id in ids)
-
-
-def _parts_prefix(key: str) -> str:
-    return f"\0{key}\0{len(key)}/"

@@ -76,7 +76,8 @@ class HiveStore(BaseStore):
     def _read(self, op: Op) -> Result:
         if isinstance(op, GetOp):
             memory = self._items.get(_key(op.namespace, op.key))
-            return Item(**self._fields_of(memory)) if memory else None
+            found = self._items.whole([memory] if memory else [])
+            return next((Item(**self._fields_of(each)) for each in found), None)
         if isinstance(op, SearchOp):
             return self._search(op)
         return self._namespaces(op) if isinstance(op, ListNamespacesOp) else None
@@ -96,7 +97,7 @@ class HiveStore(BaseStore):
         found = chain(hits, (memory for memory in listed if memory["key"] not in scores))
         return [
             SearchItem(**self._fields_of(memory), score=scores.get(memory["key"]))
-            for memory in islice(found, op.offset, stop)
+            for memory in islice(self._items.whole(found), op.offset, stop)
         ]
 
     def _namespaces(self, op: ListNamespacesOp) -> list[tuple[str, ...]]:
@@ -134,7 +135,7 @@ class HiveStore(BaseStore):
     def _fields_of(self, memory: Memory) -> dict[str, Any]:
         labels, key = _address(memory["key"])
         is_partial = memory["metadata"].get("is_partial")
-        text = self._items.text_of(memory) if is_partial else ""
+        text = memory["text"]
         return {
             "namespace": labels,
             "key": key,

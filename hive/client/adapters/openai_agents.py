@@ -11,7 +11,6 @@ from anyio import to_thread
 
 from hive.client.adapters.collection import Collection, ScopeId, key_prefix_of
 from hive.client.client import PAGE_COUNT, Client
-from hive.errors import NotFound
 from hive.node.clocks import entropy
 
 
@@ -57,16 +56,11 @@ class HiveSession:
 
     def _latest(self, limit: int | None) -> list[TResponseInputItem]:
         listed = self._items.list(self._prefix, count=min(limit or PAGE_COUNT, PAGE_COUNT))
-        return [json.loads(self._items.text_of(memory)) for memory in islice(listed, limit)][::-1]
+        return [json.loads(each["text"]) for each in islice(self._items.whole(listed), limit)][::-1]
 
     def _pop(self) -> TResponseInputItem | None:
-        while memory := next(self._items.list(self._prefix, count=1), None):
-            try:
-                item: TResponseInputItem = json.loads(self._items.text_of(memory))
-            except NotFound:
-                if self._items.get(memory["key"]):
-                    raise
-                continue  # another caller popped it
+        while memory := next(self._items.whole(self._items.list(self._prefix, count=1)), None):
+            item: TResponseInputItem = json.loads(memory["text"])
             if self._items.forget(memory["key"]):
                 return item
         return None

@@ -30,6 +30,7 @@ from hive.memory.bodies import (
 from hive.memory.delta import Delta, Kind
 from hive.memory.expiry import expiry_marker
 from hive.memory.metadata import parse_metadata
+from hive.memory.parts import item_key
 from hive.memory.reissue import origins_of
 from hive.memory.scopes import segment_of
 from hive.node import clocks
@@ -63,6 +64,13 @@ class RequestCheck:
             for delta in self._cited.values()
             if (content := content_in(delta)) and content.key is not None
         }
+        self._items: dict[object, tuple[str, str]] = {
+            (name, content.key): (name, key)
+            for delta in self._cited.values()
+            if (content := content_in(delta)) and (name := delta.header.namespace)
+            if (key := item_key(name, content.kind, content.key)) is not None
+        }
+        """For the head and each part of an adapter's item, that item. A forget takes them all."""
 
     def require(self, operation: str, deltas: Sequence[Delta]) -> None:
         """Raises `ProtocolViolation` unless each delta matches its own item, in order."""
@@ -121,6 +129,9 @@ class RequestCheck:
         named = {self._memory(x.id) for each in prefixes if each for x in self._named(each)}
         if not any(prefixes) and self._is_in_place(delta):
             named.add((namespace, item.get("key")))
+        if delta.header.kind == Kind.FORGET:
+            items = {self._items.get(each) for each in named}
+            named.update(piece for piece, whole in self._items.items() if whole in items)
         targets = [self._cited.get(id) for id in ids]
         return all(
             each and each.header.namespace == namespace and self._memory(each.id) in named

@@ -6,6 +6,7 @@ from hive.node import clocks
 from hive.policy.actions import Action, Proposal, Vote
 from hive.protocol.consensus.members import Member
 from hive.protocol.peer import Peer
+from hive.protocol.policy.held_outcomes import HeldOutcome
 from hive.protocol.policy.proposals import policy_proposal
 
 
@@ -23,6 +24,10 @@ class Approvals:
             (id, each.write.proposal.namespace, [draft.body for draft in each.write.drafts])
             for id, each in self._service.held_writes.held.items()
         ]
+
+    def outcome(self, action: bytes) -> HeldOutcome:
+        """What this node noted when it dropped one of its writes, or followed up a forget."""
+        return HeldOutcome.load(self._core.reader, action) or HeldOutcome()
 
     def refreshed(self, action: Action) -> Action:
         """The latest state of an action."""

@@ -9,6 +9,7 @@ import trio
 
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
+from hive.node.labels import listed_names
 from hive.node.runtime.driver import Driver
 from hive.protocol.consensus.entries import Certified, Voter
 from hive.protocol.consensus.finality import Past
@@ -64,6 +65,15 @@ class Governance:
     def is_upgraded(self) -> bool:
         """Whether the formats of protocol 7 are switched on, with or without a log."""
         return self._core.formats.is_upgraded
+
+    def describe_voters(self) -> str:
+        """Names the voters that are not connected to this node, or all voters if all are."""
+        core, voters = self._core, self._log.ledger.voters
+        electorate = [x for x in voters.members if x.peer in voters.configuration.electorate]
+        absent = [each for each in electorate if each.peer not in (core.own.peer, *core.connected)]
+        state = "is not connected to" if absent else "is waiting for"
+        names = listed_names(each.name for each in absent or electorate)
+        return f"node {core.own.name} {state} these voters: {names}"
 
     def status(self) -> LogStatus:
         log, ledger = self._log, self._log.ledger

@@ -6,7 +6,6 @@ write path's own checks on a memory that is never signed or stored.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final
 
@@ -15,7 +14,8 @@ import trio
 from hive.memory.log import Head
 from hive.memory.namespaces import is_namespace
 from hive.node import clocks
-from hive.node.labels import NodeLabels
+from hive.node.labels import NAME_COUNT_MAX as NAME_COUNT_MAX
+from hive.node.labels import NodeLabels, listed_names
 from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol import refusals
@@ -27,7 +27,6 @@ from hive.trust.records import IssuerRecord, NodeRecord
 from hive.wire.clock import SECOND_US, is_too_far_ahead
 from hive.wire.ids import Inception
 
-NAME_COUNT_MAX: Final = 5
 NAMESPACE_COUNT_MAX: Final = 32
 POLL_S: Final = 0.01
 
@@ -129,13 +128,7 @@ def with_nodes(node: Node, refusal: Refusal, namespace: str = "") -> Refusal:
 
 
 def describe_voters(node: Node) -> str:
-    """Names the voters that are not connected to this node, or all voters if all are."""
-    core, voters = node.peer.core, node.peer.governance.log.ledger.voters
-    electorate = [each for each in voters.members if each.peer in voters.configuration.electorate]
-    absent = [each for each in electorate if each.peer not in (core.own.peer, *core.connected)]
-    state = "is not connected to" if absent else "is waiting for"
-    names = _listed(each.name for each in absent or electorate)
-    return f"node {core.own.name} {state} these voters: {names}"
+    return node.governance.describe_voters()
 
 
 def describe_holders(node: Node, namespace: str) -> str:
@@ -149,7 +142,7 @@ def describe_holders(node: Node, namespace: str) -> str:
         chain = core.trust.node_chain(Inception(holders[peer].node))
         name = labels.of(chain) if chain else peer.hex()[:12]
         names.append(name if placement.is_reachable(peer) else f"{name} [unreachable]")
-    return f"holders besides node {core.own.name}: {_listed(names)}"
+    return f"holders besides node {core.own.name}: {listed_names(names)}"
 
 
 def _silent_issuers(node: Node) -> str:
@@ -168,18 +161,13 @@ def _silent_issuers(node: Node) -> str:
         if each.record.inception != core.own.inception:
             names.setdefault(each.record.org, []).append(each.record.name)
     who = [
-        name + (f" [{_listed(names[org])}]" if org in names else "") for org, name in orgs.items()
+        name + (f" [{listed_names(names[org])}]" if org in names else "")
+        for org, name in orgs.items()
     ]
     if not known.issuperset(silent) and trust.root:  # a new node lacks other issuers' records
-        holders = _listed(each.holder for each in trust.root.record.keys)
+        holders = listed_names(each.holder for each in trust.root.record.keys)
         who.append(f"an organisation that the root names (its holders: {holders})")
-    text = f"node {core.own.name} has not heard from the issuer node of {_listed(who)}"
+    text = f"node {core.own.name} has not heard from the issuer node of {listed_names(who)}"
     # Other nodes' records are not stored until those nodes write, so the names may be incomplete.
     addresses = node.peer_cache.greeted
-    return f"{text}; peer addresses: {_listed(addresses)}" if addresses else text
-
-
-def _listed(names: Iterable[str]) -> str:
-    unique = list(dict.fromkeys(names))
-    more = f" and {len(unique) - NAME_COUNT_MAX} more" if unique[NAME_COUNT_MAX:] else ""
-    return ", ".join(unique[:NAME_COUNT_MAX]) + more or "none known"
+    return f"{text}; peer addresses: {listed_names(addresses)}" if addresses else text

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import shutil
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -16,15 +16,17 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from hive.errors import HiveError, StoreError
+from hive.graph.lives import ALL, LifeReader
 from hive.memory.log import Held
 from hive.node import clocks
 from hive.node.home import PLACE_META, Home
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.follower import Followers
 from hive.node.runtime.graph_indexer import GraphIndexer
-from hive.protocol.machine import Ticked
+from hive.protocol.machine import Ticked, Token
 from hive.protocol.persistence.collection import CollectRecords, RecordsCollected
-from hive.protocol.persistence.erasure import Progress
+from hive.protocol.persistence.erasure import EditsChecked, Progress, erasable
+from hive.protocol.policy.held_outcomes import Drops
 from hive.protocol.policy.retirement import PURGED, SCRUBBED, tombstone, tombstones
 from hive.protocol.ports import DropBody, PutMeta, Write
 from hive.store.errors import fault_of
@@ -62,8 +64,10 @@ class Eraser:
         within_s: int,
         postgres: PostgresFollower | None = None,
         graph: GraphIndexer | None = None,
+        drop_drafts: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint,
     ) -> None:
-        self._postgres, self._graph = postgres, graph
+        self._postgres, self._graph, self._drop_drafts = postgres, graph, drop_drafts
+        self._held_writes = driver.peer.policy.held_writes
         self._home, self._store, self._driver, self._followers = home, store, driver, followers
         self._poll_s = min(POLL_S_MAX, within_s / 10)
         self._delay_us = within_s * SECOND_US // 2  # the other half is for the pass and retries
@@ -76,9 +80,12 @@ class Eraser:
 
     @property
     def pending_count(self) -> int:
-        """How many erased deltas may still have bytes in the files."""
-        remote = erasure_backlog(self._store) if self._postgres or is_attached(self._store) else 0
-        return max(remote, unscrubbed_count(self._store))
+        """How many erased deltas and dropped pending writes may still have bytes in the files."""
+        deltas = max(self._postgres_backlog(), unscrubbed_count(self._store))
+        return deltas + self._held_writes.unscrubbed_count
+
+    def _postgres_backlog(self) -> int:
+        return erasure_backlog(self._store) if self._postgres or is_attached(self._store) else 0
 
     @property
     def next_pass_s(self) -> int:
@@ -87,11 +94,45 @@ class Eraser:
 
     def progress(self, held: Held) -> Progress:
         """Whether a forgotten or expired body has left the home's files and Postgres."""
-        is_postgres_behind = self.pending_count > unscrubbed_count(self._store)
+        is_postgres_behind = self._postgres_backlog() > unscrubbed_count(self._store)
         is_postgres_behind |= self._postgres is not None and not self._postgres.has_last_pass
         if is_postgres_behind or not is_scrubbed(self._store, held.row):
             return Progress.PENDING
+        if self._held_writes.may_have_copy(held):
+            return Progress.PENDING
         return Progress.OLD_STORE if self._home.replaced_stores else Progress.ERASED
+
+    async def needs_pass(self, held: Held) -> bool:
+        """Whether the files may still have an erased body, or an edit that repeats its text."""
+        return self.progress(held) is Progress.PENDING or not await self._are_edits_erased(held)
+
+    async def check_edits(self, token: Token, held: Held) -> None:
+        """Answers the peer, which signs no receipt without this check."""
+        are_erased = False
+        try:
+            are_erased = await self._are_edits_erased(held)
+        except HiveError as error:
+            self._driver.log.write("error", "erasure_not_checked", reason=str(error))
+        self._driver.tell(EditsChecked(token, are_erased))
+
+    async def _are_edits_erased(self, held: Held) -> bool:
+        """An edit can arrive after the pass that erased its source.
+
+        One whose body is dropped no longer shows which text it had, so this waits for every erased
+        version of the memory.
+        """
+        if self._graph is None or not (await self._graph.forgotten_edits() or self.pending_count):
+            return True
+        life = await self._graph.read_always(lambda index: LifeReader(index, 0).of(held, ALL))
+        erased = (x.id for x in life.versions if x.is_forgotten or not x.has_body)
+        stored = filter(None, (erasable(self._store, id) for id in erased))
+        return all(not each.delta.body and is_scrubbed(self._store, each.row) for each in stored)
+
+    def draft_progress(self, action: bytes) -> Progress:
+        """Whether the drafts of one of this node's pending writes have left the home's files."""
+        progress = self._held_writes.progress(action)
+        is_in_old_store = progress is Progress.ERASED and self._home.replaced_stores
+        return Progress.OLD_STORE if is_in_old_store else progress
 
     async def run(self) -> None:
         """Erases on schedule until cancelled."""
@@ -113,7 +154,7 @@ class Eraser:
         """Whether a pass is worthwhile although no body was erased."""
         count = self._driver.peer.collector.dropped_count - self._collected_count
         is_much = count * COLLECTED_BYTES * FREED_DIVISOR > self._store.usage().bytes_used
-        return is_much or bool(self._purged())
+        return is_much or bool(self._purged() or self._held_writes.unscrubbed_count)
 
     async def collect(self) -> RecordsCollected:
         """Finishes the purge of retired namespaces, and deletes the uncited trust records."""
@@ -145,6 +186,7 @@ class Eraser:
     async def erase(self) -> tuple[int, int]:
         """Runs one pass now; returns the size of the store's file before and after."""
         await self.sweep_cut_off()
+        await self._drop_drafts()
         async with self._lock:
             return await self._erase()
 
@@ -167,6 +209,7 @@ class Eraser:
                 await self._finish_purge()
                 await self._sweep_expired()
                 await self._sweep_cut_off_offline()
+            await self._drop_drafts()
             async with self._lock:
                 if unscrubbed_count(self._store) or self._has_garbage():
                     await self._erase()
@@ -199,9 +242,14 @@ class Eraser:
         collected_count, purged = self._driver.peer.collector.dropped_count, self._purged()
         if purged and self._postgres:
             await self._postgres.mark_stale()  # deltas without a body are not listed as erased
+        if self._held_writes.unscrubbed_count:
+            await trio.to_thread.run_sync(self._store.apply, [])  # waits for drops in flight
+        drops = Drops.load(self._store)
         before, after = await trio.to_thread.run_sync(self._rewrite, bool(purged))
         self._collected_count = collected_count
-        if done := [tombstone(prefix, SCRUBBED) for prefix in purged]:
+        done = [tombstone(prefix, SCRUBBED) for prefix in purged]
+        done += [drops.scrubbed_write()] if self._held_writes.unscrubbed_count else []
+        if done:
             await trio.to_thread.run_sync(self._store.apply, done)
         self._driver.log.write("info", "store_rewritten", bytes_before=before, bytes=after)
         await self._scrub_postgres()

@@ -12,7 +12,7 @@ from enum import IntEnum
 from typing import Annotated, Final, Protocol
 
 from hive.memory.log import Held, State
-from hive.protocol.commands import Answer, Command
+from hive.protocol.commands import Answer, Command, Done
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId
@@ -97,6 +97,14 @@ class HolderAnswer(Answer):
     signer: Chain | None = None
 
 
+@dataclass(frozen=True, slots=True)
+class EditsChecked(Command):
+    """The host's answer to `check_edits`."""
+
+    token: Token
+    are_erased: bool
+
+
 def erasable(reader: StoreReader, id: DeltaId) -> Held | None:
     """Finds a delta in a log or cut off, with the row by which its erasure is tracked."""
     held, kept = reader.delta(id), reader.cut_off(id)
@@ -119,17 +127,21 @@ class ErasureReceipts(Component):
 
     version = EXTENSIONS
     frames = (ErasureQuery, ErasureReport)
-    commands = (AskHolder,)
+    commands = (AskHolder, EditsChecked)
 
     def __init__(
         self,
         core: Core,
         pins: Pins,
         on_disk: Callable[[Held], Progress] = lambda held: Progress.PENDING,
+        of_drafts: Callable[[bytes], Progress] = lambda action: Progress.NOT_STORED,
+        check_edits: Callable[[Token, Held], None] | None = None,
     ) -> None:
         super().__init__(core)
         self.on_disk = on_disk
-        self._pins = pins
+        self._pins, self._of_drafts = pins, of_drafts
+        self._check_edits = check_edits
+        self._checking: dict[Token, tuple[PeerId, bytes]] = {}
         self._asking: dict[RequestId, tuple[AskHolder, int]] = {}
         self._verifying: dict[RequestId, HolderAnswer] = {}
         self._signing: BoundedMap[Token, tuple[PeerId, ErasureReceipt]] = BoundedMap(IN_FLIGHT_MAX)
@@ -162,6 +174,10 @@ class ErasureReceipts(Component):
     # Asking.
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
+        if isinstance(command, EditsChecked):
+            progress = Progress.ERASED if command.are_erased else Progress.PENDING
+            report = self._report(*self._checking.pop(command.token), progress, now)
+            return [*report, Reply(request, Done())]
         assert isinstance(command, AskHolder)
         if len(self._asking) >= IN_FLIGHT_MAX:
             return [Reply(request, HolderAnswer("no_answer"))]
@@ -226,16 +242,27 @@ class ErasureReceipts(Component):
         if sender != core.own.peer and not core.access.may_hold(sender, query.namespace):
             return []
         held = erasable(core.reader, DeltaId(query.target))
-        if held is None or not self._may_know(sender, held):
+        if held is None:  # it may be an action, whose id and state every node knows
+            progress = self._of_drafts(query.target)
+        elif not self._may_know(sender, held):
             progress = Progress.NOT_STORED
         elif held.state is State.LIVE and not is_dropped(core.reader, held):
             progress = Progress.NOT_FORGOTTEN
         else:
             progress = self.on_disk(held)
+        if not (held and progress is Progress.ERASED and self._check_edits):
+            return self._report(sender, query.target, progress, now)
+        if len(self._checking) < IN_FLIGHT_MAX:
+            self._checking[token := core.tokens.fresh()] = sender, query.target
+            self._check_edits(token, held)
+        return []
+
+    def _report(self, sender: PeerId, target: bytes, progress: Progress, now: Now) -> Effects:
+        core = self.core
         if progress is not Progress.ERASED:
-            return self._deliver(sender, ErasureReport(query.target, int(progress)), now)
+            return self._deliver(sender, ErasureReport(target, int(progress)), now)
         at_ms, token = now.wall_us // MILLISECOND_US, core.tokens.fresh()
-        receipt = ErasureReceipt(core.federation, core.own.inception, query.target, at_ms)
+        receipt = ErasureReceipt(core.federation, core.own.inception, target, at_ms)
         self._signing.put(token, (sender, receipt))
         return [core.sign(self, Sign(token, receipt.LABEL, receipt.id))]
 

@@ -5,16 +5,23 @@ the proposing node's store, and goes to an approver's node on request if that no
 namespace. After approval the proposer writes whatever the author's log does not contain yet, so a
 crash neither loses nor repeats it. The action is completed only when storage receipts meet the
 write's durability class.
+
+A draft is a copy of text outside the logs, so a forget must reach it. The proposer drops a write
+when a forget names the version that it builds on, or names its action. It then withdraws the
+action. The log cannot withdraw an approved action, so that one is completed with nothing written.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Annotated, Final
 
-from hive.memory.authoring import Draft
-from hive.memory.bodies import parse_body_untrusted
+from hive.memory.authoring import Draft, OnConflict
+from hive.memory.bodies import ForgetBody, parse_body_untrusted
 from hive.memory.delta import BODY_BYTES_MAX, PARENT_COUNT_MAX, Kind, commitment_of
+from hive.memory.log import Held, State
+from hive.memory.reissue import origins_in
 from hive.policy.actions import WRITE_COUNT_MAX, Action, ActionId, Proposal, WriteRef
 from hive.policy.approvals import PROPOSAL_AGE_MS_MAX, Approvals
 from hive.protocol import refusals
@@ -28,14 +35,16 @@ from hive.protocol.durability.lag import LagMonitor
 from hive.protocol.durability.placement import required_classes
 from hive.protocol.events import Reply, RequestId
 from hive.protocol.machine import Token
+from hive.protocol.persistence.erasure import Progress, erasable
 from hive.protocol.persistence.write_queue import WriteQueue
+from hive.protocol.policy.held_outcomes import SLOT_PREFIX, Drops, HeldOutcome, last_scrubbed_drop
 from hive.protocol.ports import PutMeta, noted
 from hive.protocol.refusals import Refusal
 from hive.trust.records import chain_digest
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
 from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Inception, PeerId, peer_id
-from hive.wire.schema import Many, Part, Record, part, record
+from hive.wire.schema import Many, Part, Record, part, record, version_of_untrusted
 from hive.wire.version import EXTENSIONS
 
 CONTENT_BYTES_MAX: Final = 256 * 1024
@@ -45,7 +54,7 @@ RETRY_US: Final = 5 * SECOND_US
 RECEIPTS_TIMEOUT_US: Final = 60 * SECOND_US
 _SCAN_COUNT: Final = 1_024
 _NOBODY: Final = RequestId(0)
-_SLOTS: Final = tuple(f"held-write/{number}" for number in range(HELD_COUNT_MAX))
+_SLOTS: Final = tuple(f"{SLOT_PREFIX}{number}" for number in range(HELD_COUNT_MAX))
 
 
 @part
@@ -81,9 +90,48 @@ class HeldWrite(Record, Command):
     proposal: Proposal
     sequence: Annotated[int, Integer()]
     drafts: Annotated[tuple[HeldDraft, ...], Many(WRITE_COUNT_MAX)]
-    """Emptied once they are written, because a forget would not reach this copy."""
+    """Emptied once they are written or dropped."""
     durability: Annotated[str, Text(16)] = ""
     """The class that the caller asked for in addition to the policy's."""
+
+
+@record("held-write", 2, bytes_max=2 * CONTENT_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class HeldWriteV2(HeldWrite):
+    """Adds when the client's call began, and the `OnConflict` of each of the proposal's writes."""
+
+    requested_at_ms: Annotated[int, Integer()] = 0
+    on_conflict: Annotated[
+        tuple[int, ...], Array(Integer(0, len(OnConflict) - 1), WRITE_COUNT_MAX)
+    ] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class DropWrite(Command):
+    """Erases the drafts of a held write, and ends its action."""
+
+    action: bytes
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class ReleaseWrite(Command):
+    """Carries out an approved write, without the drafts in `omitted`."""
+
+    action: bytes
+    omitted: tuple[WriteRef, ...] = ()
+    outcome: HeldOutcome | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Waiting:
+    """The drafts of a held write that are not written yet."""
+
+    proposal: Proposal
+    requested_at_ms: int
+    drafts: dict[WriteRef, Draft]
+    erasure: str
+    """Says which forget has reached them, if any."""
 
 
 @record("want-pending-content", 1, bytes_max=128)
@@ -106,20 +154,32 @@ class PendingContent(Record, Answer):
 @dataclass(slots=True)
 class _Entry:
     slot: str
-    write: HeldWrite
+    write: HeldWriteV2
     scanned: int
     written: dict[WriteRef, DeltaId] = field(default_factory=dict)
+    omitted: tuple[WriteRef, ...] = ()
     retry_at_us: int = 0
+    is_due: bool = False
     is_collecting: bool = False
     is_durable: bool = False
+    erasure: str = ""
+    erasure_checked_row: int = -1
+
+    @property
+    def unwritten(self) -> list[HeldDraft]:
+        refs = zip(self.write.proposal.writes, self.write.drafts, strict=False)
+        return [each for ref, each in refs if ref not in self.written and ref not in self.omitted]
 
 
 class HeldWrites(Component):
-    """Stores this node's pending writes, serves them to approvers and runs them once approved."""
+    """Stores this node's pending writes, serves them to approvers and runs them once approved.
+
+    With `wake_reviewer`, an approved write also waits for the host's `ReleaseWrite`.
+    """
 
     version = EXTENSIONS
     frames = (WantContent, PendingContent)
-    commands = (HeldWrite, WantContent)
+    commands = (HeldWrite, HeldWriteV2, DropWrite, ReleaseWrite, WantContent)
 
     def __init__(
         self,
@@ -129,24 +189,37 @@ class HeldWrites(Component):
         authoring: Authoring,
         receipts: ReceiptCollector,
         lag: LagMonitor,
+        wake_reviewer: Callable[[], None] | None = None,
     ) -> None:
         super().__init__(core)
         self._approvals, self._write_queue, self._authoring = approvals, write_queue, authoring
         self._receipts, self._lag = receipts, lag
         self.held: dict[bytes, _Entry] = {}
         self._storing: dict[Token, RequestId] = {}
+        self._clearing: dict[Token, _Entry] = {}
+        """The entries as they were before a store in flight emptied them, in case it fails."""
+        self._wake_reviewer = wake_reviewer
+        self._drops = Drops()
         self.fetching: dict[RequestId, tuple[Action, PeerId, int]] = {}
 
     def recover(self, now: Now) -> None:
-        for slot in _SLOTS if self.core.policies.versions or self._approvals.actions else ():
+        self._drops = Drops.load(self.core.reader)
+        for slot in _SLOTS if self.core.reader.meta(_SLOTS[0]) is not None else ():
             if write := noted(self.core.reader, slot, _parse):
                 self.held[write.proposal.id] = _Entry(slot, write, write.sequence)
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         if isinstance(command, WantContent):
             return self._fetch(request, command, now)
+        if isinstance(command, DropWrite):
+            entry = self.held.get(command.action)
+            dropping = self._clear(entry, command.reason, request) if entry else []
+            return [*dropping, Reply(request, Done())]
+        if isinstance(command, ReleaseWrite):
+            return self._release(request, command, now)
         assert isinstance(command, HeldWrite)
-        taken = {each.slot for each in self.held.values()}
+        command = _upgraded(command)
+        taken = {each.slot for each in (*self.held.values(), *self._clearing.values())}
         slot = next((each for each in _SLOTS if each not in taken), None)
         if slot is None:
             detail = f"{HELD_COUNT_MAX} writes of this node are pending; this one was not queued"
@@ -154,14 +227,19 @@ class HeldWrites(Component):
         token = self.core.tokens.fresh()
         self.held[command.proposal.id] = _Entry(slot, command, command.sequence)
         self._storing[token] = request
-        store = self._write_queue.store(token, (PutMeta(slot, command.to_body()),))
+        store = self._write_queue.store(
+            token, (PutMeta(slot, command.to_body()), self._drops.to_write())
+        )
         return [store, Reply(request, Done())]
 
     def stored(self, token: Token, now: Now) -> Effects:
         self._storing.pop(token, None)
+        self._clearing.pop(token, None)
         return []
 
     def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
+        if entry := self._clearing.pop(token, None):
+            self.held[entry.write.proposal.id] = entry
         request = self._storing.pop(token, None)
         return [Reply(request, Declined(Refusal(refusals.STORE_FAILED)))] if request else []
 
@@ -178,48 +256,78 @@ class HeldWrites(Component):
             else:
                 is_closed = not action.is_open(at_ms)
             if is_closed:
+                self._scan(entry)
+                effects += self._clear(entry, is_closed=True)
                 del self.held[id]
-                emptied = (PutMeta(entry.slot, b""),)
-                effects.append(self._write_queue.store(self.core.tokens.fresh(), emptied))
-            elif action and action.state == "approved" and proposal.node == self.core.own.inception:
-                effects += self._perform(entry, now)
+            elif self._is_scanned(id, entry):
+                if reason := self._erasure(entry):
+                    effects += self._clear(entry, reason)
+                if self._is_approved(id):
+                    effects += self._perform(entry, now)
+        if self._wake_reviewer and self.held:
+            self._wake_reviewer()
         return effects
 
-    def _perform(self, entry: _Entry, now: Now) -> Effects:
+    def _is_approved(self, id: bytes) -> bool:
+        return self._own_state(id) == "approved"
+
+    def _own_state(self, id: bytes) -> str:
+        """The state of an action, unless this node proposed it under an earlier identity."""
+        action = self._approvals.actions.get(id)
+        return action.state if action and action.proposal.node == self.core.own.inception else ""
+
+    def _is_scanned(self, id: bytes, entry: _Entry) -> bool:
+        """Whether `entry.written` is up to date."""
+        return self._own_state(id) == "pending" or self._scan(entry)
+
+    def _scan(self, entry: _Entry) -> bool:
+        """Looks for the drafts in the next page of the author's log. True once at its end."""
         proposal = entry.write.proposal
         author = Inception(proposal.author)
         chain = chain_digest(author, proposal.node, proposal.namespace)
-        if self._authoring.is_writing(author, proposal.namespace):
-            return []
         page = self.core.reader.chain_slice(chain, entry.scanned + 1, _SCAN_COUNT)
         entry.scanned += len(page)
         for delta in (each.delta for each in page):
             if (ref := WriteRef.of(delta.header.kind, delta.header.commitment)) in proposal.writes:
-                entry.written[ref] = delta.id
-        if all(ref in entry.written for ref in proposal.writes):
+                entry.written[ref], entry.erasure_checked_row = delta.id, -1
+        is_writing = self._authoring.is_writing(author, proposal.namespace)
+        return len(page) < _SCAN_COUNT and not is_writing
+
+    def _perform(self, entry: _Entry, now: Now) -> Effects:
+        proposal, entry.is_due = entry.write.proposal, False
+        if not entry.unwritten:
             return self._await_receipts(entry, now)
-        if len(page) == _SCAN_COUNT or now.monotonic_us < entry.retry_at_us:
+        if now.monotonic_us < entry.retry_at_us:
             return []
         # Forgets are exempt, so that an outage cannot prevent erasure.
         is_exempt = all(ref.kind == Kind.FORGET for ref in proposal.writes)
         check = CheckWrite(proposal.namespace, entry.write.durability)
-        if not (is_exempt or self._lag.admits(check, now)):
-            return []
-        entry.retry_at_us = now.monotonic_us + RETRY_US
-        drafts = tuple(d.to_draft() for d in entry.write.drafts if d.ref not in entry.written)
-        return self._authoring.asked(_NOBODY, Author(author, proposal.namespace, drafts), now)
+        entry.is_due = is_exempt or self._lag.admits(check, now)
+        return self._write(_NOBODY, entry, now) if entry.is_due and not self._wake_reviewer else []
+
+    def _release(self, request: RequestId, command: ReleaseWrite, now: Now) -> Effects:
+        entry = self.held.get(command.action)
+        if not (entry and entry.is_due and self._scan(entry)) or self._erasure(entry):
+            return [Reply(request, Done())]
+        entry.omitted += command.omitted
+        if command.outcome:
+            self._write_queue.retry_later([command.outcome.to_write(command.action)])
+        return self._write(request, entry, now)
+
+    def _write(self, request: RequestId, entry: _Entry, now: Now) -> Effects:
+        proposal, drafts = entry.write.proposal, tuple(each.to_draft() for each in entry.unwritten)
+        entry.is_due, entry.retry_at_us = False, now.monotonic_us + RETRY_US
+        command = Author(Inception(proposal.author), proposal.namespace, drafts)
+        return self._authoring.asked(request, command, now)
 
     def _await_receipts(self, entry: _Entry, now: Now) -> Effects:
         def finished(answer: Durable | NotDurable) -> Effects:
             entry.is_collecting, entry.is_durable = False, isinstance(answer, Durable)
             return []
 
-        name, requested, effects = entry.write.proposal.namespace, entry.write.durability, Effects()
-        if entry.write.drafts:
-            entry.write = replace(entry.write, drafts=())
-            emptied = (PutMeta(entry.slot, entry.write.to_body()),)
-            effects.append(self._write_queue.store(self.core.tokens.fresh(), emptied))
-        if not required_classes(self.core, name, requested):
+        name, requested = entry.write.proposal.namespace, entry.write.durability
+        effects = self._clear(entry)
+        if not (entry.written and required_classes(self.core, name, requested)):
             entry.is_durable = True
         elif not (entry.is_collecting or entry.is_durable):
             entry.is_collecting, ids = True, tuple(entry.written.values())
@@ -230,6 +338,129 @@ class HeldWrites(Component):
     def completed(self) -> list[bytes]:
         """The actions whose writes are all durable."""
         return [id for id, entry in self.held.items() if entry.is_durable]
+
+    def due(self) -> list[bytes]:
+        """The approved actions that wait for a `ReleaseWrite`, in the order of their approval."""
+        actions = self._approvals.actions
+        ids = [id for id, entry in self.held.items() if entry.is_due and id in actions]
+        return sorted(ids, key=lambda id: actions[id].changed_at_ms)
+
+    def waiting(self, id: bytes) -> Waiting | None:
+        """None if the write has no drafts, or while it is unknown which of them are written."""
+        entry = self.held.get(id)
+        if not (entry and entry.write.drafts and self._is_scanned(id, entry)):
+            return None
+        write = entry.write
+        rules = dict(zip(write.proposal.writes, write.on_conflict, strict=False))
+        drafts = {
+            ref: replace(each.to_draft(), on_conflict=OnConflict(rules.get(ref, 0)))
+            for each in entry.unwritten
+            for ref in [each.ref]
+        }
+        return Waiting(write.proposal, write.requested_at_ms, drafts, self._erasure(entry))
+
+    def forget_targets(self, requested_at_ms: int | None = None) -> dict[bytes, bytes]:
+        """The targets of the held forgets, or of those from one call, each with its action."""
+        return {
+            target: id
+            for id, entry in self.held.items()
+            if requested_at_ms in (None, entry.write.requested_at_ms)
+            for each in entry.write.drafts
+            if each.kind == Kind.FORGET
+            for target in ForgetBody.from_body_untrusted(each.body).targets
+        }
+
+    # Erasing drafts.
+
+    def _erasure(self, entry: _Entry) -> str:
+        """Says which forget has reached the entry's drafts; empty if none has."""
+        if not entry.write.drafts:
+            return ""
+        if entry.erasure_checked_row != (row := self.core.reader.last_row()):
+            entry.erasure, entry.erasure_checked_row = next(self._erasures(entry), ""), row
+        return entry.erasure
+
+    def _erasures(self, entry: _Entry) -> Iterator[str]:
+        reader, proposal = self.core.reader, entry.write.proposal
+        if all(each.kind == Kind.FORGET for each in proposal.writes):
+            return
+        for forget in reader.forgets_of(DeltaId(proposal.id)):
+            is_colleague = forget.is_any and forget.org == proposal.proposer.org
+            has_authority = forget.author == proposal.author or is_colleague
+            if has_authority and forget.namespace == proposal.namespace:
+                yield f"the forget {forget.forgetting.hex()[:12]} erased it"
+        for id in (*_sources(entry.write), *entry.written.values()):
+            if (held := erasable(reader, id)) and held.state is State.FORGOTTEN:
+                yield f"{id.hex()[:12]} was forgotten"
+
+    def _clear(
+        self,
+        entry: _Entry,
+        reason: str = "",
+        request: RequestId = _NOBODY,
+        *,
+        is_closed: bool = False,
+    ) -> Effects:
+        """Removes the drafts from the store. Unless they were written, that needs a pass."""
+        if not (entry.write.drafts or is_closed):
+            return []
+        token, writes = self.core.tokens.fresh(), []
+        self._storing[token], self._clearing[token] = request, replace(entry)
+        is_erasing = bool(self._erasure(entry)) or self._has_bodiless_source(entry)
+        if is_erasing or len(entry.written) < len(entry.write.drafts):
+            number = self._drops.last + 1
+            self._drops = Drops(number, number if is_erasing else self._drops.last_erasing)
+            writes.append(self._drops.to_write())
+            if entry.unwritten or entry.omitted:
+                outcome = HeldOutcome(reason if entry.unwritten else "", number)
+                writes.append(outcome.to_write(entry.write.proposal.id))
+        entry.write, entry.is_due = replace(entry.write, drafts=()), False
+        writes.append(PutMeta(entry.slot, b"" if is_closed else entry.write.to_body()))
+        return [self._write_queue.store(token, tuple(writes))]
+
+    def _has_bodiless_source(self, entry: _Entry) -> bool:
+        sources = (erasable(self.core.reader, id) for id in _sources(entry.write))
+        return any(each and not each.delta.body for each in sources)
+
+    def forgotten(self) -> dict[bytes, str]:
+        """The actions whose drafts a forget has reached, each with the reason for its drop."""
+        return {
+            id: reason
+            for id, entry in self.held.items()
+            if self._is_scanned(id, entry) and (reason := self._erasure(entry))
+        }
+
+    def dropped(self) -> list[bytes]:
+        """The pending actions that have lost their drafts, and must be withdrawn."""
+        emptied = (id for id, entry in self.held.items() if not entry.write.drafts)
+        return [id for id in emptied if self._own_state(id) == "pending"]
+
+    @property
+    def unscrubbed_count(self) -> int:
+        """How many dropped writes may still have bytes in the store's file."""
+        return max(0, self._drops.last - last_scrubbed_drop(self.core.reader))
+
+    def may_have_copy(self, erased: Held) -> bool:
+        """Whether a draft, or what a dropped one left in the file, may have this delta's text."""
+        header = erased.delta.header
+        ref = WriteRef.of(header.kind, header.commitment)
+        return self._drops.last_erasing > last_scrubbed_drop(self.core.reader) or any(
+            ref in entry.write.proposal.writes
+            or erased.delta.id in _sources(entry.write)
+            or self._erasure(entry)
+            for entry in self.held.values()
+            if entry.write.drafts and entry.write.proposal.namespace == header.namespace
+        )
+
+    def progress(self, action: bytes) -> Progress:
+        """How far the drafts of one of this node's actions are erased from the store's file."""
+        if (entry := self.held.get(action)) and entry.write.drafts:
+            return Progress.PENDING if self._erasure(entry) else Progress.NOT_FORGOTTEN
+        outcome = HeldOutcome.load(self.core.reader, action)
+        if not (outcome and outcome.drop_number):
+            return Progress.NOT_STORED
+        is_scrubbed = outcome.drop_number <= last_scrubbed_drop(self.core.reader)
+        return Progress.ERASED if is_scrubbed else Progress.PENDING
 
     # Serving the content to approvers.
 
@@ -275,5 +506,24 @@ class HeldWrites(Component):
         return effects
 
 
-def _parse(kept: bytes) -> HeldWrite | None:
-    return HeldWrite.from_body_untrusted(kept) if kept else None
+def _sources(write: HeldWrite) -> Iterator[DeltaId]:
+    """The deltas that the drafts replace, invalidate or restore."""
+    for each in write.drafts:
+        if each.kind in (Kind.SUPERSEDE, Kind.INVALIDATE):
+            yield from each.parents[:1]
+        yield from (origin.id for origin in origins_in(each.parents))
+
+
+def _upgraded(write: HeldWrite) -> HeldWriteV2:
+    """Version 1 does not say when the call began, so this assumes a second before the proposal."""
+    if isinstance(write, HeldWriteV2):
+        return write
+    began_ms = max(0, write.proposal.at_ms - 1_000)
+    return HeldWriteV2(write.proposal, write.sequence, write.drafts, write.durability, began_ms)
+
+
+def _parse(kept: bytes) -> HeldWriteV2 | None:
+    if not kept:
+        return None
+    kind = HeldWriteV2 if version_of_untrusted(kept) == HeldWriteV2.VERSION else HeldWrite
+    return _upgraded(kind.from_body_untrusted(kept))

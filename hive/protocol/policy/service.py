@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from hive.policy.actions import COMPLETE, CONFIRM, DISCOUNT, RELEASE
+from hive.policy.actions import COMPLETE, CONFIRM, DISCOUNT, RELEASE, WITHDRAW
 from hive.policy.approvals import Approvals
 from hive.protocol.component import Component
 from hive.protocol.consensus.application import Outcome
@@ -45,6 +45,7 @@ class PolicyService(Component):
         receipts: ReceiptCollector,
         lag: LagMonitor,
         make_cuts: Callable[[Approvals], CutCommands] | None = None,
+        wake_reviewer: Callable[[], None] | None = None,
     ) -> None:
         core = dispatcher.core
         super().__init__(core)
@@ -55,7 +56,13 @@ class PolicyService(Component):
         wants = dispatcher.replication.disseminator.wants
         self.handover = Handover(core, log.members, dispatcher.write_queue, wants)
         self.held_writes = HeldWrites(
-            core, self.approvals, dispatcher.write_queue, dispatcher.authoring, receipts, lag
+            core,
+            self.approvals,
+            dispatcher.write_queue,
+            dispatcher.authoring,
+            receipts,
+            lag,
+            wake_reviewer,
         )
         self.cuts = cuts = make_cuts(self.approvals) if make_cuts else None
         activating = cuts.activating if cuts else None
@@ -145,6 +152,7 @@ class PolicyService(Component):
             ]
             due = [(kind, id) for kind, id in due if kind != CONFIRM or id not in reported]
             due += self.cuts.due_commands(now, may_confirm=self.activation.may_confirm(None, now))
+        due += [(WITHDRAW, id) for id in self.held_writes.dropped()]
         due += [(COMPLETE, id) for id in self.held_writes.completed()]
         for action in self.approvals.in_state("pending") if self._log.is_leader else ():
             if action.is_open(now.wall_us // MILLISECOND_US):

@@ -9,7 +9,7 @@ from difflib import get_close_matches
 from functools import cached_property
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
-from hive.api.arguments import Id
+from hive.api.arguments import Filters, Id
 from hive.api.schema import ECHO_MAX, Invalid, JsonType, Range, Schema, compile_type
 from hive.errors import ConfigError, DeltaTooLarge, HiveError
 from hive.memory.namespaces import COMMONS
@@ -66,7 +66,7 @@ OFFSET: Final = compile_type(
 )
 _OWN_DEFAULT: Final = ("dispute", "confirm", "policy_show", "policy_history", "aggregate_budget")
 """Operations whose `namespace` is not the place of the agent's memories."""
-_ERASING_FILTERS: Final = ("since", "until", "valid_at", "where")
+_ERASING_FILTERS: Final = (*Filters.__annotations__, "namespace", "pattern")
 _COMMON_NAMES: Final = {"prefix": "namespace", "count": "limit"}
 _NAMES: Final = {
     "remember": {"text": "content"},
@@ -172,12 +172,12 @@ class Tool:
         return found
 
     def _is_left_out(self, name: str, schema: Schema, value: Any) -> bool:
-        is_erasing_filter = self.operation.destructive and name in _ERASING_FILTERS
+        is_erasing_filter = self.operation.name == "forget_matching" and name in _ERASING_FILTERS
         if is_erasing_filter or name == "scope_id":
             return value is None  # dropping an empty one would reach more than was meant
         if value == "null" and name in ("key", "key_prefix", "cursor"):
             # As a key, it would make every such write replace the previous one.
-            return not (self.operation.destructive and name == "key_prefix")
+            return True
         if value == "" and name not in self.input_schema.get("required", ()):
             # "" is a valid key, but here every such write would replace the previous one.
             return name in ("key", "namespace") or self.operation.read_only or is_absent(schema, "")
