@@ -51,6 +51,7 @@ BENCHES: Final[dict[str, str]] = {
     "servers": "Measure the latency that HTTP and MCP add to a call on the control socket.",
     "startup": "Measure the CPU time of `hive recall` without a running node.",
     "storage": "Measure durable writes against raw LMDB with fsync, and disk use per memory.",
+    "versions": "Measure reads and puts of a key with 1,000 versions beside one with 10.",
 }
 """Every benchmark is `simulations/benchmarks/<group>/<name>.py`; see `find` in that package."""
 
@@ -81,6 +82,7 @@ LEAST: Final[dict[str, dict[str, int]]] = {
     "servers": {"memories_count": 1, "queries_count": 1},
     "startup": {"round_count": 1},
     "storage": {"memory_count": 1},
+    "versions": {"version_count": 1, "round_count": 1},
 }
 """With less there is nothing to measure: no graph of vectors, no whole receipt, no write."""
 MOST: Final = 2**63 - 1

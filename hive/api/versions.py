@@ -127,7 +127,7 @@ async def update(
                 f"{named.delta.id.hex()[:12]} was superseded by {memory['id'][:12]}",
                 hint="read the current version and update that",
             )
-        kept = {**memory, "created_at_ms": given_date_ms(life)}
+        kept = {**memory, "created_at_ms": given_date_ms(life, held)}
         if changes.get("ttl_s"):
             kept["expires_at_ms"] = 0
         new = checked_content(cast("Item", {**kept, **changes}))

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from hive.graph.index import GraphIndex
-from hive.memory.life_cycle import Invalidation, Life, Version, resolve
+from hive.memory.life_cycle import Invalidation, Life, Version, only_version, resolve
 from hive.memory.log import Held
 from hive.memory.reissue import origins_of
 from hive.wire.ids import DeltaId
@@ -38,7 +38,7 @@ class LifeReader:
         id, namespace = held.delta.id, held.delta.header.namespace
         if family := self._table.family_of(id):
             return self.of_family(family, namespace, newest_count, id)
-        return self._life(filter(None, [self._table.read(held)]), namespace)
+        return self._life(filter(None, [only_version(held)]), namespace)
 
     def of_key(self, namespace: str, key_digest: bytes, newest_count: int = 0) -> Life:
         families = self._table.with_key(key_digest)
@@ -55,7 +55,8 @@ class LifeReader:
             self._past[family] = self._life(self._as_they_were(families), namespace)
             return self._past[family]
         wanted = {id, *(each.text_id for each in versions)}
-        for each in families:
+        is_complete = not any(each.replaces or each.origins for each in versions)
+        for each in () if is_complete else families:
             versions += table.first(each) + table.marked(each)
             versions += table.newest(each, newest_count) if newest_count else ()
         versions += filter(None, map(table.get, wanted - {b"", *(x.id for x in versions)}))

@@ -154,6 +154,23 @@ def version_of(
     return version.unresolved()
 
 
+def only_version(held: Held) -> Version | None:
+    """A memory without a key or other versions. Its state needs nothing from its body."""
+    id, header, is_forgotten = held.delta.id, held.delta.header, held.state is State.FORGOTTEN
+    if header.kind != Kind.MEMORY or held.state is State.VOID:
+        return None
+    return Version(
+        header.hlc,
+        id,
+        body=BodyState.STORED if held.delta.body else BodyState.ABSENT,
+        signed_ms=header.hlc >> 16,
+        expires_at_ms=expires_at_ms(header),
+        text_id=id,
+        text_hlc=header.hlc,
+        is_forgotten=is_forgotten,
+    )
+
+
 def resolve(family: Iterable[Version]) -> list[Version]:
     """Relates all versions of a family, and returns them oldest first."""
     versions = {each.id: each.unresolved() for each in sorted(family)}

@@ -24,10 +24,11 @@ _MARKER_COUNT_MAX: Final = 4
 """The parents that an expiry and a task take."""
 
 
-def given_date_ms(life: Life) -> int:
+def given_date_ms(life: Life, current: Held) -> int:
     """The creation date that an author gave; 0 if it was only carried over from a timestamp."""
     assert life.current is not None
-    date_ms, source = life.current.created_at_ms, life.get(life.current.text_id)
+    content = views.content_in(current.delta)
+    date_ms, source = content.created_at_ms if content else 0, life.get(life.current.text_id)
     carried = [x for x in (life.current, source) if x and (x.origins or x is not life.current)]
     return 0 if any(each.signed_ms == date_ms for each in carried) else date_ms
 
