@@ -139,14 +139,14 @@ async def _ranked(
             command = replace(command, filter=wanted, is_exact=command.is_exact or then.final)
         namespaces = call.agent_namespaces(command.prefix)
 
-    async def rank(asked: Recall, skipped: int = 0) -> tuple[Recalled, Remote | None]:
+    async def rank(asked: Recall, start: int = 0) -> tuple[Recalled, Remote | None]:
         if reach == "federation":
-            recalled, report = await recall_everywhere(call, asked, timeout_s, skipped)
+            recalled, report = await recall_everywhere(call, asked, timeout_s, start)
             return recalled, (report, timeout_s)
         recalled = await call.node.recaller.recall(asked, namespaces)
-        if skipped:
-            earlier = await call.node.recaller.recall(replace(asked, count=skipped), namespaces)
-            recalled = next_page(recalled, earlier, asked.count - skipped)
+        if start:
+            earlier = await call.node.recaller.recall(replace(asked, count=start), namespaces)
+            recalled = next_page(recalled, earlier, asked.count - start)
         return recalled, None
 
     if selection.is_active:

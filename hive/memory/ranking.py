@@ -86,6 +86,8 @@ class Candidate(NamedTuple):
     hlc: int = 0
     is_upcoming: bool = False
     """It is valid only from a later time, which the question does not name."""
+    is_other_kind: bool = False
+    """A series fills the page, and this is the best match of another kind."""
 
     @property
     def ids(self) -> list[bytes]:

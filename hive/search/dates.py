@@ -27,11 +27,6 @@ _YEAR: Final = r"(?P<year>(?:19|20)\d\d)"
 _AND_YEAR: Final = rf"\.?(?:, ?| of | ){_YEAR}"
 _UNIT: Final = "(?P<unit>day|weekend|week|month|year)"
 _COUNT: Final = rf"(?P<count>\d{{1,3}}|a|{'|'.join(_COUNTS)})"
-_MEASURE: Final = (
-    r" ?%| (?:ms|s|[kmgt]b|[kc]?m|kg|rpm|(?:milli)?seconds|minutes|hours|days|years|bytes|tokens"
-    r"|requests|rows|lines|steps|times|iterations|epochs|cycles|retries|attempts|miles)\b"
-)
-"""What shows that the number before it is a quantity and not a year."""
 _AFTER_PREPOSITION: Final = "(?:{})".format(
     "|".join(
         rf"(?<=\b{each} )"
@@ -45,15 +40,32 @@ _ISO_PERIOD: Final = re.compile(
     r"(?P<year>\d{4})(?:-(?P<month>\d\d)(?:-(?P<day>\d\d))?)?", re.ASCII
 )
 _BASIC_DAY: Final = re.compile(r"(?P<year>\d{4})(?P<month>\d\d)(?P<day>\d\d)", re.ASCII)
-_NOT_A_DATE: Final = re.compile(r"\b[A-Z]\w* (?:Today|Tonight|Yesterday)\b|(?<=\d )may (?=[a-z])")
+_NOT_A_DATE: Final = re.compile(
+    r"\b[A-Z]\w* (?:Today|Tonight|Yesterday)\b|(?<=\d )may (?=[a-z])|`[^`]*`"
+    # People: "from Jan", "after June Osborne", "in April's office".
+    r"|(?i:(?<=\bfrom )(?:jan|april|may|june?|august)\b(?!,? \d| (?:to|until|of) ))"
+    r"|\b(?:Jan|April|May|June|August)(?=['\u2019]s\b| [A-Z][a-z])"
+    # The final one: "the last week to enrol", "Ann's last month".
+    r"|(?i:(?:(?<!\bin )(?<!over )(?<!during )(?<!within )(?<!for )(?<!from )\bthe|['\u2019]s) last"
+    r"(?= (?:week|weekend|month|year|night|[a-z]+day)\b))"
+)
+_NEXT_WORD: Final = re.compile(r" ?(%)| ([a-z]+)")
+_PRESENT_TENSE: Final = re.compile(r"\b(?:is|are|am|will|do|does|due|planned|scheduled)\b|t's\b")
+_PAST_CLAUSE: Final = re.compile(
+    r"\b(?:was|were|did|had|since|(?:we|i|you|they|he|she) \w+[^e]ed)\b|\bfrom\b(?!.* to )"
+)
 _OPEN_END: Final = re.compile(r"\b(since|after|before|until) (?:the )?$")
+_OPEN_START: Final = re.compile(r"^(?:since|after|before|until) (?:the )?")
 _RANGE_START: Final = re.compile(r"\b(?:between|from) (?:the )?$")
 _RANGE_END: Final = re.compile(rf" (?:and|to) (?:(?P<year2>(?:19|20)\d\d)\b|{_MONTH})")
 _NEWEST: Final = re.compile(r"\b(?:now|current(?:ly)?|latest|newest|recent(?:ly)?|still|last)\b")
 _OLDEST: Final = re.compile(
-    r"\b(?:originally|initially|previous(?:ly)?|former(?:ly)?|earlier|earliest|oldest|at first"
-    r"|(?<!is )(?<!are )(?<!be )used to|did\b.{1,60}\buse to|in the past|back then"
-    r"|the (?:old|original|initial)|before(?=\W*$| the (?:change|move|update|switch)))\b"
+    r"\b(?:originally|initially|previous(?:ly)?|former(?:ly)?|at first|back then|used to be"
+    r"|did\b.{1,60}\bused? to|^wh\w+ (?:(?!is|are|was|were)\w+ )?used to"
+    r"|(?:in the past|before)(?=\W*$| the (?:change|move|update|switch)))\b"
+)
+_OLDEST_IF_PAST: Final = re.compile(
+    r"\b(?:earlier|earliest|oldest|(?<=the )old|original|initial)\b"
 )
 _PAST_TENSE: Final = re.compile(r"\b(?:was|were|had|when did|ago|did\b.{1,60}\b(?:before|first))\b")
 
@@ -67,6 +79,12 @@ class Period(NamedTuple):
     since_ms: int
     until_ms: int
 
+    @property
+    def is_doubtful(self) -> bool:
+        """Whether it is one word that need not mean the time of writing: "Friday", "2048"."""
+        words = _OPEN_START.sub("", self.text.lower())
+        return words.isalnum() and words != "yesterday"
+
 
 class Prefer(IntEnum):
     """Which of two close matches a question wants."""
@@ -76,12 +94,22 @@ class Prefer(IntEnum):
     NEWER = 1
 
 
-def preference(question: str) -> Prefer:
-    """The newer, unless the question asks about the past."""
+def preference(question: str, best_match: str = "") -> Prefer:
+    """The newer, unless the question asks about the past.
+
+    A word that the best match also has is part of the topic: "the previous owner".
+    """
     text = question[:READ_CHARACTERS_MAX].lower()
-    if _OLDEST.search(text):
+    is_past = _PAST_TENSE.search(text)
+    cue = _OLDEST.search(text) or (is_past and _OLDEST_IF_PAST.search(text))
+    if cue and cue[0] not in best_match.lower():
         return Prefer.OLDER
-    return Prefer.NEITHER if _PAST_TENSE.search(text) and not _NEWEST.search(text) else Prefer.NEWER
+    return Prefer.NEITHER if is_past and not names_present(text) else Prefer.NEWER
+
+
+def names_present(text: str) -> bool:
+    """Whether it has a word such as "current" or "latest"."""
+    return bool(_NEWEST.search(text.lower()))
 
 
 def read_dates(question: str, now_ms: int) -> list[Period]:
@@ -99,11 +127,14 @@ def _periods(question: str, now_ms: int) -> Sequence[Period]:
     for match in _NOT_A_DATE.finditer(question):
         unread = _hidden(unread, *match.span())
     found: list[tuple[int, int, _Days]] = []
+    looks_ahead = bool(_PRESENT_TENSE.search(text)) and not _PAST_CLAUSE.search(text)
     for pattern, reader in _READERS:
         for match in pattern.finditer(unread):
             start, end = match.span()
             unread = _hidden(unread, start, end)
-            if days := _read(reader, match, today):
+            if match[0].isdigit() and _is_quantity(text, end):
+                continue
+            if days := _read(reader, match, today, looks_ahead):
                 found.append((start, end, days))
     periods: list[Period] = []
     found.sort()
@@ -114,7 +145,7 @@ def _periods(question: str, now_ms: int) -> Sequence[Period]:
                 _, end, (_, last) = found.pop(0)
                 start = opening.start()
             elif closing := _RANGE_END.match(text, end):
-                last = (_read(_calendar, closing, today) or (first, last))[1]
+                last = (_read(_calendar, closing, today, looks_ahead) or (first, last))[1]
                 start, end = opening.start(), closing.end()
             if first > last and (first.month, first.day) != (2, 29):  # "from May to June 2023"
                 first = first.replace(year=last.year - (first.month > last.month))
@@ -146,11 +177,25 @@ def _hidden(text: str, start: int, end: int) -> str:
     return text[:start] + "#" * (end - start) + text[end:]
 
 
+def _is_quantity(text: str, end: int) -> bool:
+    """Whether the number that ends here counts something, as in "after 2000 records"."""
+    from hive.search.analysis import STOP_WORDS  # imports numpy
+
+    following = _NEXT_WORD.match(text, end)
+    return following is not None and following[2] not in {*STOP_WORDS, "until"}
+
+
 def _read(
-    reader: Callable[[dict[str, str], date], _Days], match: re.Match[str], today: date
+    reader: Callable[[dict[str, str], date], _Days],
+    match: re.Match[str],
+    today: date,
+    looks_ahead: bool = False,
 ) -> _Days | None:
+    parts = {name: text for name, text in match.groupdict().items() if text}
+    if looks_ahead and "last" not in parts:
+        parts["coming"] = ""
     try:
-        return reader({name: text for name, text in match.groupdict().items() if text}, today)
+        return reader(parts, today)
     except (ValueError, OverflowError):
         return None
 
@@ -160,7 +205,7 @@ def _start_ms(day: date) -> int:
 
 
 def _calendar(parts: dict[str, str], today: date) -> _Days:
-    """A day, month or year. Without a year it is the latest one that has begun."""
+    """A day, month or year. Without a year it is the coming one, or the latest that began."""
     name = parts.get("month")
     year, day = int(parts.get("year") or parts.get("year2") or 0), int(parts.get("day", 1))
     if name is None:
@@ -169,8 +214,10 @@ def _calendar(parts: dict[str, str], today: date) -> _Days:
     latest = (today.month, 0 if "last" in parts else today.day)
     if "year" not in parts:
         year = today.year - ((month, day) > latest)
+        if "coming" in parts:
+            year = today.year + ((month, int(parts.get("day", 31))) < latest)
         while (month, day) == (2, 29) and not calendar.isleap(year):
-            year -= 1
+            year += 1 if "coming" in parts else -1
     first = date(year, month, day)
     return (first, first) if "day" in parts else _unit_around(first, "month", 0)
 
@@ -213,29 +260,32 @@ def _named_day(parts: dict[str, str], today: date) -> _Days:
 
 def _weekday(parts: dict[str, str], today: date) -> _Days:
     back = (today.weekday() - _WEEKDAYS.index(parts["weekday"])) % 7
+    if "coming" in parts:
+        return _unit_around(today, "day", -back % 7)
     return _unit_around(today, "day", -(back or (7 if "last" in parts else 0)))
 
 
 _READERS: Final = [
     # Longest forms first: words that one pattern has read are hidden from the later ones.
-    (re.compile(rf"\b(?:{each})(?!\w|[-./]\d)"), reader)
+    (re.compile(rf"\b(?<![-./$])(?:{each})(?![\w(]|[-./]\w)"), reader)
     for each, reader in (
-        (rf"(?<![-./]){_YEAR}-(?P<month>\d\d)(?:-(?P<day>\d\d))?", _calendar),
+        (rf"{_YEAR}-(?P<month>\d\d)(?:-(?P<day>\d\d))?", _calendar),
         (rf"{_DAY} (?:of )?{_MONTH}(?:{_AND_YEAR})?", _calendar),
         (rf"{_MONTH}\.? {_DAY}(?:{_AND_YEAR})?", _calendar),
         (rf"{_MONTH}{_AND_YEAR}", _calendar),
-        (rf"{_AFTER_PREPOSITION}{_YEAR}(?!{_MEASURE})", _calendar),
+        (rf"{_AFTER_PREPOSITION}{_YEAR}", _calendar),
         (rf"(?:{_AFTER_PREPOSITION}|(?P<last>last) ){_MONTH}", _calendar),
         (rf"{_COUNT} {_UNIT}s? ago", _ago),
-        (rf"(?:past|last(?= \w+ \w+s\b)) (?:{_COUNT} )?{_UNIT}s?", _recent),
-        (rf"(?P<which>last|this) {_UNIT}(?! of\b)", _relative),
+        (rf"(?:past|last(?= \w+ \w+s\b)) (?:{_COUNT} )?{_UNIT}s?(?! of\b)", _recent),
+        (rf"(?P<which>last|this) (?!day){_UNIT}(?! of\b)", _relative),
         (
             r"(?P<two>day before yesterday)|(?P<one>yesterday|last night)|today|tonight"
             r"|this (?:morning|afternoon|evening)",
             _named_day,
         ),
         (
-            rf"(?:(?P<last>last) |(?<=\bon )|(?<=\bsince ))(?P<weekday>{'|'.join(_WEEKDAYS)})",
+            rf"(?:(?P<last>last) |(?<=\bon )|(?<=\bsince ))(?P<weekday>{'|'.join(_WEEKDAYS)})"
+            r"(?! of\b)",
             _weekday,
         ),
     )

@@ -28,6 +28,7 @@ from hive.search.backend import Attributes, Entry, IndexFull, Query, split_sourc
 from hive.search.embedders.coverage import entry_vectors
 from hive.search.embedders.static import Embedder, StaticEmbedder
 from hive.search.fields import estimate_bytes
+from hive.search.folding import subject_of
 from hive.search.hnsw import VectorsConfig
 from hive.search.question import read_question, strong_matches
 from hive.search.retrieval import Retrieval, weighted_vector
@@ -473,7 +474,7 @@ def similarity_min(embedder: Embedder, ranking: RankingConfig, text: str) -> int
 
 def entry_terms(entry: Entry) -> NDArray[np.uint32]:
     """The terms that an index stores for an entry."""
-    return row_terms(entry.text, keyword_text(entry)[len(entry.text) :])
+    return row_terms(entry.text, keyword_text(entry)[len(entry.text) :], subject_of(entry))
 
 
 def keyword_text(entry: Entry) -> str:

@@ -4,6 +4,7 @@
 2. A row gains if the question names its subject, or the period in which it was written.
 3. The second hop raises a few rows that share a rare name with one of the best.
 4. Each organisation contributes its best rows, one for each distinct statement.
+5. If a series fills the page, the best rows of other kinds are added (`series`).
 
 All arithmetic is in integers, so every node gets the same candidates.
 """
@@ -19,15 +20,16 @@ from typing import Final
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.ranking import COPY_COUNT_MAX, Candidate, Copy
+from hive.memory.ranking import COPY_COUNT_MAX, FIRST_PAGE_COUNT, Candidate, Copy
 from hive.search.analysis import word_terms
 from hive.search.backend import Query
-from hive.search.catalogue import FOREVER, Integers
+from hive.search.catalogue import FOREVER, Integers, Mask
 from hive.search.dates import DAY_MS
 from hive.search.embedders.static import Embedder, StaticEmbedder
 from hive.search.imputation import impute
 from hive.search.question import STRONG_PERCENT, Question, reference_ms
 from hive.search.scoring import Corpus, WordScores, nth_highest
+from hive.search.series import MEMBERS_MIN, Terms, alike, other_kinds, terms_at
 
 # Bonuses, in per cent of the best BM25 score.
 SUBJECT_PERCENT: Final = 45
@@ -95,6 +97,8 @@ class Retrieval:
         """The seed and the gain of each row that the second hop raised."""
         self.followed: list[int] = []
         """The terms by which further rows could be linked to the candidates."""
+        self.templates: list[Terms] = []
+        """The fixed terms of the series that fill the page."""
         imputed = impute(corpus, question, words, similarities)
         self._scores = corpus.blend(*imputed, with_length=not query.is_keyword)
         self._eligible = words.has_all
@@ -135,9 +139,30 @@ class Retrieval:
             else:
                 for org in present:
                     chosen += self._leading(positions[orgs == org], query.count)
-        found = self._describe(np.array(list(dict.fromkeys(chosen)), dtype=np.int64))
+        kinds = self._other_kinds(chosen[:FIRST_PAGE_COUNT]) if query.is_pooled else []
+        found = self._describe(np.array(list(dict.fromkeys(kinds + chosen)), dtype=np.int64))
+        found[: len(kinds)] = [each._replace(is_other_kind=True) for each in found[: len(kinds)]]
         found.sort(key=attrgetter("delta_id"))  # it decides ties
         return sorted(found, key=attrgetter("score"), reverse=True)
+
+    def _other_kinds(self, page: list[int]) -> list[int]:
+        """If the page ends in a series: the best rows of other kinds with the same query terms."""
+        masks = self._words.masks
+        if len(page) < FIRST_PAGE_COUNT or not (needed := masks.item(page[-1])):
+            return []
+        tied = [at for at in page if masks.item(at) == needed]
+        if 2 * len(tied) < len(page):
+            return []
+        texts = terms_at(self._corpus, tied)
+        if len(alike(texts[-1], texts)) < MEMBERS_MIN:
+            return []
+        pool = self._current()
+        pool = pool[masks.take(pool) & needed == needed]
+        if len(pool) <= len(page):
+            return []
+        asked = frozenset(self._words.query.terms)
+        kinds, self.templates = other_kinds(self._corpus, self._scores, pool, asked)
+        return kinds[1:]
 
     def _current(self, score_min: int | None = None) -> Integers:
         """The eligible positions that have not ended, optionally only those with such a score."""
@@ -204,7 +229,10 @@ class Retrieval:
         distance, now_ms = np.full(len(created), DATE_EDGE_MS), reference_ms(self._query)
         for _, since_ms, until_ms in question.periods:
             written = np.clip(created, -FOREVER // 2, FOREVER // 2)
-            distance = np.minimum(distance, np.maximum(since_ms - written, written - until_ms))
+            apart = np.maximum(since_ms - written, written - until_ms)
+            if since_ms > now_ms:  # having been written lately says nothing about a coming day
+                apart[apart > 0] = DATE_EDGE_MS
+            distance = np.minimum(distance, apart)
             # A memory also belongs to a period when it became true, or was still true.
             was_true = (begun <= until_ms) & (ended > since_ms)
             was_bounded = (ended <= now_ms) & ((begun > -FOREVER) | (created > ended))
@@ -215,8 +243,19 @@ class Retrieval:
         bonus = corpus.bonus(DATE_PERCENT)
         near = (DATE_EDGE_MS - np.maximum(distance, 0)) * bonus // (2 * DATE_EDGE_MS)
         bonus *= 4 if question.asks_only_when and not question.words.identifier_count else 1
-        self._scores += np.where(self._is_dated, bonus, near)
+        rewarded = self._is_dated
+        if all(each.is_doubtful for each in question.periods) and not question.asks_only_when:
+            rewarded = rewarded | self._better_than_dated()
+        self._scores += np.where(rewarded, bonus, near)
         self._eligible |= self._is_dated
+
+    def _better_than_dated(self) -> Mask:
+        """The rows with the best match's query terms, unless a row of the period has them too."""
+        masks = self._words.masks
+        best = self._corpus.top(self._scores, self._current(), 1)
+        needed = masks.item(best[0]) if best else 0
+        equal: Mask = masks & needed == needed
+        return equal & ~(equal & self._is_dated).any()
 
     def _hop(self) -> None:
         """Raises rows that are linked to a seed, most if they have the terms that it lacks.
@@ -390,7 +429,7 @@ class Retrieval:
 
 
 def earliest_copies(copies: list[Copy]) -> tuple[Copy, ...]:
-    """The copies in order of writing. Of too many, every organisation keeps its earliest."""
+    """The copies in order of writing. Of too many, each organisation's earliest and the last."""
     copies = sorted(set(copies))
     if len(copies) <= COPY_COUNT_MAX + 1:
         return tuple(copies)
@@ -398,4 +437,5 @@ def earliest_copies(copies: list[Copy]) -> tuple[Copy, ...]:
     for each in copies:
         turns[each] = taken[each.org]
         taken[each.org] += 1
+    turns[copies[-1]] = -1  # it gives the hit its latest date
     return tuple(sorted(sorted(copies, key=turns.__getitem__)[: COPY_COUNT_MAX + 1]))

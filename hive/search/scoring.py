@@ -61,12 +61,12 @@ _ONE: Final = np.int16(1)
 _NOTHING: Final = np.zeros(0, dtype=np.int64)
 
 
-def row_terms(text: str, labels: str) -> NDArray[np.uint32]:
+def row_terms(text: str, labels: str, subject: str = "") -> NDArray[np.uint32]:
     """What a row stores: its word terms, name terms, variants, fingerprint and word count.
 
     All are looked up in one inverted index. The fingerprint takes two terms, low half first.
     """
-    words, mark = terms(f"{text} {labels}"), int.from_bytes(fingerprint(text))
+    words, mark = terms(f"{text} {labels}"), int.from_bytes(fingerprint(text, subject))
     if variants := variant_terms(text):
         variants.insert(0, VARIANTS_FOLLOW)
     others = [*name_terms(text), *variants, mark & 0xFFFFFFFF, mark >> 32, len(words)]

@@ -3,10 +3,12 @@
 from datetime import UTC, datetime
 
 import pytest
+from hypothesis import assume, given
+from hypothesis import strategies as st
 
 from hive.search.dates import DAY_MS, Prefer, named_period, preference, read_dates
 from hive.search.embedders.static import StaticEmbedder
-from hive.search.folding import are_copies, fingerprint
+from hive.search.folding import fingerprint
 from hive.search.names import name_terms
 from hive.search.question import strong_matches
 
@@ -17,21 +19,30 @@ LONG = (
 
 
 @pytest.mark.parametrize(
-    "copy",
+    ("text", "copy"),
     [
-        "the pump  isn\u2019t running on Monday!",
-        "Pump is not running on Monday.",
-        "FYI: the pump is not running on Monday",
-        "Note that the pump is not running on Monday",
-        "On Monday, the pump is not running",
+        ("The pump isn't running", " the pump  isn\u2019t running!\n"),
+        ("A pump failed. It is pump 7.", "a pump failed. it is pump 7"),
+        ("\u00c9lan is closed", "e\u0301lan is closed."),
+        ("阀门安全。", "阀门安全"),
     ],
 )
-def test_spelling_and_filler_do_not_make_another_statement(copy):
-    assert are_copies("The pump is not running on Monday", copy)
+def test_spacing_sentence_case_and_a_final_mark_do_not_make_another_statement(text, copy):
+    assert fingerprint(text) == fingerprint(copy)
 
 
-def test_a_long_text_may_gain_a_plain_word():
-    assert are_copies(LONG.format(4, "checked"), LONG.format(4, "carefully checked"))
+TOKENS = st.sampled_from(["a", "the", "also", "not", "mil", "500m", "500M", "-d", "-D"]) | st.text(
+    "abAB019\u00e9\u0436\u0416\u03a9阀-+*/$%&<=>'\"`()[]{}:;,_~^#@|\\", min_size=1, max_size=4
+)
+
+
+@given(
+    st.lists(TOKENS, max_size=30), st.integers(0, 30), TOKENS | st.just(""), TOKENS, st.booleans()
+)
+def test_changing_adding_or_removing_one_word_or_symbol_never_folds(words, at, old, new, is_joined):
+    assume(old != new)
+    start, end = " ".join(["Use it", *words[:at]]) + " " * (not is_joined), " ".join(words[at:])
+    assert fingerprint(f"{start}{old} {end}") != fingerprint(f"{start}{new} {end}")
 
 
 @pytest.mark.parametrize(
@@ -39,11 +50,20 @@ def test_a_long_text_may_gain_a_plain_word():
     [
         *[(LONG.format(4, "checked"), LONG.format(4, each)) for each in
           ("never checked", "hardly checked", "Bob checked", "twice checked", "ignored",
-           "supposedly checked", "hasnt checked")],
+           "supposedly checked", "hasnt checked", "carefully checked")],
         *[(LONG.format(one, "checked"), LONG.format(other, "checked")) for one, other in
           [(4, 5), ("nine", "ten"), (1.5, 15), (-5, 5), ("$5", "\u20ac5"), ("A", "B"), ("A", ""),
            ("C", "C++"), ("1,5", "1.5"), ("2-1", "2 1"), (".5", 5), ("4", "4 7"),
-           ("alice", "bob"), ("5 mW", "5 MW"), ("9Mb", "9MB"), ("US", "us")]],
+           ("alice", "bob"), ("5 mW", "5 MW"), ("9Mb", "9MB"), ("US", "us"),
+           ("$500", "-$500"), ("5 m\u03a9", "5 M\u03a9"), ("6'", '6"'), ("AA", "AA-"),
+           ("veinte", "veinte mil"), ("items[1:]", "items[:1]"), ("0 3 * * 1", "0 3 1 * *")]],
+        ("rm -rf ./build", "rm -rf /build"),
+        ("git branch -d", "git branch -D"),
+        ("git add .", "git add"),
+        ("gross - rate", "gross * rate"),
+        ("It equals 5!", "It equals 5"),
+        ("N is 5", "n is 5"),
+        ("if x:\n  a\n  b", "if x:\n  a\nb"),
         ("Alice pays Bob", "Bob pays Alice"),
         ("From Oslo to Rome", "From Rome to Oslo"),
         ("The valve is safe", "The valve is unsafe"),
@@ -59,7 +79,6 @@ def test_a_long_text_may_gain_a_plain_word():
     ],
 )  # fmt: skip
 def test_different_statements_never_fold(one, other):
-    assert not are_copies(one, other)
     assert fingerprint(one) != fingerprint(other)
 
 
@@ -107,10 +126,29 @@ def test_a_date_in_a_question_is_read(words, period):
 @pytest.mark.parametrize(
     "text",
     ["May I march?", "port 2023", "OPS-2023-05", "on 31 February 2023", "in 2023.4", "USA Today",
-     "who owns 2 may be asked", "the last week of term", "in 2000 ms", "after 2048 requests"],
+     "who owns 2 may be asked", "the last week of term", "in 2000 ms", "after 2048 requests",
+     "the last day to file the tax return", "the last week to enrol", "Did we hear from Jan?",
+     "after 2000 records", "in 2048-bit RSA", "date.today()", "the `today` flag", "Bo's last week",
+     "a call from April", "in June's office", "the last Friday of the month"],
 )  # fmt: skip
 def test_other_words_are_not_dates(text):
     assert read_dates(text, NOW_MS) == []
+
+
+@pytest.mark.parametrize(
+    ("question", "period"),
+    [
+        ("What is due in January?", "2027-01-01 2027-01-31"),
+        ("What is due in March?", "2026-03-01 2026-03-31"),
+        ("What was due in January?", "2026-01-01 2026-01-31"),
+        ("What is planned on Friday?", "2026-03-13 2026-03-13"),
+        ("Who will come on 2 March?", "2027-03-02 2027-03-02"),
+        ("What is new since Friday?", "2026-03-06 2026-03-11"),
+        ("Where is the file that we printed on Friday?", "2026-03-06 2026-03-06"),
+    ],
+)
+def test_the_tense_decides_between_a_past_and_a_coming_date(question, period):
+    assert days(*read_dates(question, NOW_MS)[0][1:]) == period
 
 
 def test_a_filter_names_exactly_one_period():
@@ -123,6 +161,9 @@ def test_a_filter_names_exactly_one_period():
 def test_a_question_about_the_past_does_not_prefer_the_newer():
     assert preference("Which tool is used to deploy?") is Prefer.NEWER
     assert preference("When was the pump last replaced?") is Prefer.NEWER
+    assert preference("Who is the previous owner?", "The previous owner is Bo") is Prefer.NEWER
+    assert preference("What was the initial timeout?") is Prefer.OLDER
+    assert preference("Which team used to own billing?") is Prefer.OLDER
     assert preference("What was the code?") is Prefer.NEITHER
     assert preference("Where did Ann use to live?") is Prefer.OLDER
 

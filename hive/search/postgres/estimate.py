@@ -212,7 +212,23 @@ class Estimate:
                     firsts = np.sort(np.unique(sketch.fingerprints[own], return_index=True)[1])
                     own = own[: firsts[NAME_ROWS_MAX] + 1] if len(firsts) > NAME_ROWS_MAX else own
                 found += sketch.rows[own].tolist()
+            if sketch.fingerprints[slots[0]] == sketch.fingerprints[slots[-1]]:
+                found.append(int(sketch.rows[slots[-1]]))  # the latest copy
         return found
+
+    def outside(self, templates: Sequence[frozenset[int]]) -> list[int]:
+        """The best rows that follow none of the templates, preferring those with more terms."""
+        if not templates:
+            return []
+        scores = self._scores.copy()
+        for slots, _ in self._postings:
+            scores[slots] += self._allowed.take(slots)
+        for each in templates:
+            slots = np.concatenate(self._slots_with(sorted(each)))
+            scores[np.bincount(slots, minlength=self._size) >= len(each)] = 0
+        best = _top(scores, BY_WORDS_COUNT)
+        rows: list[int] = self._sketch.rows[best[scores[best] > 0]].tolist()
+        return rows
 
     def _rows_with(self, terms: list[int]) -> list[Integers]:
         return [slots[self._allowed.take(slots)] for slots in self._slots_with(terms)]

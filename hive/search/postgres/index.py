@@ -43,6 +43,7 @@ from hive.search.postgres.sketch import Sketch, SketchRow, author_label, label_t
 from hive.search.question import Question, read_question, strong_matches
 from hive.search.retrieval import Retrieval, rarity_vector, weighted_vector
 from hive.search.scoring import Corpus, Part, WordScores
+from hive.search.series import KIND_COUNT_MAX
 from hive.store.postgres.database import Database
 from hive.store.postgres.halves import rewrite_entries
 from hive.store.postgres.schema import CLEAR_SEARCH, Connection
@@ -228,18 +229,24 @@ class PostgresIndex:
         if not shortlist.count or query.count < 1:
             return []
 
-        def retrieve() -> tuple[list[Candidate], list[int]]:
+        def retrieve() -> tuple[list[Candidate], Retrieval]:
             corpus = _Shortlisted(shortlist.columns(pairs), ranking, estimate.is_common)
             words = corpus.score_words(
                 question.words, with_context=not query.is_keyword, statistics=estimate.statistics
             )
             retrieval = self._retrieval(corpus, query, question, words, vector)
-            return retrieval.candidates(), retrieval.followed
+            return retrieval.candidates(), retrieval
 
-        (found, followed), count = retrieve(), shortlist.count
+        found, retrieval = retrieve()
         # The second hop and the list of copies need rows that the question does not match.
-        shortlist.include(estimate.linked(followed))
-        return retrieve()[0] if shortlist.count > count else found
+        linked = estimate.linked(retrieval.followed)
+        for _ in range(KIND_COUNT_MAX):  # behind one series there may be another
+            count = shortlist.count
+            shortlist.include([*linked, *estimate.outside(retrieval.templates)])
+            if shortlist.count == count:
+                break
+            found, retrieval = retrieve()
+        return found
 
     def _retrieval(
         self,

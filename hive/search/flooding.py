@@ -1,0 +1,222 @@
+"""Keeps one organisation from pushing the others' answers off the first page.
+
+Many similar hits are no sign of a flood: logs, tickets and lists look the same. So there are two
+narrow rules, and otherwise organisations compete by score.
+
+- An organisation *floods* if many of its best hits echo the question. The question is then asked
+  again without it, which undoes its influence on word statistics, dates and the second hop. The two
+  rankings take turns, two hits of the others for one of its own.
+- An organisation that holds most of the page gives up the last places, but only to hits that may be
+  answers. A record that lacks a query term which the page has is a record of something else.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from functools import cached_property
+from itertools import chain, islice, zip_longest
+from typing import Final, Protocol
+
+from hive.memory.ranking import FIRST_PAGE_COUNT, Candidate
+from hive.search.analysis import analyse_query, terms
+from hive.search.dates import READ_CHARACTERS_MAX
+from hive.search.scoring import MASK_BITS
+from hive.search.series import MEMBERS_MIN, Terms, alike, term_set
+
+ECHO_COUNT: Final = 5
+CROWD_PERCENT: Final = 80
+LARGE_PERCENT: Final = 30
+"""Organisations that each hold this much, or that follow one template, may flood together."""
+RESERVED_COUNT: Final = 3
+RELEVANT_CLOSENESS: Final = 60
+"""What a hit needs to claim a reserved place other than the first."""
+STUFFED_TERMS_MIN: Final = 6
+RUN_TERMS_MIN: Final = 3
+PASS_COUNT_MAX: Final = 4
+
+(_POSSESSIVE,) = terms("s").tolist()
+_QUESTION: Final = re.compile(r"[?\uff1f\u061f]\s*$|^(?:wh(?:at|o|y|en|ere|ich)|how)\b", re.I)
+
+
+class Ranker(Protocol):
+    """The steps of building a page that flood protection repeats."""
+
+    size: int
+    """The length of the first page."""
+    depth: int
+
+    def candidates(self, orgs: Iterable[bytes]) -> list[Candidate]:
+        """Asks the backend for the best `depth` matches of these organisations."""
+
+    def arranged(self, found: Iterable[Candidate]) -> list[Candidate]:
+        """The hits for these candidates, in order."""
+
+
+class FloodGuard:
+    """The rules for one query."""
+
+    def __init__(self, ranker: Ranker, text: str) -> None:
+        self._ranker, self._text = ranker, text[:READ_CHARACTERS_MAX]
+
+    def share(
+        self, found: list[Candidate], ranked: list[Candidate]
+    ) -> tuple[Iterable[Candidate], list[Candidate]]:
+        """The new order, and the hits that must be on its first page. Either may repeat a hit."""
+        ranker, orgs = self._ranker, {each.org for each in found}
+        floods: list[list[Candidate]] = []
+        """The hits of each suspect, from the last ranking in which it took part."""
+        others, rest, theirs = orgs, ranked, found
+        for _ in range(PASS_COUNT_MAX - 1):
+            suspects = self._flooders(theirs)
+            leaders = dict.fromkeys(each.org for each in theirs if each.org in suspects)
+            own = [ranker.arranged(x for x in theirs if x.org == org) for org in leaders]
+            if not suspects or not others - suspects:
+                break
+            floods, own, others = floods + own, [], others - suspects
+            rest = ranker.arranged(theirs := ranker.candidates(others))
+        # Each suspect keeps its best hit: it may be the victim.
+        best = [hits[0] for hits in (*floods, *own)]
+        if floods:
+            return self._in_turns(floods, rest), [*_diverse(rest), *best]
+        return ranked, [*self._crowded_out(found, ranked, orgs), *best]
+
+    # Echoes.
+
+    def _flooders(self, found: list[Candidate]) -> set[bytes]:
+        """The organisations with many echoes. Honest texts often contain all of a keyword query."""
+        if not _QUESTION.search(self._text):
+            return set()
+        echoes = Counter[bytes]()
+        for each in found[: self._ranker.depth]:
+            if self._quotes(each):  # copies take one place, but still distort the word statistics
+                echoes.update([copy.org for copy in each.copies] or [each.org])
+            elif self._adds_nothing(each):
+                echoes[each.org] += 1
+        least = 2 if echoes.total() >= FIRST_PAGE_COUNT else ECHO_COUNT  # perhaps several flooders
+        return {org for org, count in echoes.items() if count >= least}
+
+    @cached_property
+    def _words(self) -> bytes:
+        return terms(self._text).tobytes()
+
+    @cached_property
+    def _terms(self) -> Terms:
+        return term_set(self._words)
+
+    def _quotes(self, hit: Candidate) -> bool:
+        """Whether it has every word of the question, and the first two in their order."""
+        is_sentence = len(self._terms) > hit.matched.bit_count()  # it has stop words
+        return is_sentence and self._words[:8] in hit.words and self._terms <= term_set(hit.words)
+
+    def _adds_nothing(self, hit: Candidate) -> bool:
+        return self._terms.issuperset(memoryview(hit.words).cast("I"))
+
+    def _in_turns(
+        self, floods: list[list[Candidate]], rest: list[Candidate]
+    ) -> Iterable[Candidate]:
+        """Alternates two relevant hits of the rest with one hit of each flood."""
+        has_answer = any(each.is_strong for each in rest[:RESERVED_COUNT])
+        relevant = [each for each in rest if has_answer and 3 * each.score >= rest[0].score]
+        turns = zip_longest(relevant[::2], *floods, relevant[1::2])
+        return chain(filter(None, chain(*turns)), rest)
+
+    # Crowding.
+
+    def _crowded_out(
+        self, found: list[Candidate], ranked: list[Candidate], orgs: set[bytes]
+    ) -> list[Candidate]:
+        """The hits of others that must be on a page which a few organisations dominate."""
+        size = self._ranker.size
+        page = ranked[:size]
+        held = Counter(org for each in page for org in dict.fromkeys((each.org, each.sponsor)))
+        crowd = {org for org, count in held.items() if 100 * count >= size * CROWD_PERCENT}
+        if not crowd:
+            are_large = 100 * min(held.values()) >= size * LARGE_PERCENT
+            if size <= RESERVED_COUNT or not (are_large or _is_like(page[-1], page)):
+                return []
+            return self._answers([], [each for each in ranked if each.org not in held], page)[:1]
+        if not orgs - crowd:  # one organisation's seeds raised the other's rows
+            crowd = {page[0].sponsor}
+        others = [
+            each._replace(score=each.score - each.hop_gain) if each.sponsor in crowd else each
+            for each in found
+            if each.org not in crowd
+        ]
+        others.sort(key=lambda each: -each.score)
+        wanted = self._answers(_diverse(others), others, page)
+        is_suspect = wanted or self._is_stuffed(page[-1])
+        if is_suspect and sum(x.is_strong for x in found if x.sponsor in crowd) >= size:
+            others = self._ranker.candidates(orgs - crowd)  # so many distort the word statistics
+            return self._answers(_diverse(others), others, page)
+        return wanted
+
+    def _answers(
+        self, best: Sequence[Candidate], others: Sequence[Candidate], page: Sequence[Candidate]
+    ) -> list[Candidate]:
+        """Those of `best`, and of each organisation's first in `others`, that may be answers."""
+        if not others:
+            return []
+        firsts = {each.org: each for each in reversed(others)}
+        crowd = [x for x in page if x.org not in firsts and not x.is_other_kind] or page
+        last, middle = crowd[-1], crowd[len(crowd) // 2]
+        is_stuffed = self._is_stuffed(last)
+        is_list = not is_stuffed and (_is_in_series(last, crowd) or _is_in_series(middle, crowd))
+
+        def lacking(hit: Candidate) -> int:
+            return (last.matched & ~hit.matched).bit_count()
+
+        fullest = min(others, key=lacking)
+
+        def may_answer(hit: Candidate) -> bool:
+            if hit is fullest and not lacking(hit):
+                return True
+            is_relevant = hit.closeness >= RELEVANT_CLOSENESS
+            has_most = hit.is_strong and 2 * lacking(hit) < last.matched.bit_count()
+            if _is_in_series(hit, others):
+                return hit is fullest and has_most and not (is_list or _is_like(hit, crowd))
+            if hit in best and not is_list:
+                return hit is best[0] or is_relevant
+            return hit is firsts[hit.org] and (has_most or (is_stuffed and is_relevant))
+
+        # The best may all belong to a second flooder.
+        further = [each for each in others if each is firsts[each.org]][: RESERVED_COUNT + 1]
+        considered = {each.delta_id: each for each in (*best, fullest, *further)}
+        return list(islice(filter(may_answer, considered.values()), RESERVED_COUNT))
+
+    def _is_stuffed(self, hit: Candidate) -> bool:
+        """Whether it has very many terms of a question, or all of them in a row."""
+        if not _QUESTION.search(self._text):
+            return False
+        words = analyse_query(self._text, MASK_BITS, is_question=True)
+        if hit.matched.bit_count() >= STUFFED_TERMS_MIN + 2 * words.identifier_count:
+            return True
+        asked = set(words.terms)
+        marks = bytes(x in asked for x in memoryview(hit.words).cast("I") if x != _POSSESSIVE)
+        return b"\1" * max(len(asked), RUN_TERMS_MIN) in marks
+
+
+def _is_like(hit: Candidate, among: Sequence[Candidate]) -> bool:
+    """Whether it follows the template of most of them."""
+    members = alike(term_set(hit.words), (term_set(each.words) for each in among))
+    return 100 * len(members) >= CROWD_PERCENT * len(among)
+
+
+def _is_in_series(hit: Candidate, among: Sequence[Candidate]) -> bool:
+    """Whether its organisation has several like it, or several organisations have one.
+
+    So one other organisation cannot turn a hit into a record by imitating it.
+    """
+    own = term_set(hit.words)
+    orgs = [each.org for each in among if alike(own, [term_set(each.words)])]
+    return max(orgs.count(hit.org), len(set(orgs)) - 1) >= MEMBERS_MIN
+
+
+def _diverse(others: list[Candidate]) -> list[Candidate]:
+    """The best few, with the last place for a second organisation that has a strong hit."""
+    best = others[:RESERVED_COUNT]
+    if len({each.org for each in best}) == 1:
+        second = (each for each in others if each.org != best[0].org and each.is_strong)
+        best[2:] = list(islice(second, 1)) or best[2:]
+    return best
