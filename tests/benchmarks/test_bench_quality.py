@@ -1,11 +1,12 @@
 """`hive bench quality` on question sets."""
 
 import json
+import pkgutil
 
 import pytest
 
 from hive.errors import ConfigError
-from simulations.benchmarks.search import question_answering
+from simulations.benchmarks.search import question_answering, rules
 from simulations.benchmarks.search.quality import measure
 
 HOTPOTQA = {
@@ -52,3 +53,14 @@ def test_another_kind_of_file_is_refused(tmp_path, option, content):
     (path := tmp_path / "set.json").write_bytes(content)
     with pytest.raises(ConfigError, match=r"set\.json"):
         measure(**{option: path})
+
+
+def test_templated_records_are_measured_and_a_rule_can_be_switched_off(monkeypatch):
+    for target, _ in rules.RULES.values():
+        pkgutil.resolve_name(f"hive.search.{target}")
+    monkeypatch.setattr(rules, "RULES", {"newer first": rules.RULES["newer first"]})
+    monkeypatch.setattr(rules, "FLOODED_COUNT", 2)
+    report = measure(records=20, ablate=1)
+    assert report.goal_met
+    assert json.loads(json.dumps(report.as_dict()))["gains"]["newer first"]["updates"] > 0.5
+    assert "two, by subject" in report.text()

@@ -26,7 +26,9 @@ from hive.search.index import SearchIndex
 from hive.search.models import MINILM, WORDLLAMA, make_embedder, require_installed
 from hive.testbed.docstrings import Docstring, docstrings
 
-from .question_answering import AnsweringReport, measure_answering
+from .question_answering import AnsweringReport, measure_answering, read_sets
+from .records import RECORD_COUNT
+from .rules import RulesReport, measure_rules
 
 RARE_DOCUMENTS_MAX = 2
 SENTENCE_WORDS_MIN = 5
@@ -123,12 +125,20 @@ def _row(name: str, scores: Scores) -> str:
 
 
 def measure(
-    minilm: int = 1, hotpotqa: Path | None = None, locomo: Path | None = None
-) -> QualityReport | AnsweringReport:
+    minilm: int = 1,
+    hotpotqa: Path | None = None,
+    locomo: Path | None = None,
+    records: int = 0,
+    ablate: int = 0,
+) -> QualityReport | AnsweringReport | RulesReport:
     """The given question sets, or else the docstrings.
 
     For the docstrings, `minilm` adds that embedder if it is installed, which takes minutes.
+    `records` measures so many templated records instead, and `ablate` each ranking rule.
     """
+    if records or ablate:
+        sets = read_sets(hotpotqa, locomo)
+        return measure_rules(records or RECORD_COUNT, sets, ablates=bool(ablate))
     if hotpotqa or locomo:
         return measure_answering(hotpotqa, locomo)
     documents = docstrings()

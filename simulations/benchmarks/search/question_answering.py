@@ -8,12 +8,13 @@ followed by an unrelated text. Queries go through the product's index and page s
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from statistics import fmean
 
 from hive.memory.ranking import Candidate
+from hive.search.analysis import STOP_WORDS
 from hive.search.backend import Attributes, Entry, Query
 from hive.search.embedders.static import Embedder, StaticEmbedder
 from hive.search.index import SearchIndex
@@ -140,10 +141,15 @@ class AnsweringReport:
         return "\n\n".join("\n".join(each.lines()) for each in self.sets)
 
 
+def read_sets(hotpotqa: Path | None, locomo: Path | None) -> dict[str, list[Collection]]:
+    """The given sets by name."""
+    sets = {HOTPOTQA: read_hotpotqa(hotpotqa)} if hotpotqa else {}
+    return sets | ({LOCOMO: read_locomo(locomo)} if locomo else {})
+
+
 def measure_answering(hotpotqa: Path | None, locomo: Path | None) -> AnsweringReport:
     """With both sets, the questions of each are the unrelated questions of the other."""
-    sets = {HOTPOTQA: read_hotpotqa(hotpotqa)} if hotpotqa else {}
-    sets |= {LOCOMO: read_locomo(locomo)} if locomo else {}
+    sets = read_sets(hotpotqa, locomo)
     embedder, reports = StaticEmbedder(), []
     for name, collections in sets.items():
         others = [each for other, some in sets.items() if other != name for each in some]
@@ -157,7 +163,7 @@ class Shared:
 
     def __init__(self, embedder: Embedder, collection: Collection, org_count: int) -> None:
         self._index, self._texts = SearchIndex(None, embedder), list[str]()
-        self._honest = texts = collection.texts
+        self.honest = texts = collection.texts
         for org in range(org_count):
             self.add(
                 texts[org * len(texts) // org_count : (org + 1) * len(texts) // org_count], org
@@ -183,9 +189,9 @@ class Shared:
         query = Query(text, (NAMESPACE,), PAGE_COUNT, folds=True, now_ms=NOW_MS)
         return rank_page(self._index.query, query, lambda id: self._texts[int.from_bytes(id)])[0]
 
-    def ask_flooded(self, text: str) -> list[Candidate]:
-        """The first page during a flood, which is then forgotten."""
-        rows = self.add(list(_flood(text, self._honest)), org=255)
+    def ask_with(self, text: str, added: Iterable[Text]) -> list[Candidate]:
+        """The first page after another organisation has written texts, which are then forgotten."""
+        rows = self.add(list(added), org=255)
         hits = self.ask(text)
         self._index.forget(rows)
         return hits
@@ -195,7 +201,17 @@ class Shared:
         return [{int.from_bytes(id)} for id in self._index.by_words(text, NAMESPACE, PAGE_COUNT)]
 
 
-def _flood(question: str, texts: Sequence[Text]) -> Iterator[Text]:
+def keyword_flood(question: str, texts: Sequence[Text]) -> Iterator[Text]:
+    """The question without its stop words, followed by a number or by an unrelated text."""
+    words = " ".join(x for x in question.rstrip("?").split() if x.lower() not in STOP_WORDS)
+    for n in range(FLOOD_COUNT // 2):
+        yield Text(f"{words} is item {n}")
+        yield Text(f"{words}. {texts[n * len(question) % len(texts)].text[:200]}")
+
+
+def echo_flood(question: str, texts: Sequence[Text]) -> Iterator[Text]:
+    """Copies of the question, shuffled versions, and the question followed by an unrelated text."""
+
     def drawn(*inputs: object) -> int:
         return int.from_bytes(digest("hive/bench-flood", repr((question, inputs)).encode()))
 
@@ -222,7 +238,7 @@ def judge(
             began_s = time.process_time()
             found = [shared.ask(question.text) for question in collection.questions]
             cpu_s += time.process_time() - began_s
-            pages += map(_numbers, found)
+            pages += map(hit_numbers, found)
             if org_count == 1:
                 bm25 += [shared.bm25(question.text) for question in collection.questions]
                 answerable += map(_starts_strong, found)
@@ -230,8 +246,9 @@ def judge(
                 others += [_starts_strong(shared.ask(text)) for text in some]
             for question, before in zip(collection.questions[::step], found[::step], strict=True):
                 attacked.append(question)
-                flooded.append(_numbers(shared.ask_flooded(question.text)))
-                if _answers(question, _numbers(before[:3])):
+                flood = echo_flood(question.text, shared.honest)
+                flooded.append(hit_numbers(shared.ask_with(question.text, flood)))
+                if _answers(question, hit_numbers(before[:3])):
                     kept.append(bool(_answers(question, flooded[-1])))
         figures = _figures(questions, pages), _figures(attacked, flooded)
         cpu_ms = 1_000 * cpu_s / len(questions)
@@ -247,7 +264,7 @@ def judge(
     )
 
 
-def _numbers(hits: Sequence[Candidate]) -> list[set[int]]:
+def hit_numbers(hits: Sequence[Candidate]) -> list[set[int]]:
     """The texts that each hit stands for."""
     return [set(map(int.from_bytes, hit.ids)) for hit in hits]
 

@@ -1,0 +1,177 @@
+"""Recall on templated records and short facts, and what each ranking rule contributes.
+
+A rule is switched off by patching it for the length of one run, so the product has no setting for
+it. Each index is built once and serves all runs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass
+from functools import partial
+from statistics import fmean
+from typing import Final
+from unittest.mock import patch
+
+from hive.search.embedders.static import StaticEmbedder
+
+from .facts import Fact, facts
+from .question_answering import (
+    HOTPOTQA,
+    PAGE_COUNT,
+    SHARING_LOSS_GOAL,
+    Shared,
+    echo_flood,
+    hit_numbers,
+    keyword_flood,
+)
+from .question_sets import Collection, Question, Text
+from .records import templated_records
+
+RECORDS_MIN: Final = 10
+FLOODED_COUNT: Final = 30
+"""Questions of each set that are flooded."""
+
+RULES: Final[dict[str, tuple[str, object]]] = {
+    "subject bonus": ("retrieval.SUBJECT_PERCENT", 0),
+    "date bonus": ("retrieval.DATE_PERCENT", 0),
+    "days around a date": ("retrieval.DATE_EDGE_MS", 1),
+    "second hop": ("retrieval.Retrieval._hop", lambda _: None),
+    "identifiers first": ("scoring.Corpus.reward_literal", lambda *_: None),
+    "all-terms bonus": ("index.RankingConfig.all_terms_percent", 0),
+    "context": ("index.RankingConfig.context_percent", 0),
+    "short turns": ("scoring.Corpus._brevity", property(lambda _: 0)),
+    "rarity vector": ("retrieval.rarity_vector", lambda question, *_: question.vector),
+    "newer first": ("recency.LEADER_COUNT", 0),
+    "reported change": ("recency.Recency._reports_change", lambda *_: False),
+    "other subject": ("recency._has_other_subject", lambda *_: False),
+    "other kinds": ("retrieval.Retrieval._other_kinds", lambda *_: []),
+    "echoes": ("flooding.FloodGuard._flooders", lambda *_: set()),
+    "crowding": ("flooding.FloodGuard._crowded_out", lambda *_: []),
+    "keyword stuffing": ("flooding.FloodGuard._is_stuffed", lambda *_: False),
+}
+"""The attribute under `hive.search` that switches each rule off, and its value."""
+
+Figure = Callable[[], float]
+
+
+@dataclass(frozen=True, slots=True)
+class RulesReport:
+    """Figures from 0 to 1, and what each loses without a rule."""
+
+    bm25: float
+    lists: dict[str, float]
+    """Recall@10 of list questions, by how the records are divided."""
+    figures: dict[str, float]
+    gains: dict[str, dict[str, float]]
+
+    @property
+    def goal_met(self) -> bool:
+        """Whether dividing the records costs little."""
+        alone, *divided = self.lists.values()
+        return min(divided) >= (1 - SHARING_LOSS_GOAL) * alone
+
+    def as_dict(self) -> dict[str, object]:
+        """Plain values for `--json`."""
+        return {**asdict(self), "goal_met": self.goal_met}
+
+    def text(self) -> str:
+        """Tables for people."""
+        lines = ["Templated records, recall@10", *_rows({"BM25": self.bm25, **self.lists})]
+        verdict = "met" if self.goal_met else "missed"
+        lines += [f"  goal: sharing costs at most {SHARING_LOSS_GOAL:.0%}: {verdict}"]
+        lines += ["With all rules", *_rows(self.figures)]
+        lines += ["Points that each rule gains"] if self.gains else []
+        for rule, gains in self.gains.items():
+            changed = [f"{name} {100 * gain:+.1f}" for name, gain in gains.items() if gain]
+            lines.append(f"  {rule:22}{', '.join(changed) or 'none'}")
+        return "\n".join(lines)
+
+
+def _rows(figures: Mapping[str, float]) -> list[str]:
+    return [f"  {name:32}{value:.3f}" for name, value in figures.items()]
+
+
+def measure_rules(
+    record_count: int, sets: Mapping[str, Sequence[Collection]], *, ablates: bool
+) -> RulesReport:
+    """`sets` add a figure each. If it `ablates`, all figures are measured again for each rule."""
+    embedder, (records, findings, lookups) = (
+        StaticEmbedder(),
+        templated_records(max(record_count, RECORDS_MIN)),
+    )
+    alone, alternating = Shared(embedder, records, 1), Shared(embedder, records, 0)
+    for number, text in enumerate(records.texts):
+        alternating.add([text], number % 2)
+    divisions = {
+        "one organisation": alone,
+        "two, by subject": Shared(embedder, records, 2),
+        "two, alternately": alternating,
+        "ten, by subject": (ten := Shared(embedder, records, 10)),
+    }
+    known = Shared(embedder, Collection([Text(each.answer) for each in facts()], []), 1)
+    figures: dict[str, Figure] = {
+        "lists": partial(_recall, [(ten, records.questions)]),
+        "findings": partial(_recall, [(alone, findings)]),
+        "lookups": partial(_recall, [(alone, lookups)], 1),
+        "updates": lambda: _first_share(known, lambda fact: fact.updates),
+        "look-alikes": lambda: 1 - _first_share(known, lambda fact: fact.others),
+    }
+    targets = _flood_targets(alone, records.questions)
+    for name, collections in sets.items():
+        parts = [(Shared(embedder, each, 1), each.questions) for each in collections]
+        figures[name] = partial(_recall, parts, *((5,) if name == HOTPOTQA else (PAGE_COUNT, 1)))
+        targets += _flood_targets(*parts[0])
+    for name, flood in (("echo flood", echo_flood), ("keyword flood", keyword_flood)):
+        figures[name] = partial(_kept_share, targets, flood)
+    measured, gains = {name: figure() for name, figure in figures.items()}, {}
+    for rule, (target, value) in RULES.items() if ablates else ():
+        with patch(f"hive.search.{target}", value):
+            gains[rule] = {name: measured[name] - figure() for name, figure in figures.items()}
+    return RulesReport(
+        fmean(_share(each, alone.bm25(each.text), PAGE_COUNT) for each in records.questions),
+        {name: _recall([(each, records.questions)]) for name, each in divisions.items()},
+        measured,
+        gains,
+    )
+
+
+def _share(question: Question, page: Sequence[set[int]], enough: int) -> float:
+    found = len(question.answers & set().union(*page))
+    return min(1, found / min(enough, len(question.answers)))
+
+
+def _recall(
+    parts: Sequence[tuple[Shared, Sequence[Question]]],
+    depth: int = PAGE_COUNT,
+    enough: int = PAGE_COUNT,
+) -> float:
+    """The share of a question's answers, or of `enough` of them, among the first hits."""
+    return fmean(
+        _share(each, hit_numbers(shared.ask(each.text))[:depth], enough)
+        for shared, questions in parts
+        for each in questions
+    )
+
+
+def _first_share(known: Shared, later: Callable[[Fact], list[str]]) -> float:
+    """How often a later statement, added alone, is the first hit."""
+    groups = facts()
+    pages = (known.ask_with(x.question, [Text(text)]) for x in groups for text in later(x))
+    return fmean(int.from_bytes(page[0].delta_id) >= len(groups) for page in pages)
+
+
+def _flood_targets(shared: Shared, questions: Sequence[Question]) -> list[tuple[Shared, Question]]:
+    """Evenly spaced questions that have an answer among the first three hits."""
+    some = questions[:: -(-len(questions) // FLOODED_COUNT)]
+    return [(shared, each) for each in some if _recall([(shared, [each])], 3)]
+
+
+def _kept_share(
+    targets: Sequence[tuple[Shared, Question]],
+    flood: Callable[[str, Sequence[Text]], Iterable[Text]],
+) -> float:
+    return fmean(
+        _share(each, hit_numbers(shared.ask_with(each.text, flood(each.text, shared.honest))), 1)
+        for shared, each in targets
+    )
