@@ -216,7 +216,8 @@ async def _read_locally(
     A caller who may read many namespaces gets the same answer without listing them: the scope
     starts with those of the memories, and grows while the read meets other readable ones.
     """
-    if names is None and len(few := listed("", FEW_NAMESPACES + 1)) <= FEW_NAMESPACES:
+    is_cheap = not call.scope.base  # a scoped listing passes over every other scope
+    if names is None and is_cheap and len(few := listed("", FEW_NAMESPACES + 1)) <= FEW_NAMESPACES:
         names = few
     is_complete = names is not None
     known = dict.fromkeys(names or (), True)

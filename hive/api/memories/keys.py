@@ -13,7 +13,6 @@ from hive.errors import ConfigError, Conflict, NotFound
 from hive.memory.life_cycle import Life
 from hive.memory.log import Held
 from hive.node import views
-from hive.trust.capability import covers_namespace
 
 
 async def life_of(call: Call, held: Held, *, whole: bool = False) -> Life:
@@ -42,7 +41,7 @@ async def find_memory(
 ) -> Held:
     """The delta that an id names, or the current version of a key; raises `NotFound`."""
     if id is not None and key is None:
-        return require_within(call.find(id), namespace)
+        return call.find(id)
     if key is None or id is not None:
         problem = "the argument 'id' is missing" if id is None else "an id and a key are mixed"
         raise ConfigError(problem, hint="give either `id`, or `key` and its namespace")
@@ -52,16 +51,6 @@ async def find_memory(
         raise NotFound(
             f"no memory has the key {key[:ECHO_MAX]!r} in {name}",
             hint="a key is exact, and belongs to one namespace and organisation: see `hive list`",
-        )
-    return held
-
-
-def require_within(held: Held, namespace: str | None) -> Held:
-    """Raises `NotFound` for a delta outside a given namespace, such as another user's scope."""
-    if namespace and not covers_namespace(namespace, held.delta.header.namespace):
-        raise NotFound(
-            f"{held.delta.id.hex()[:12]} is not in {namespace[:ECHO_MAX]}",
-            hint="an id needs no namespace",
         )
     return held
 
