@@ -50,8 +50,9 @@ from hive.memory.authoring import Draft, OnConflict
 from hive.memory.filters import RecallFilter
 from hive.memory.log import Held
 from hive.memory.parts import item_key
+from hive.memory.scopes import id_of
 from hive.node import views
-from hive.node.split_items import item_of, pieces_of, with_whole_items
+from hive.node.split_items import Item, item_of, pieces_of, with_whole_items
 from hive.policy.actions import Action
 from hive.protocol.refusals import APPROVAL_REQUIRED
 from hive.trust.capability import FORGET_ANY, FORGET_OWN
@@ -118,7 +119,14 @@ async def _forget_key(
         memory = live_memory(call, current)
         versions = list(filter(None, await paced_map(call.get, life.stored_ids)))
         versions += await cut_off_with_key(call, namespace, key)
-        targets = _forgettable(call, await with_whole_items(call.node, versions))
+        # An adapter's namespace is no scope. An item there can have parts without a head.
+        is_scope = id_of(namespace.rpartition("/")[2]) is not None
+        item = (
+            []
+            if is_scope or not call.may_read(namespace)
+            else [Item(namespace, call.node.own.org, key)]
+        )
+        targets = _forgettable(call, await with_whole_items(call.node, versions, item))
         plan = _Plan(Leftovers(call), targets, keys={(namespace, key)})
         plan.on_conflict = OnConflict.FAIL if if_version else OnConflict.DEFAULT
         done = await _erase(call, plan, reason, dry_run)

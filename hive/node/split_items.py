@@ -62,13 +62,17 @@ def is_part(delta: Delta) -> bool:
     return item_key(delta.header.namespace, content.kind, content.key) not in (None, content.key)
 
 
-async def pieces_of(node: Memories, some: Iterable[Held]) -> dict[Item, list[Held]]:
+async def pieces_of(
+    node: Memories, some: Iterable[Held], also: Iterable[Item] = ()
+) -> dict[Item, list[Held]]:
     """Every stored version of the head and the parts of each item that these deltas belong to.
 
     Parts are found by their keys and not through the head, so this includes those of an
     interrupted put and of an expired version.
     """
     keys: dict[tuple[str, bytes], dict[str, None]] = defaultdict(dict)
+    for each in also:
+        keys[each.namespace, each.org][each.key] = None
     for count, held in enumerate(some, 1):
         if item := item_of(node, held.delta):
             keys[item.namespace, item.org][item.key] = None
@@ -84,9 +88,11 @@ async def pieces_of(node: Memories, some: Iterable[Held]) -> dict[Item, list[Hel
     return dict(found)
 
 
-async def with_whole_items(node: Memories, some: list[Held]) -> list[Held]:
-    """The deltas, followed by the other pieces of their items."""
-    pieces = (held for each in (await pieces_of(node, some)).values() for held in each)
+async def with_whole_items(
+    node: Memories, some: list[Held], also: Iterable[Item] = ()
+) -> list[Held]:
+    """The deltas, followed by the other pieces of their items and of those in `also`."""
+    pieces = (held for each in (await pieces_of(node, some, also)).values() for held in each)
     return list({held.delta.id: held for held in (*some, *pieces)}.values())
 
 

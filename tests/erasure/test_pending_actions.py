@@ -269,3 +269,13 @@ def test_the_write_of_a_revoked_agent_is_dropped_at_its_approval():
         await world.revoke_agent("acme-1", "clerk")
         assert (await one.policy_approve(id=action))["state"] == "stale"
         assert not await one.traces()
+
+
+def test_a_write_whose_draft_was_lost_in_a_revert_is_withdrawn():
+    @scenario
+    async def _(world, one, two):
+        action = await two.request("remember", text="x", namespace=WRITES)
+        await world.revert("acme-2")
+        await world.settle()
+        await world.advance(2)
+        assert await one.state(action) == "withdrawn"

@@ -82,6 +82,7 @@ def test_items_that_lost_a_piece_are_not_read_and_can_be_erased(hive, space):
     hive.remember_many([*headless, *partial], namespace=items.namespace)
     items.put([item("c", "hello")])
     assert [each["key"] for each in items.whole(items.list())] == ["c"]
+    assert len(hive.forget(key="a", namespace=items.namespace, dry_run=True)["targets"]) == 4
     hive.forget_matching(namespace=space, contains="diagnosis")
     hive.forget(key="b", namespace=items.namespace)
     assert stored_keys(hive, space) == ["c"]

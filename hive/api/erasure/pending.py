@@ -21,7 +21,7 @@ from hive.memory.bodies import Content, body_for
 from hive.memory.delta import SALT_BYTES, Kind
 from hive.memory.log import Held, State
 from hive.policy.actions import Action, Proposal
-from hive.protocol.policy.held_writes import PendingContent, WantContent
+from hive.protocol.policy.held_writes import PendingContent, WantContent, forget_of
 from hive.trust.capability import FORGET_ANY, FORGET_OWN, covers_namespace
 from hive.trust.keys import SIGNATURE_BYTES
 from hive.wire.clock import MILLISECOND_US, Hlc
@@ -43,7 +43,7 @@ class PendingWrite:
 
 
 def open_writes(call: Call, prefix: str) -> list[Action]:
-    """The readable actions at or below a prefix whose drafts may still be held."""
+    """The readable actions at or below a prefix whose drafts are held and not forgotten."""
     node = call.node
     held_here = {id for id, _, bodies in node.approvals.held_writes() if bodies}
     return [
@@ -53,6 +53,7 @@ def open_writes(call: Call, prefix: str) -> list[Action]:
         if any(each.kind != Kind.FORGET for each in proposal.writes) and action.is_open(call.now_ms)
         if covers_namespace(prefix, proposal.namespace) and call.may_read(proposal.namespace)
         if action.id in held_here or proposal.node != node.own.inception
+        if not forget_of(node.store, action.id, proposal)
     ]
 
 

@@ -50,6 +50,7 @@ from hive.memory.terms import Term
 from hive.node import views
 from hive.node.pending_writes import written_by
 from hive.protocol.persistence.erasure import erasable
+from hive.protocol.policy.held_writes import forget_of
 from hive.wire.ids import DeltaId, digest
 
 T = TypeVar("T")
@@ -274,10 +275,11 @@ async def subject_cases(call: Call) -> Cases:
             {
                 "id": case.id,
                 "opened_at_ms": case.opened_at_ms,
-                "entry_count": len(case.ids),
+                "entry_count": len(case.ids) + len(case.pending),
                 "forgotten_count": sum(
                     is_erased(store, held) for id in _ids(case.ids) if (held := erasable(store, id))
-                ),
+                )
+                + sum(bool(forget_of(store, *each)) for each in case.proposals.items()),
             }
             for case in stored_cases(store)
         ]

@@ -38,7 +38,7 @@ from hive.protocol.machine import Token
 from hive.protocol.persistence.erasure import Progress, erasable
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.policy.held_outcomes import SLOT_PREFIX, Drops, HeldOutcome, last_scrubbed_drop
-from hive.protocol.ports import PutMeta, noted
+from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.protocol.refusals import Refusal
 from hive.trust.records import chain_digest
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
@@ -384,11 +384,8 @@ class HeldWrites(Component):
         reader, proposal = self.core.reader, entry.write.proposal
         if all(each.kind == Kind.FORGET for each in proposal.writes):
             return
-        for forget in reader.forgets_of(DeltaId(proposal.id)):
-            is_colleague = forget.is_any and forget.org == proposal.proposer.org
-            has_authority = forget.author == proposal.author or is_colleague
-            if has_authority and forget.namespace == proposal.namespace:
-                yield f"the forget {forget.forgetting.hex()[:12]} erased it"
+        if forget := forget_of(reader, proposal.id, proposal):
+            yield f"the forget {forget.hex()[:12]} erased it"
         for id in (*_sources(entry.write), *entry.written.values()):
             if (held := erasable(reader, id)) and held.state is State.FORGOTTEN:
                 yield f"{id.hex()[:12]} was forgotten"
@@ -430,10 +427,15 @@ class HeldWrites(Component):
             if self._is_scanned(id, entry) and (reason := self._erasure(entry))
         }
 
-    def dropped(self) -> list[bytes]:
-        """The pending actions that have lost their drafts, and must be withdrawn."""
-        emptied = (id for id, entry in self.held.items() if not entry.write.drafts)
-        return [id for id in emptied if self._own_state(id) == "pending"]
+    def dropped(self, now: Now) -> list[bytes]:
+        """This node's pending writes whose drafts were dropped, or lost in a revert of its disk."""
+        return [
+            each.id
+            for each in self._approvals.in_state("pending")
+            if each.proposal.writes and each.proposal.node == self.core.own.inception
+            if each.is_open(now.wall_us // MILLISECOND_US)
+            if each.id not in self.held or not self.held[each.id].write.drafts
+        ]
 
     @property
     def unscrubbed_count(self) -> int:
@@ -504,6 +506,16 @@ class HeldWrites(Component):
                 is_genuine = tuple(each.ref for each in message.drafts) == action.proposal.writes
                 effects.append(Reply(request, message if is_genuine else PendingContent(action.id)))
         return effects
+
+
+def forget_of(reader: StoreReader, action: bytes, proposal: Proposal) -> DeltaId | None:
+    """A forget that names a pending write, and could erase that write if it were stored."""
+    for forget in reader.forgets_of(DeltaId(action)):
+        is_colleague = forget.is_any and forget.org == proposal.proposer.org
+        has_authority = forget.author == proposal.author or is_colleague
+        if has_authority and forget.namespace == proposal.namespace:
+            return forget.forgetting
+    return None
 
 
 def _sources(write: HeldWrite) -> Iterator[DeltaId]:

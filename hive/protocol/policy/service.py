@@ -152,7 +152,7 @@ class PolicyService(Component):
             ]
             due = [(kind, id) for kind, id in due if kind != CONFIRM or id not in reported]
             due += self.cuts.due_commands(now, may_confirm=self.activation.may_confirm(None, now))
-        due += [(WITHDRAW, id) for id in self.held_writes.dropped()]
+        due += [(WITHDRAW, id) for id in self.held_writes.dropped(now)]
         due += [(COMPLETE, id) for id in self.held_writes.completed()]
         for action in self.approvals.in_state("pending") if self._log.is_leader else ():
             if action.is_open(now.wall_us // MILLISECOND_US):
