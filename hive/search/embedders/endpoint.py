@@ -36,7 +36,9 @@ class Endpoint:
         headers = {"Accept-Encoding": "identity"}
         if key:
             headers["Authorization"] = f"Bearer {key}"
-        self._http = httpx2.Client(headers=headers, timeout=REQUEST_S, trust_env=False)
+        self._http = httpx2.Client(
+            headers=headers, timeout=REQUEST_S, trust_env=False, verify=httpx2.create_ssl_context()
+        )
 
     def encode(self, texts: Sequence[str]) -> Floats:
         """One row for each text. Raises `ModelUnavailable`."""
