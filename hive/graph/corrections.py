@@ -52,10 +52,12 @@ class CorrectionCache:
         if not changed:
             return
         reader = LifeReader(self._index, now_ms)
-        for family in changed:
+        covered: set[int] = set()  # one family stands for all that share its key
+        for family in sorted(changed):
             self._families.pop(family, None)
             self._next_expiry_ms.pop(family, None)
-            if self._table.is_flagged(family):
+            if family not in covered and self._table.is_flagged(family):
+                covered.update(self._table.memory_of(family)[0])
                 corrections, expiries = self._of(reader, family)
                 self._families[family] = self._table.owner(family)[0], corrections
                 if coming := [each for each in expiries if each > now_ms]:
@@ -77,7 +79,8 @@ class CorrectionCache:
         ends = (
             (x.id, life.invalidation(x, invalidations)) for x in (stored if count else life.heads)
         )
-        others = [x for x in stored if not x.has_stored_successor and x not in life.heads]
+        heads = {each.id for each in life.heads}
+        others = [x for x in stored if not x.has_stored_successor and x.id not in heads]
         return Corrections(
             frozenset(each.id for each in stored if each.is_forgotten),
             frozenset(each.id for each in others),

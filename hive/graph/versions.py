@@ -61,6 +61,7 @@ class VersionTable:
         """The flagged families that changed. A family is flagged if it may need `Corrections`."""
         self._unresolved: set[int] = set()
         self._touched: set[int] = set()
+        self._lost_keys: set[bytes] = set()
         self.changed.update(
             x for (x,) in db.execute("SELECT number FROM families WHERE is_flagged")
         )
@@ -93,13 +94,14 @@ class VersionTable:
 
     def memory_of(self, family: int) -> tuple[list[int], list[Version]]:
         """A family and those that share its key, and their decisive versions."""
-        families, versions, keys = [family], list[Version](), {b""}
+        families, versions, keys, known = [family], list[Version](), {b""}, {family}
         for each in families:
             clause = f"INDEXED BY decisive_versions WHERE family = ? AND {_DECISIVE}"
             versions += (found := self._select(clause, each))
             for key in sorted({version.key_digest for version in found} - keys):
                 keys.add(key)
-                families += sorted(set(self.with_key(key)).difference(families))
+                families += (new := sorted(set(self.with_key(key)) - known))
+                known.update(new)
         return families, versions
 
     def first(self, family: int) -> list[Version]:
@@ -269,10 +271,12 @@ class VersionTable:
             version = Version._make((*version[:resolved], *old[resolved:]))
         else:
             self._unresolved.add(family)
+            self._lost_keys.add(old.key_digest)
         self._update([version])
 
     def _remove(self, id: bytes) -> None:
-        if family := self.family_of(id):
+        if (family := self.family_of(id)) and (old := self.get(id)):
+            self._lost_keys.add(old.key_digest)
             self.db.execute("DELETE FROM versions WHERE id = ?", (id,))
             self._unresolved.add(family)
 
@@ -317,7 +321,8 @@ class VersionTable:
                 self.db.execute("DELETE FROM families WHERE number = ?", (family,))
                 self.db.execute("DELETE FROM family_names WHERE family = ?", (family,))
         pending = self._touched | self._unresolved
-        self._touched, self._unresolved = set(), set()
+        pending.update(x for key in self._lost_keys if key for x in self.with_key(key))
+        self._touched, self._unresolved, self._lost_keys = set(), set(), set()
         while pending:
             families, versions = self.memory_of(pending.pop())
             pending.difference_update(families)

@@ -1,11 +1,13 @@
 """The life cycle of a memory on whole nodes, where features meet."""
 
+import sqlite3
 from functools import partial
 
 import pytest
 import trio
 
 from hive import NotFound
+from hive.graph.index import GraphIndex
 
 KEY = {"key": "code", "namespace": "commons"}
 
@@ -150,3 +152,60 @@ def test_a_cut_off_version_does_not_make_the_one_before_it_current(in_world):
         assert (await b("recall", text="last"))["hits"][0]["state"] == "superseded"
         assert (await b("remember", text="last 1", **KEY))["changed"]
         assert (await b("get", **KEY))["state"] == "current"
+
+
+def test_a_concurrent_put_is_listed_once_the_later_one_is_forgotten(in_world):
+    @in_world
+    async def _(world):
+        a, b, bell, _ = clients(world)
+        world.partition("acme-2")
+        await b("remember", text="earlier", **KEY)
+        await world.advance(0.1)
+        await a("remember", text="later", ttl_s=3_600, **KEY)
+        await world.advance(2)
+        world.heal()
+        world.partition("acme-1")
+        with trio.fail_after(30):
+            while len(await listed(bell, include_superseded=True)) < 2:
+                await world.advance(1)
+        assert await listed(bell) == ["later"]
+        await a("forget", **KEY)
+        await world.settle()
+        assert await listed(bell) == await listed(a) == ["earlier"]
+
+
+def test_an_expiry_beyond_a_policys_cut_erases_no_earlier_version_elsewhere(in_world):
+    @in_world
+    async def _(world):
+        a, b, *_ = clients(world)
+        key = {"key": "code", "namespace": "acme/x"}
+        await set_policy(world, "")
+        await world.settle()
+        await b("remember", text="protected", **key)
+        await world.settle()
+        world.partition("acme-2")
+        await b("remember", text="brief", ttl_s=1, **key)
+        await set_policy(world, '[approval]\napprovers = ["acme"]\nactions = ["forget"]')
+        await world.settle()
+        await world.advance(5)
+        assert await listed(a) == await listed(b) == []
+        assert await listed(a, include_superseded=True) == ["protected"]
+
+
+def test_keys_work_while_the_graphs_file_cannot_be_written(in_world, monkeypatch):
+    add = GraphIndex.add
+
+    def add_on_a_full_disk(index, *arguments):
+        if index._path:
+            raise sqlite3.OperationalError("database or disk is full")
+        add(index, *arguments)
+
+    @in_world
+    async def _(world):
+        a, *_ = clients(world)
+        await a("remember", text="first", **KEY)
+        monkeypatch.setattr(GraphIndex, "add", add_on_a_full_disk)
+        await a("remember", text="second", **KEY)
+        assert await listed(a) == ["second"]
+        assert len((await a("forget", **KEY))["targets"]) == 2
+        assert await listed(a, include_superseded=True) == []

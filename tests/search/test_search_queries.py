@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 
 from hive.compat.ranking import fair_page
-from hive.memory.filters import NO_FILTER, RecallFilter
+from hive.memory.filters import NO_FILTER, Corrections, RecallFilter
 from hive.memory.ranking import Candidate
 from hive.memory.where import compile_where, flatten
 from hive.search import index as index_module
@@ -475,3 +475,21 @@ def test_versions_of_a_key_converge_in_any_order_of_arrival(tmp_path, order):
     memories.index = Memories([], tmp_path).index
     assert memories.versions("a") == ["a", "c"]
     assert listed(orgs=(b"acme",)) == ["longer", "c"]
+
+
+def test_the_life_cycles_corrections_override_what_the_entries_show():
+    keyed = memory("valve kept", 1, key="k"), memory("valve expired", 2, key="k")
+    memories = Memories([*keyed, "valve forgotten", memory("valve ended", 3)])
+    fixes = Corrections(
+        forgotten=frozenset({id_of("valve forgotten")}),
+        replaced=frozenset({id_of("valve expired")}),
+        current=frozenset({id_of("valve kept")}),
+        ends_ms=frozenset({(id_of("valve ended"), 50)}),
+    )
+    found = memories.find("valve", corrections=fixes, include_superseded=True)
+    assert sorted(found) == ["valve ended", "valve expired", "valve kept"]
+    assert memories.find("valve", corrections=fixes, valid_at_ms=50) == ["valve kept"]
+    assert memories.index.counts(["n"], RecallFilter(corrections=fixes)) == {"n": 2}
+    query = Query("valve", ("n",), 10, filter=RecallFilter(corrections=fixes), now_ms=60)
+    ended = {memories.texts[x.delta_id]: x.is_ended for x in memories.index.query(query)[0]}
+    assert ended == {"valve kept": False, "valve ended": True}
