@@ -105,6 +105,7 @@ _QUESTION_SETS: Final = [
     for name, text in (
         ("--hotpotqa", "Multi-hop questions: JSON lines with `question` and `paragraphs`."),
         ("--locomo", "Conversations: the file locomo10.json."),
+        ("--languages", "Parallel texts: the XQuAD directory, or /usr/share/locale."),
     )
 ]
 _KEEP: Final = click.Option(

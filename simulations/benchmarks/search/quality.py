@@ -23,9 +23,10 @@ from hive.search.analysis import terms
 from hive.search.backend import Entry
 from hive.search.hnsw import VectorsConfig
 from hive.search.index import SearchIndex
-from hive.search.models import MINILM, WORDLLAMA, make_embedder, require_installed
+from hive.search.models import MINILM, MULTILINGUAL, WORDLLAMA, make_embedder, require_installed
 from hive.testbed.docstrings import Docstring, docstrings
 
+from .languages import LanguagesReport, measure_languages
 from .question_answering import AnsweringReport, measure_answering, read_sets
 from .records import RECORD_COUNT
 from .rules import RulesReport, measure_rules
@@ -130,12 +131,17 @@ def measure(
     locomo: Path | None = None,
     records: int = 0,
     ablate: int = 0,
-) -> QualityReport | AnsweringReport | RulesReport:
+    languages: Path | None = None,
+) -> QualityReport | AnsweringReport | RulesReport | LanguagesReport:
     """The given question sets, or else the docstrings.
 
     For the docstrings, `minilm` adds that embedder if it is installed, which takes minutes.
     `records` measures so many templated records instead, and `ablate` each ranking rule.
+    For `languages`, `minilm` adds the multilingual model.
     """
+    if languages:
+        optional = [MULTILINGUAL] if minilm and _is_installed(MULTILINGUAL) else []
+        return measure_languages(languages, [WORDLLAMA, *optional])
     if records or ablate:
         sets = read_sets(hotpotqa, locomo)
         return measure_rules(records or RECORD_COUNT, sets, ablates=bool(ablate))

@@ -1,0 +1,39 @@
+"""`hive bench quality --languages`."""
+
+import json
+
+import pytest
+
+from hive.errors import ConfigError
+from simulations.benchmarks.search.quality import measure
+
+ARTICLES = {
+    "en": [
+        ("The pumps are in the cellar", "Where is the pump?"),
+        ("Trains leave daily", "When do trains leave?"),
+    ],
+    "ru": [
+        ("Насосы стоят в подвале", "Где насос?"),
+        ("Поезда уходят утром", "Когда уходит поезд?"),
+    ],
+}
+
+
+def test_each_language_gets_a_row(tmp_path):
+    for code, pairs in ARTICLES.items():
+        data = [{"paragraphs": [{"context": x, "qas": [{"question": y}]}]} for x, y in pairs]
+        (tmp_path / f"xquad.{code}.json").write_text(json.dumps({"data": data}))
+    report = measure(minilm=0, languages=tmp_path)
+    rows = report.as_dict()["rows"]
+    assert [(x["language"], x["bm25"], x["recall"]) for x in rows] == [("en", 1, 1), ("ru", 1, 1)]
+    assert report.goal_met
+    assert "missed" not in report.text()
+
+
+@pytest.mark.parametrize("name", ["xquad.en.json", "de/LC_MESSAGES/apt.mo", "notes.txt"])
+@pytest.mark.parametrize("content", [b"", b"[1]", b'{"data": []}', b"\xff\xfe\x00"], ids=range(4))
+def test_other_files_are_refused(tmp_path, name, content):
+    (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+    (tmp_path / name).write_bytes(content)
+    with pytest.raises(ConfigError):
+        measure(languages=tmp_path)
