@@ -9,9 +9,9 @@ from typing import Any
 from hive.api.arguments import HistoryFilters
 from hive.api.call import Call
 from hive.api.drafts import checked_key, normalised
-from hive.api.graph.arguments import time_of
 from hive.api.mistakes import where_warnings
 from hive.api.schema import ECHO_MAX
+from hive.api.times import time_of
 from hive.errors import ConfigError, NotFound
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.where import compile_where

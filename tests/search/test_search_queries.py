@@ -477,6 +477,7 @@ def test_versions_of_a_key_converge_in_any_order_of_arrival(tmp_path, order):
     assert listed(orgs=(b"acme",)) == ["longer", "c"]
 
 
+@contract
 def test_the_life_cycles_corrections_override_what_the_entries_show():
     keyed = memory("valve kept", 1, key="k"), memory("valve expired", 2, key="k")
     memories = Memories([*keyed, "valve forgotten", memory("valve ended", 3)])

@@ -9,13 +9,13 @@ from typing import Annotated, Final
 import trio
 
 from hive.api.call import Call
-from hive.errors import ConfigError, NotFound, NotPermitted
-from hive.graph.model import Scope, checked_name, is_ambiguous_ms, parse_time
+from hive.api.times import time_of as time_of
+from hive.errors import NotFound, NotPermitted
+from hive.graph.model import Scope, checked_name
 from hive.memory.authoring import Draft
 from hive.memory.bodies import EntityBody
 from hive.memory.delta import Kind
 from hive.memory.log import Held
-from hive.node import clocks
 from hive.wire.ids import digest
 
 BATCH_COUNT_MAX: Final = 4_096
@@ -25,17 +25,6 @@ AsOf = Annotated[str | int | None, "Use only what had been written by this time 
 ValidAt = Annotated[str | int | None, "Only links that were true at this time (ISO 8601 or 'now')."]
 
 _ID_PREFIX: Final = re.compile("[0-9a-f]{8,64}")
-
-
-def time_of(value: str | int | None, field: str) -> int | None:
-    if value == "now":
-        return clocks.read().wall_us // 1_000
-    if isinstance(value, int) and is_ambiguous_ms(value):
-        raise ConfigError(
-            f"{field} {value} is ambiguous: as Unix milliseconds it is in 1970",
-            hint='give ISO 8601 text, such as "2026" or "2026-05-17"',
-        )
-    return None if value is None else parse_time(value, field)
 
 
 def scope_of(
