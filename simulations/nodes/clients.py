@@ -79,6 +79,7 @@ class Clients:
             outcome = "pending" if error.reason == "approval_required" else error.reason
             return "unavailable" if outcome in UNAVAILABLE else outcome, str(error), {}
         except QuorumNotMet as error:
+            self._session.undecided.add(step.text)
             return "unavailable", str(error), {}
         except HiveError as error:
             return type(error).__name__, str(error), {}

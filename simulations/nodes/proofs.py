@@ -23,7 +23,8 @@ def _markers(*texts: str) -> set[bytes]:
 
 def _unexpected(session: Session, node: str) -> dict[bytes, str]:
     """The texts in a node's files, free pages included, that the model does not keep there."""
-    kept = _markers(*session.observer.model(node).kept_texts())
+    unwritten = session.undecided - {each.text for each in session.observer.writes.values()}
+    kept = _markers(*session.observer.model(node).kept_texts(), *unwritten)
     files = session.world.machines[node].home.image()
     found = {x: name for name, content in files.items() for x in _MARKER.findall(content or b"")}
     return {marker: name for marker, name in found.items() if marker not in kept}

@@ -273,10 +273,16 @@ class Runner:
     def _check_acknowledged(self) -> None:
         """The model follows what a node holds, so this check is what notices a lost write."""
         models = {node: self._session.observer.model(node) for node in NODES}
+        writes = self._session.observer.writes.values()
+        # A forget that is later lost or held back may already have erased the only body.
+        named = {id for each in writes if each.kind == "forget" for id in each.targets}
         for step, write in self._clients.acknowledged:
             if write not in self._at_risk and not self._is_revoked(step):
                 model = models[step.node]
                 kept = model.find(write.id)
-                is_kept = kept is not None and kept not in model.holdings.bodiless - model.erased
+                lacks_body = kept in model.holdings.bodiless - model.erased
+                is_kept = kept is not None and not (
+                    lacks_body and named.isdisjoint((write.id, *write.text_from))
+                )
                 is_kept |= write in self._session.observer.ever_set_aside
                 self._session.expect("P8", step.node, f"write is kept: {step}", is_kept, True)

@@ -47,6 +47,8 @@ class Session:
         """What each step wrote, by its number."""
         self.is_calm = True
         """No fault has happened since the nodes last settled, so none may be unavailable."""
+        self.undecided: set[str] = set()
+        """The texts of calls that timed out. Their nodes keep the drafts in case of an approval."""
         self.answers = sha256()
         self._features: dict[Write, set[str]] = defaultdict(set)
 
