@@ -7,7 +7,7 @@ counts and id lookups are built on it, so that unreadable data looks the same as
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cached_property, partial
 from typing import Final
 
@@ -21,6 +21,7 @@ from hive.api.results import Written
 from hive.api.schema import ECHO_MAX
 from hive.api.tokens import TokenTable
 from hive.errors import ConfigError, NotFound, NotPermitted, StateError, StoreError, Unauthenticated
+from hive.lazy_dataclass import dataclass
 from hive.memory.authoring import Draft, Unsigned, drafts_of
 from hive.memory.copies import LOCAL, require_class
 from hive.memory.delta import ACTION_OF, Header, Kind

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from enum import IntEnum
 from typing import Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.bodies import Body, parse_body_untrusted
 from hive.memory.delta import BATCH_COUNT_MAX, PERMANENT_KINDS, Delta, Kind
 from hive.memory.joined import RUN_BYTES_MAX, Columns, Common, Joined, join

@@ -5,11 +5,11 @@ Every number is an integer, so the same input gives the same order on every mach
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from functools import lru_cache
 from typing import NamedTuple
 
 from hive.errors import ConfigError
+from hive.lazy_dataclass import dataclass
 
 SCORE_SCALE = 10**6
 LOG2_FRACTION_BITS = 16

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.log import Held
 from hive.protocol.attestation.record_sync import RecordSyncConfig
 from hive.protocol.authoring import AuthoringConfig

@@ -10,11 +10,11 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from enum import IntEnum
 from typing import Final, Protocol
 
 from hive.errors import StoreError
+from hive.lazy_dataclass import dataclass
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.ranking import Candidate
 from hive.memory.where import Field

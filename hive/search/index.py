@@ -13,7 +13,7 @@ from __future__ import annotations
 import shutil
 import threading
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from itertools import islice
 from pathlib import Path
 
@@ -21,6 +21,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.errors import ConfigError, StateError
+from hive.lazy_dataclass import dataclass
 from hive.memory.filters import NO_CORRECTIONS, NO_FILTER, RecallFilter
 from hive.memory.ranking import Candidate, RankingConfig
 from hive.search.analysis import ANALYSER_VERSION, analyse_query

@@ -11,13 +11,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, field, replace
 from typing import Final
 
 import trio
 
 from hive.api.call import Call
 from hive.api.erasure.selection import Match, Selection
+from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.policy.actions import Proposal, WriteRef
 from hive.protocol.ports import PutMeta, StoreReader, noted

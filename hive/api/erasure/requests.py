@@ -16,7 +16,7 @@ from __future__ import annotations
 import base64
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Annotated, Final, NotRequired, TypedDict
 
 import trio
@@ -27,6 +27,7 @@ from hive.api.erasure.matching import Matcher
 from hive.api.erasure.receipts import is_erased, org_names
 from hive.api.pacing import paced_map
 from hive.errors import ConfigError, MalformedFrame, NotPermitted
+from hive.lazy_dataclass import dataclass
 from hive.memory.bodies import Content
 from hive.memory.delta import Delta, Kind
 from hive.memory.log import Held

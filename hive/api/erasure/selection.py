@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from contextlib import aclosing
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from itertools import chain, islice
 from typing import Final
 
@@ -29,6 +29,7 @@ from hive.errors import StateError
 from hive.graph.entities import Entities
 from hive.graph.index import GraphIndex
 from hive.graph.view import View, WorkLimitReached
+from hive.lazy_dataclass import dataclass
 from hive.memory.bodies import EntityBody, LinkBody, LinkBodyV2
 from hive.memory.delta import PERMANENT_KINDS, Delta, Kind
 from hive.memory.log import Held, State

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import AsyncExitStack, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
 import trio
@@ -22,6 +22,7 @@ from hive.api.memories.succession import is_unchanged, next_version
 from hive.api.pacing import paced_map
 from hive.api.schema import ECHO_MAX
 from hive.errors import ConfigError, Conflict, HiveError, NotPermitted
+from hive.lazy_dataclass import dataclass
 from hive.memory.authoring import Draft, OnConflict
 from hive.memory.bodies import Content
 from hive.memory.expiry import expires_at_ms

@@ -7,10 +7,10 @@ name a delta, so both pass `AccessPolicy.may_hold` (P7, P15).
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
 from enum import IntEnum
 from typing import Annotated, Final, Protocol
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.log import Held, State
 from hive.protocol.commands import Answer, Command, Done
 from hive.protocol.component import Component, Cost

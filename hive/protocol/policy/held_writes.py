@@ -14,9 +14,10 @@ action. The log cannot withdraw an approved action, so that one is completed wit
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Annotated, Final
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.authoring import Draft, OnConflict
 from hive.memory.bodies import ForgetBody, parse_body_untrusted
 from hive.memory.delta import BODY_BYTES_MAX, PARENT_COUNT_MAX, Kind, commitment_of
