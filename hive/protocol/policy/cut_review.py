@@ -120,7 +120,7 @@ class CutReview(Component):
         return self.core.now
 
     def _run(self) -> Iterator[Effects]:
-        unsettled: dict[str, None] = {}
+        unsettled = dict.fromkeys(self._awaiting_commit())
         while self._check.wanted:
             self._fetch(self._check.wanted.popitem()[1])
         for cut in list(self.core.policies.cuts.all.values()):
@@ -133,6 +133,18 @@ class CutReview(Component):
         self._check.unsettled = unsettled | (
             self._check.unsettled if self._seen != self._inputs else {}
         )
+
+    def _awaiting_commit(self) -> Iterator[str]:
+        """The namespaces with held deltas that are not on disk yet, where a review would miss them.
+
+        They stay unsettled, so that the commit starts another review.
+        """
+        pending = self.core.pending
+        for head in pending.pending_heads():
+            if head.namespace in self._check.unsettled and any(
+                pending.state(each.id) is State.VOID for each in pending.pending_deltas(head.chain)
+            ):
+                yield head.namespace
 
     def is_reviewed(self, cut: Cut) -> bool:
         """Whether this node has held all that it had stored beyond a closed cut."""
