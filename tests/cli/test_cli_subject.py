@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from cli.session import Session
 from hive.api.erasure.certificates import (
     LABEL,
     parse_certificate,
@@ -127,3 +128,16 @@ def test_a_changed_certificate_does_not_verify(laptop, tmp_path):
     moved["signature"] = key.sign(LABEL, signed_digest(moved)).hex()
     (problem,) = problems(json.dumps(moved))
     assert "has an invalid signature" in problem
+
+
+def test_a_confirmed_forget_names_a_scopes_links_and_reports_what_it_left(laptop, monkeypatch):
+    asked = []
+    monkeypatch.setattr(Session, "confirm", lambda _, question: asked.append(question))
+    with connect(laptop.home) as hive:
+        id = hive.remember("Allergic to nuts", scope_id="bo")["id"]
+        hive.link("Bo", "avoids", "nuts", scope_id="bo")
+        citing = hive.remember("No nuts on Monday", parents=[id])["id"]
+    done = laptop.type("forget", "--scope-id", "bo")
+    assert "1 memories and versions; 1 links" in asked[0]
+    assert citing[:12] in done.stderr
+    assert [each["id"] for each in laptop.ask("subject", "find", "nuts")["entries"]] == [citing]

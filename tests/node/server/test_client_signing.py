@@ -24,6 +24,7 @@ from hive import (
     connect,
 )
 from hive.api.registry import operations
+from hive.client.adapters.collection import Collection
 from hive.client.http import HttpLink, http_options
 from hive.client.signing.checks import CHECKS
 from hive.client.signing.key_file import AgentKey
@@ -302,3 +303,13 @@ def test_a_policy_that_requires_client_keys_needs_a_protocol_version_that_suppor
     custody, protocol
 ):
     assert document.parse(f'namespace = "a"\ncustody = ["{custody}"]\n').protocol == protocol
+
+
+def test_the_client_signs_the_forget_of_an_items_parts_but_not_of_another_item(mocked):
+    node, client = mocked
+    items = Collection(client, "test.items", None, None)
+    items.put({"key": key, "text": "." * 70_000, "indexed": False} for key in "ab")
+    assert len(client.forget(key="a", namespace=items.namespace)["targets"]) == 5
+    node.substitute = {"key": "b"}
+    with pytest.raises(ProtocolViolation):
+        client.forget(key="a", namespace=items.namespace)
