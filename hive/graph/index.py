@@ -316,13 +316,13 @@ class GraphIndex:
         self, ids: Sequence[bytes], namespaces: Iterable[str] | None, count: int
     ) -> list[bytes]:
         """Up to `count` links, invalidations and citing memories that name one of these ids."""
-        names = self.spaces if namespaces is None else namespaces
-        spaces = ",".join(str(self.spaces[name]) for name in names if name in self.spaces)
+        spaces = ",".join(str(self.spaces[x]) for x in namespaces or () if x in self.spaces)
+        within = "" if namespaces is None else f"AND space IN ({spaces})"
         found: dict[bytes, None] = {}
         for start in range(0, len(ids), ROWS_PER_STATEMENT):
             targets = [id.hex() for id in ids[start : start + ROWS_PER_STATEMENT]]
             sql = f"""SELECT DISTINCT id FROM marks WHERE target IN {_marks(targets)}
-                AND space IN ({spaces}) LIMIT ?"""
+                {within} LIMIT ?"""
             found |= {id: None for (id,) in self.db.execute(sql, (*targets, count))}
         return list(found)[:count]
 

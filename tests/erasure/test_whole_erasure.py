@@ -3,9 +3,12 @@
 import itertools
 
 import pytest
+import trio
 
 from hive import ConfigError, connect, initialise
 from hive.client.adapters.collection import PART_CHARACTERS, Collection
+from hive.server.mcp.lean import lean_tools
+from hive.server.mcp.tools import tools
 from tests.erasure.erasure_world import SECRET, scenario
 
 NAME = "Pat Example"
@@ -185,3 +188,20 @@ def test_the_parts_of_an_item_expire_with_its_head(hive, space):
     assert expiries() == {None}
     items.put([item("doc", "short now", ttl_s=3_600)])
     assert expiries() == {items.get("doc")["expires_at_ms"]}
+
+
+def test_mcp_tools_refuse_an_empty_filter_and_report_what_is_left(hive, space):
+    def use(tool, **given):
+        async def call(operation, arguments):
+            return await trio.to_thread.run_sync(lambda: hive.call(operation, **arguments)), ""
+
+        return trio.run(tool.run, call, given, space)
+
+    id, full = hive.remember("Likes tea", namespace=space)["id"], tools("full")
+    link = hive.link(id, "about", "tea", namespace=space)["id"]
+    for name in ("namespace", "pattern", "author", "tags", "kinds", "where", "key_prefix"):
+        with pytest.raises(ConfigError):
+            use(full["memory_forget"], since="2020-01-01", dry_run=True, **{name: ""})
+    assert [x["id"] for x in use(full["memory_delete"], id=id, dry_run=True)["left"]] == [link]
+    (lean,) = (each for each in lean_tools().values() if each.operation.name == "forget")
+    assert link[:12] in use(lean, id=id)["warnings"][0]

@@ -12,7 +12,6 @@ from hive.api.pacing import paced_map
 from hive.api.results import SubjectEntry
 from hive.api.versions import version_ids
 from hive.errors import ConfigError, StoreError
-from hive.graph.index import GraphIndex
 from hive.memory.log import Held
 from hive.memory.terms import Term
 from hive.wire.ids import DeltaId
@@ -84,16 +83,16 @@ class Leftovers:
         return left
 
     async def _add_referring(self, ids: Sequence[DeltaId]) -> None:
-        call, namespaces = (
-            self._call,
-            None if self._call.sees_everything else self._call.namespaces(),
-        )
+        call, count = self._call, len(ids) + LEFT_COUNT_MAX + 1
 
-        def look_up(index: GraphIndex) -> list[bytes]:
-            return index.referring(ids, namespaces, len(ids) + LEFT_COUNT_MAX + 1)
+        async def look_up(namespaces: Sequence[str] | None) -> list[bytes]:
+            return await call.node.graph.read(lambda index: index.referring(ids, namespaces, count))
 
         try:
-            referring = await paced_map(call.get, await call.node.graph.read(look_up))
+            # Listing namespaces is slow, so do it only if unreadable entries could hide others.
+            if len(found := await look_up(None)) == count and not call.sees_everything:
+                found = await look_up(call.namespaces())
+            referring = await paced_map(call.get, found)
         except StoreError as error:  # a forget must work without the indexes
             call.warnings.append(f"links to these memories were not searched: {error}")
         else:

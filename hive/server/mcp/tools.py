@@ -205,6 +205,8 @@ class Tool:
         by_id = by_id and arguments.get("scope_id") is None  # a scope is below the default
         if not inner or arguments.get(inner) or by_id or name in _OWN_DEFAULT:
             return
+        if name == "forget_matching" and inner in arguments:
+            return  # the operation refuses an empty one
         options = ("reason", "dry_run", "max_bytes")
         filters = [value for each, value in arguments.items() if each not in options]
         if name == "forget_matching" and is_blank(filters):
