@@ -271,11 +271,15 @@ def test_the_write_of_a_revoked_agent_is_dropped_at_its_approval():
         assert not await one.traces()
 
 
-def test_a_write_whose_draft_was_lost_in_a_revert_is_withdrawn():
+def test_the_actions_whose_drafts_were_lost_in_a_revert_end():
     @scenario
     async def _(world, one, two):
         action = await two.request("remember", text="x", namespace=WRITES)
+        approved = await two.request("remember", text="y", namespace=WRITES)
+        await world.crash("acme-2")
+        await one.policy_approve(id=approved, wait_s=0)
         await world.revert("acme-2")
         await world.settle()
-        await world.advance(2)
-        assert await one.state(action) == "withdrawn"
+        await world.advance(33)
+        assert [await two.state(each) for each in (action, approved)] == ["withdrawn", "stale"]
+        assert not (await one.policy_pending())["actions"]

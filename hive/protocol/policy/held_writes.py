@@ -53,6 +53,8 @@ HELD_COUNT_MAX: Final = 64
 FETCH_TIMEOUT_US: Final = 3 * SECOND_US
 RETRY_US: Final = 5 * SECOND_US
 RECEIPTS_TIMEOUT_US: Final = 60 * SECOND_US
+LOST_WAIT_US: Final = 30 * SECOND_US
+"""How long a node waits for its peers to return an approved write whose drafts it has lost."""
 _SCAN_COUNT: Final = 1_024
 _NOBODY: Final = RequestId(0)
 _SLOTS: Final = tuple(f"{SLOT_PREFIX}{number}" for number in range(HELD_COUNT_MAX))
@@ -161,6 +163,7 @@ class _Entry:
     omitted: tuple[WriteRef, ...] = ()
     retry_at_us: int = 0
     is_due: bool = False
+    is_lost: bool = False
     is_collecting: bool = False
     is_durable: bool = False
     erasure: str = ""
@@ -220,9 +223,7 @@ class HeldWrites(Component):
             return self._release(request, command, now)
         assert isinstance(command, HeldWrite)
         command = _upgraded(command)
-        taken = {each.slot for each in (*self.held.values(), *self._clearing.values())}
-        slot = next((each for each in _SLOTS if each not in taken), None)
-        if slot is None:
+        if (slot := self._free_slot()) is None:
             detail = f"{HELD_COUNT_MAX} writes of this node are pending; this one was not queued"
             return [Reply(request, Declined(Refusal(refusals.APPROVAL_REQUIRED, detail)))]
         token = self.core.tokens.fresh()
@@ -232,6 +233,10 @@ class HeldWrites(Component):
             token, (PutMeta(slot, command.to_body()), self._drops.to_write())
         )
         return [store, Reply(request, Done())]
+
+    def _free_slot(self) -> str | None:
+        taken = {each.slot for each in (*self.held.values(), *self._clearing.values())}
+        return next((each for each in _SLOTS if each not in taken), None)
 
     def stored(self, token: Token, now: Now) -> Effects:
         self._storing.pop(token, None)
@@ -249,6 +254,7 @@ class HeldWrites(Component):
     def advance(self, now: Now) -> Effects:
         """Writes what was approved, and drops the content of closed actions."""
         at_ms, effects = now.wall_us // MILLISECOND_US, self.retry_fetches(now)
+        self._adopt_lost(now)
         for id, entry in list(self.held.items()):
             action, proposal = self._approvals.actions.get(id), entry.write.proposal
             if action is None:
@@ -268,6 +274,18 @@ class HeldWrites(Component):
         if self._wake_reviewer and self.held:
             self._wake_reviewer()
         return effects
+
+    def _adopt_lost(self, now: Now) -> None:
+        """Tracks the approved writes that a revert of the disk has lost, so that they end."""
+        for action in self._approvals.in_state("approved"):
+            is_lost = action.id not in self.held and self._is_approved(action.id)
+            is_open = action.is_open(now.wall_us // MILLISECOND_US)
+            if is_lost and is_open and (slot := self._free_slot()):
+                write, until_us = (
+                    HeldWriteV2(action.proposal, 0, ()),
+                    now.monotonic_us + LOST_WAIT_US,
+                )
+                self.held[action.id] = _Entry(slot, write, 0, retry_at_us=until_us, is_lost=True)
 
     def _is_approved(self, id: bytes) -> bool:
         return self._own_state(id) == "approved"
@@ -296,6 +314,9 @@ class HeldWrites(Component):
 
     def _perform(self, entry: _Entry, now: Now) -> Effects:
         proposal, entry.is_due = entry.write.proposal, False
+        if entry.is_lost and not entry.written:
+            is_late = now.monotonic_us >= entry.retry_at_us
+            return self._clear(entry, "its node lost it in a revert") if is_late else []
         if not entry.unwritten:
             return self._await_receipts(entry, now)
         if now.monotonic_us < entry.retry_at_us:
@@ -400,19 +421,20 @@ class HeldWrites(Component):
         is_closed: bool = False,
     ) -> Effects:
         """Removes the drafts from the store. Unless they were written, that needs a pass."""
-        if not (entry.write.drafts or is_closed):
+        is_lost = entry.is_lost and bool(reason)
+        if not (entry.write.drafts or is_closed or is_lost):
             return []
         token, writes = self.core.tokens.fresh(), []
         self._storing[token], self._clearing[token] = request, replace(entry)
         is_erasing = bool(self._erasure(entry)) or self._has_bodiless_source(entry)
-        if is_erasing or len(entry.written) < len(entry.write.drafts):
+        if is_erasing or is_lost or len(entry.written) < len(entry.write.drafts):
             number = self._drops.last + 1
             self._drops = Drops(number, number if is_erasing else self._drops.last_erasing)
             writes.append(self._drops.to_write())
-            if entry.unwritten or entry.omitted:
-                outcome = HeldOutcome(reason if entry.unwritten else "", number)
+            if (is_dropped := is_lost or entry.unwritten) or entry.omitted:
+                outcome = HeldOutcome(reason if is_dropped else "", number)
                 writes.append(outcome.to_write(entry.write.proposal.id))
-        entry.write, entry.is_due = replace(entry.write, drafts=()), False
+        entry.write, entry.is_due, entry.is_lost = replace(entry.write, drafts=()), False, False
         writes.append(PutMeta(entry.slot, b"" if is_closed else entry.write.to_body()))
         return [self._write_queue.store(token, tuple(writes))]
 
