@@ -21,14 +21,14 @@ STEP_COUNT_MAX: Final = 500
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClientSettings:
-    steps: int = 0
-    """0 disables this table."""
+    length: int = 0
+    """The number of steps in a script. 0 disables this table."""
     without: tuple[str, ...] = ()
     """Features that no seed draws."""
 
     def __post_init__(self) -> None:
-        if not 0 <= self.steps <= STEP_COUNT_MAX:
-            raise ConfigError(f"steps must be 0 to {STEP_COUNT_MAX}")
+        if not 0 <= self.length <= STEP_COUNT_MAX:
+            raise ConfigError(f"length must be 0 to {STEP_COUNT_MAX}")
         drawn = [each for each in FEATURES if each != "reach"]
         if unknown := [each for each in self.without if each not in drawn]:
             hint = f"one of: {', '.join(drawn)}"

@@ -66,7 +66,7 @@ NUMBERS: Final = {
 
 def draw_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:
     generator = _Generator(Stream(seed, "script"), settings.without)
-    return tuple(generator.step(number) for number in range(1, settings.steps + 1))
+    return tuple(generator.step(number) for number in range(1, settings.length + 1))
 
 
 class _Generator:

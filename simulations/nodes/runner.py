@@ -226,15 +226,17 @@ class Runner:
                     raise
 
     async def _settle(self) -> None:
-        """Also waits for the approved actions, and learns which policies are in force."""
+        """Also waits for approved actions and missing bodies, and learns the policies in force."""
         for _ in range(ACTION_S_MAX):
             await self._world.settle()
             actions = await self._open_actions()
-            if not (running := [x for x in actions if self._is_running(x)]):
+            running = [each for each in actions if each["state"] in ("prepared", "approved")]
+            if not (running or self._unfetched()):
                 break
             await self._world.advance(1)
         stuck = [(each["kind"], each["state"], each["proposer"]) for each in running]
         self._session.expect("L1", FOUNDER, "approved actions that never end", stuck, [])
+        self._session.expect("P9", "", "bodies that are never fetched", self._unfetched(), [])
         approvals = self._clients.approvals
         approvals.clear()
         for each in (await self._session.call(FOUNDER, "policy_show"))["policies"]:
@@ -243,8 +245,13 @@ class Runner:
         approvals |= {each["namespace"]: None for each in actions if each["kind"] == "policy"}
         self._session.is_calm = True
 
-    def _is_running(self, action: dict[str, Any]) -> bool:
-        return action["state"] in ("prepared", "approved")
+    def _unfetched(self) -> list[tuple[str, str]]:
+        """The bodies that one node lacks and another has. Replica digests do not cover them."""
+        models = {node: self._session.observer.model(node) for node in NODES}
+        readable = {write for model in models.values() for write in model.readable}
+        return sorted(
+            (x, each.id) for x in NODES for each in models[x].holdings.bodiless & readable
+        )
 
     async def _conclude(self) -> None:
         session, world = self._session, self._world

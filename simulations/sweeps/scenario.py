@@ -203,7 +203,7 @@ _SWITCHES: Final = {
     "durability": "writes",
     "liars": "count",
     "years": "count",
-    "clients": "steps",
+    "clients": "length",
 }
 """Tables whose other keys have no effect while this one is 0."""
 _KINDS: Final = {
@@ -261,10 +261,10 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
         raise file.wrong(said, "phases", "inject_s")
     if parts["years"].count and (problem := _years_problem(parts, faults, residency)):
         raise file.wrong(problem, "years", "count")
-    if parts["clients"].steps and (faults or residency or not _suits_clients(parts)):
+    if parts["clients"].length and (faults or residency or not _suits_clients(parts)):
         said = "clients run on a fixed federation, and cannot be combined with other settings"
         hint = "start from `hive simulate template life-cycle`, and change only [clients]"
-        raise file.wrong(said, "clients", "steps", hint=hint)
+        raise file.wrong(said, "clients", "length", hint=hint)
     if not isinstance(about, str):
         raise file.wrong("about must be a string", "", "about")
     try:
@@ -509,7 +509,7 @@ def to_plain(scenario: Scenario) -> dict[str, Any]:
         del data["collection"]
     if not scenario.years.count:
         del data["years"]
-    if not scenario.clients.steps:
+    if not scenario.clients.length:
         del data["clients"]
     data["faults"] = dict(scenario.faults)
     data["about"] = scenario.about

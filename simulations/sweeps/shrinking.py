@@ -74,7 +74,7 @@ class Shrinker:
     def _search(self) -> None:
         if self.case.scenario.years.count:  # it has no faults, and each of its nodes has a role
             return
-        if self.case.scenario.clients.steps:
+        if self.case.scenario.clients.length:
             self._script()
             return
         self._list(lambda case: case.faults, lambda case, kept: replace(case, faults=kept))
@@ -95,7 +95,7 @@ class Shrinker:
         outcome = self._run(case)
         if self.promise not in [violation.promise for violation in outcome.violations]:
             return False
-        if case.scenario.clients.steps and _failed_check(outcome) != _failed_check(self.outcome):
+        if case.scenario.clients.length and _failed_check(outcome) != _failed_check(self.outcome):
             return False
         self.case, self.outcome = case, outcome
         return True

@@ -111,7 +111,7 @@ COMMENTS: Final[dict[str, str]] = {
     "years.renewal_h": "Hours between the renewals of the measured node and its agent.",
     "clients": "Whole nodes serve random clients, and are compared with a reference model. The "
     "other tables must be as in the scenario life-cycle.",
-    "clients.steps": f"Operations and faults, at most {STEP_COUNT_MAX}. 0 disables this table.",
+    "clients.length": f"Operations and faults, at most {STEP_COUNT_MAX}. 0 disables this table.",
     "clients.without": "Features that no seed draws. Any of: "
     f"{_listed(name for name in FEATURES if name != 'reach')}.",
 }

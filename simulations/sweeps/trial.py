@@ -91,7 +91,7 @@ class Case:
             "matrix": self.scenario.matrix_text,
             "faults": [fault_data.plain(fault) for fault in self.faults],
             "deeds": [deed_data.plain(deed) for deed in self.deeds],
-            **({"script": list(map(str, self.script))} if self.scenario.clients.steps else {}),
+            **({"script": list(map(str, self.script))} if self.scenario.clients.length else {}),
         }
         return json.dumps(data, indent=1)
 
@@ -121,7 +121,7 @@ def parse_case(text: str) -> Case:
             seed=data["seed"],
             faults=_each(text, data, "faults", fault_data.parse, scenario),
             deeds=_each(text, data, "deeds", deed_data.parse, scenario),
-            script=parse_script(data["script"]) if scenario.clients.steps else (),
+            script=parse_script(data["script"]) if scenario.clients.length else (),
         )
     except (AttributeError, KeyError, TypeError, ValueError) as error:
         raise ConfigError(
@@ -169,7 +169,7 @@ def case_of(scenario: Scenario, seed: int) -> Case:
     """The case that a seed draws in a scenario."""
     world, phases = scenario.world, scenario.phases
     key = _key(seed)
-    if scenario.clients.steps:
+    if scenario.clients.length:
         script = draw_script(key, scenario.clients)
         return Case(scenario=scenario, seed=seed, faults=(), deeds=(), script=script)
     first = phases.warm_s * SECOND_US
@@ -538,7 +538,7 @@ def _choose_liars(case: Case, world: World) -> tuple[int, ...]:
 
 def run(case: Case, on_second: Callable[[int], None] = lambda _: None) -> Outcome:
     """Runs and checks a case. `on_second` is called while simulated peers converge."""
-    return _run_whole_nodes(case) if case.scenario.clients.steps else Trial(case).run(on_second)
+    return _run_whole_nodes(case) if case.scenario.clients.length else Trial(case).run(on_second)
 
 
 def _run_whole_nodes(case: Case) -> Outcome:
