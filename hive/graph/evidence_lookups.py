@@ -14,7 +14,9 @@ from hive.graph.index import GraphIndex
 from hive.graph.model import Scope
 from hive.graph.partial import Lookup
 from hive.graph.relevance import relevant_links
+from hive.graph.view import VERSION_COUNT_MAX, View
 from hive.graph.words import ID
+from hive.wire.ids import DeltaId
 
 ABOUT: Final = "about"
 """What is said about the delta with this id, which the asker has."""
@@ -24,6 +26,8 @@ CHILDREN: Final = "children"
 """The deltas that cite this id."""
 WORDS: Final = "words"
 """The links that are relevant to this question."""
+ERASED: Final = "erased"
+"""If this version is erased: the versions of its memory, with headers alone for the erased ones."""
 BRIEF: Final = "brief"
 """The asker reads version hints and needs no history. A node that does not know this ignores it."""
 ANSWERED: Final = b"evidence"
@@ -60,3 +64,19 @@ def used_by(
     used = dict.fromkeys((*reader.used(), *cited_by))
     # Erased versions are not sent, so an asker would take the ones before them for current.
     return [id for id in used if id not in known and not reader.is_gone(id)]
+
+
+def versions_after_erasure(
+    index: GraphIndex, scope: Scope, untrusted: Sequence[Lookup], now_ms: int
+) -> dict[bytes, bool]:
+    """Answers the first lookup `ERASED`: whether to send the body, for each version."""
+    view = View(index, scope)
+    name = next((name for what, name in untrusted if what == ERASED and ID.fullmatch(name)), "")
+    held = view.deltas.delta(DeltaId(bytes.fromhex(name))) if name else None
+    if held is None or not view.sees(held):
+        return {}
+    life = view.lives(now_ms).of(held, VERSION_COUNT_MAX)
+    named = life.get(held.delta.id)
+    if named is None or life.current is None or life.is_readable(named):
+        return {}
+    return {each.id: each in life.unreplaced for each in (named, *reversed(life.versions))}

@@ -209,3 +209,21 @@ def test_keys_work_while_the_graphs_file_cannot_be_written(in_world, monkeypatch
         assert await listed(a) == ["second"]
         assert len((await a("forget", **KEY))["targets"]) == 2
         assert await listed(a, include_superseded=True) == []
+
+
+def test_an_expired_id_names_its_memory_on_a_node_that_does_not_keep_it(in_world):
+    @in_world
+    async def _(world):
+        a, _, bell, _ = clients(world)
+        await set_policy(world, 'readers = ["bell"]')
+        await world.settle()
+        put = partial(a, "remember", key="code", namespace="acme/x")
+        ids = [(await put(text=text, ttl_s=1))["id"] for text in ("first", "second")]
+        await put(text="third")
+        await world.advance(3)
+        for id in ids:
+            assert (await bell("get", id=id, reach="federation"))["text"] == "third"
+        await a("forget", ids=ids)
+        await world.settle()
+        with pytest.raises(NotFound):
+            await bell("get", id=ids[0], reach="federation")

@@ -15,7 +15,8 @@ from hive.api.reach.gathering import TIMEOUT_S, Gathering, Reach, Timeout
 from hive.api.results import Written
 from hive.api.schema import Range
 from hive.errors import ConfigError, NotFound, NotPermitted, StateError
-from hive.graph.evidence_lookups import SOURCE
+from hive.graph.evidence import EvidenceReader
+from hive.graph.evidence_lookups import ERASED, SOURCE
 from hive.graph.marks import CONFIRMS, CONTRADICTS
 from hive.graph.model import checked_fact, checked_name
 from hive.graph.words import ID
@@ -62,18 +63,27 @@ async def confirm(
 
 
 async def find_anywhere(call: Call, id: str, reach: Reach, timeout_s: float) -> Held:
-    """Like `Call.find`. With `federation`, it asks other holders for an absent full id."""
+    """Like `Call.find`. With `federation`, it asks other holders for an absent full id.
+
+    If they have erased that version, it returns the current one of the same memory.
+    """
     try:
         return call.find(id)
     except NotFound as error:
         if reach == "local" or not ID.fullmatch(id := id.lower()):
             error.hint += "; for another node's memory, give all 64 digits and reach `federation`"
             raise
+
+    def read(reader: EvidenceReader) -> Held | None:
+        if (named := reader.cited(bytes.fromhex(id))) is None or named.delta.body:
+            return named
+        current = reader.view.lives(call.now_ms).of(named).current
+        return reader.cited(current.id) if current else None
+
     gathering = Gathering(call, "", timeout_s)
+    gathering.takes_headers = True
     everywhere = RemoteEvidence(call, gathering, scope_of(call, ()), call.now_ms, is_brief=True)
-    found = await everywhere.read(
-        lambda reader: reader.cited(bytes.fromhex(id)), (), [(SOURCE, id)]
-    )
+    found = await everywhere.read(read, (), [(SOURCE, id), (ERASED, id)])
     if found is None:
         raise NotFound(
             f"no holder returned the delta {id[:12]}",

@@ -99,7 +99,7 @@ class RemoteEvidence:
         findings = await self._gathering.ask(
             question, ROUND_TIME_SHARE, (source,) if source else ()
         )
-        if any(each.payload != ANSWERED for each in findings):
+        if any(not each.payload.startswith(ANSWERED) for each in findings):
             self.gap = OLD_HOLDER
         searched = self._gathering.local_namespaces
         rest = tuple(name for name, _ in scope.namespaces if name not in searched)

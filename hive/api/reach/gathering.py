@@ -46,6 +46,8 @@ class Gathering:
         self._holders: list[HolderReport] = []
         self.local_namespaces: tuple[str, ...] = ()
         self.is_truncated = False
+        self.takes_headers = False
+        """Whether findings may have deltas without a body."""
 
     def follow_up(self, earlier: ReachReport) -> None:
         """Asks only about the prefixes that an earlier gathering got answers for."""
@@ -82,7 +84,8 @@ class Gathering:
 
     def _is_shown(self, delta: Delta) -> bool:
         call, header = self._call, delta.header
-        return not (call.node.retention.has_ended(header) or call.scope.hides(header.namespace))
+        is_erased = call.node.retention.has_ended(header) if delta.body else not self.takes_headers
+        return not (is_erased or call.scope.hides(header.namespace))
 
     def _note(self, gathered: Gathered) -> None:
         own, labels = self._call.node.own, NodeLabels(self._call.node.trust)

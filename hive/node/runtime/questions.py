@@ -11,7 +11,13 @@ from typing import Final
 import trio
 
 from hive.errors import HiveError, MalformedFrame
-from hive.graph.evidence_lookups import ANSWERED, is_about_evidence, used_by
+from hive.graph.evidence_lookups import (
+    ANSWERED,
+    ERASED,
+    is_about_evidence,
+    used_by,
+    versions_after_erasure,
+)
 from hive.graph.model import Scope
 from hive.graph.partial import statements
 from hive.memory.delta import Delta
@@ -26,7 +32,7 @@ from hive.protocol.aggregates.holder import Compute
 from hive.protocol.events import Evaluate
 from hive.protocol.reach.holder import Evaluated, Findings
 from hive.protocol.reach.kinds import RECALL_KINDS, GraphQuestion, unpack_time
-from hive.protocol.reach.messages import DELTA_COUNT_MAX, DELTAS_BYTES_MAX
+from hive.protocol.reach.messages import DELTA_COUNT_MAX, DELTAS_BYTES_MAX, WITH_HEADERS
 from hive.search.backend import EXTRA_COUNT_MAX, Query
 from hive.wire.ids import DeltaId
 
@@ -108,6 +114,12 @@ class Questions:
         )
         if is_about_evidence(asked.lookups):
             now_ms = clocks.read().wall_us // 1_000
+            if any(what == ERASED for what, _ in asked.lookups):
+                versions = await self._graph.read(
+                    lambda index: versions_after_erasure(index, scope, asked.lookups, now_ms)
+                )
+                if versions:
+                    return await trio.to_thread.run_sync(self._load_versions, versions)
             ids = await self._graph.read(lambda index: used_by(index, scope, asked.lookups, now_ms))
             is_cut = len(ids) > DELTA_COUNT_MAX
             found = await trio.to_thread.run_sync(self._load, ids[:DELTA_COUNT_MAX], is_cut)
@@ -120,6 +132,12 @@ class Questions:
     def _hidden(self, namespaces: Sequence[str], as_of_ms: int | None) -> frozenset[bytes]:
         finality = self._peer.governance.anchoring.finality
         return finality.past("", as_of_ms or 0, set(namespaces).__contains__).hidden
+
+    def _load_versions(self, with_body: dict[bytes, bool]) -> Findings:
+        stored = (self._driver.store.delta(DeltaId(id)) for id in with_body if not with_body[id])
+        headers = [replace(held.delta, body=b"") for held in stored if held]
+        found = self._load([id for id in with_body if with_body[id]], False)
+        return replace(found, deltas=(*found.deltas, *headers), payload=WITH_HEADERS)
 
     def _load(self, ids: Sequence[bytes], is_truncated: bool) -> Findings:
         deltas: list[Delta] = []

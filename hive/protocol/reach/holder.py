@@ -258,10 +258,10 @@ class Holder(Component):
 
     def _may_send(self, asker: PeerId, delta: Delta) -> bool:
         header = delta.header
+        is_erased = binding_forgets(self.core.reader, delta) or self._expiry.is_hidden(header)
         return (
             self.core.reader.has(delta.id)
-            and not binding_forgets(self.core.reader, delta)
-            and not self._expiry.is_hidden(header)
+            and not (is_erased and delta.body)
             and self.core.access.may_reside(asker, header.namespace, header.residency)
         )
 

@@ -17,6 +17,8 @@ from hive.wire.schema import Part, Record, part, record
 PREFIX_COUNT_MAX: Final = 1_024
 DELTA_COUNT_MAX: Final = 2_048
 DELTAS_BYTES_MAX: Final = 3 * 1_024 * 1_024
+WITH_HEADERS: Final = b"evidence+headers"
+"""The payload of an answer that includes the signed headers of erased versions, on request."""
 PAYLOAD_BYTES_MAX: Final = 576 * 1_024
 SIGNED_LABEL: Final = "hive/question"
 

@@ -9,7 +9,7 @@ from hive.memory.delta import Delta, parse_delta_untrusted
 from hive.memory.evidence import judge_deltas
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.protocol.core import Core
-from hive.protocol.reach.messages import Response
+from hive.protocol.reach.messages import WITH_HEADERS, Response
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import DeltaId, RecordId
 
@@ -49,7 +49,8 @@ class Verification:
                 report.reason == "seal_unknown"
             ):  # this node lacks a page; the holder is not at fault
                 continue
-            if report.verdict != "valid":
+            is_header = report.verdict == "missing" and self.response.payload == WITH_HEADERS
+            if report.verdict != "valid" and not is_header:
                 raise MalformedFrame(report.reason or report.verdict)
             if not self._is_withdrawn(delta):
                 self.deltas[delta.id] = delta
