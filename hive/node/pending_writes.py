@@ -18,7 +18,7 @@ from hive.policy.actions import PROPOSE, WRITE_COUNT_MAX, OrgBinding, Party, Pro
 from hive.protocol.commands import Declined
 from hive.protocol.consensus.service import Decided, Propose
 from hive.protocol.peer import Peer
-from hive.protocol.policy.held_writes import CONTENT_BYTES_MAX, HeldDraft, HeldWriteV2
+from hive.protocol.policy.held_writes import CONTENT_BYTES_MAX, DropWrite, HeldDraft, HeldWriteV2
 from hive.protocol.ports import StoreReader
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.chain import Chain
@@ -99,6 +99,8 @@ async def request_approval(
     answer = await node.driver.ask(Propose(PROPOSE, proposal.to_body()))
     assert isinstance(answer, Decided)
     if not answer.outcome.ok:
+        if proposal.id not in service.approvals.actions:  # no other node could find the drafts
+            await node.driver.ask(DropWrite(proposal.id, "its request failed"))
         error = QuorumNotMet if answer.outcome.is_unavailable else StateError
         raise error(f"the write needs approval, but {answer.outcome.refusal}", hint=hint)
     return proposal.id

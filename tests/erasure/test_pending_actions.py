@@ -3,8 +3,9 @@
 from functools import partial
 
 import pytest
+import trio
 
-from hive.errors import StateError
+from hive.errors import QuorumNotMet, StateError
 from hive.protocol.policy.held_writes import HeldWrite, HeldWriteV2
 from hive.protocol.ports import DropMeta, PutMeta
 from tests.erasure.erasure_world import BOTH, EDITS, FORGETS, SECRET, WRITES, scenario
@@ -283,3 +284,17 @@ def test_the_actions_whose_drafts_were_lost_in_a_revert_end():
         await world.advance(33)
         assert [await two.state(each) for each in (action, approved)] == ["withdrawn", "stale"]
         assert not (await one.policy_pending())["actions"]
+
+
+def test_a_draft_whose_proposal_never_reached_the_log_is_erased_too():
+    @scenario
+    async def _(world, one, two):
+        world.partition("acme-2")
+        with trio.move_on_after(0.2):
+            await two.write(SECRET, WRITES)
+        assert [x["state"] for x in (await two.subject_erase(term=SECRET))["entries"]] == [
+            "pending"
+        ]
+        with pytest.raises(QuorumNotMet):
+            await two.write(SECRET, WRITES)
+        assert not await two.traces()

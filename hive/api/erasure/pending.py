@@ -48,7 +48,7 @@ def open_writes(call: Call, prefix: str) -> list[Action]:
     held_here = {id for id, _, bodies in node.approvals.held_writes() if bodies}
     return [
         action
-        for action in node.approvals.actions()
+        for action in (*node.approvals.actions(), *node.approvals.unlisted_writes())
         for proposal in [action.proposal]
         if any(each.kind != Kind.FORGET for each in proposal.writes) and action.is_open(call.now_ms)
         if covers_namespace(prefix, proposal.namespace) and call.may_read(proposal.namespace)

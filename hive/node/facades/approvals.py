@@ -25,6 +25,14 @@ class Approvals:
             for id, each in self._service.held_writes.held.items()
         ]
 
+    def unlisted_writes(self) -> list[Action]:
+        """The held writes that the log lacks, as after a crash during their proposal."""
+        return [
+            Action(id, each.write.proposal, (), each.write.proposal.at_ms)
+            for id, each in self._service.held_writes.held.items()
+            if id not in self._service.approvals.actions
+        ]
+
     def outcome(self, action: bytes) -> HeldOutcome:
         """What this node noted when it dropped one of its writes, or followed up a forget."""
         return HeldOutcome.load(self._core.reader, action) or HeldOutcome()
