@@ -20,8 +20,9 @@ from itertools import chain, islice, zip_longest
 from typing import Final, Protocol
 
 from hive.memory.ranking import FIRST_PAGE_COUNT, Candidate
-from hive.search.analysis import analyse_query, terms
+from hive.search.analysis import QueryTerms, analyse_query, terms
 from hive.search.dates import READ_CHARACTERS_MAX
+from hive.search.retrieval import RAISED_COUNT_MAX
 from hive.search.scoring import MASK_BITS
 from hive.search.series import MEMBERS_MIN, Terms, alike, term_set
 
@@ -34,6 +35,8 @@ RELEVANT_CLOSENESS: Final = 60
 """What a hit needs to claim a reserved place other than the first."""
 STUFFED_TERMS_MIN: Final = 6
 RUN_TERMS_MIN: Final = 3
+LENGTH_DIFFERENCE_MAX: Final = 16
+"""In terms, between two records of one template."""
 PASS_COUNT_MAX: Final = 4
 
 (_POSSESSIVE,) = terms("s").tolist()
@@ -145,12 +148,10 @@ class FloodGuard:
             if each.org not in crowd
         ]
         others.sort(key=lambda each: -each.score)
-        wanted = self._answers(_diverse(others), others, page)
-        is_suspect = wanted or self._is_stuffed(page[-1])
-        if is_suspect and sum(x.is_strong for x in found if x.sponsor in crowd) >= size:
+        strong_count = sum(each.is_strong for each in found if each.sponsor in crowd)
+        if strong_count >= self._ranker.depth - RAISED_COUNT_MAX and self._is_stuffed(page[-1]):
             others = self._ranker.candidates(orgs - crowd)  # so many distort the word statistics
-            return self._answers(_diverse(others), others, page)
-        return wanted
+        return self._answers(_diverse(others), others, page)
 
     def _answers(
         self, best: Sequence[Candidate], others: Sequence[Candidate], page: Sequence[Candidate]
@@ -161,8 +162,8 @@ class FloodGuard:
         firsts = {each.org: each for each in reversed(others)}
         crowd = [x for x in page if x.org not in firsts and not x.is_other_kind] or page
         last, middle = crowd[-1], crowd[len(crowd) // 2]
-        is_stuffed = self._is_stuffed(last)
-        is_list = not is_stuffed and (_is_in_series(last, crowd) or _is_in_series(middle, crowd))
+        is_list = _is_in_series(last, crowd) or _is_in_series(middle, crowd)
+        is_list = is_list and not self._is_stuffed(last)
 
         def lacking(hit: Candidate) -> int:
             return (last.matched & ~hit.matched).bit_count()
@@ -174,22 +175,29 @@ class FloodGuard:
                 return True
             is_relevant = hit.closeness >= RELEVANT_CLOSENESS
             has_most = hit.is_strong and 2 * lacking(hit) < last.matched.bit_count()
-            if _is_in_series(hit, others):
-                return hit is fullest and has_most and not (is_list or _is_like(hit, crowd))
             if hit in best and not is_list:
-                return hit is best[0] or is_relevant
-            return hit is firsts[hit.org] and (has_most or (is_stuffed and is_relevant))
+                is_wanted = hit is best[0] or is_relevant
+            else:
+                is_first = hit is firsts[hit.org]
+                is_wanted = is_first and (has_most or (is_relevant and self._is_stuffed(last)))
+            if (is_wanted or hit is fullest) and _is_in_series(hit, others):
+                return hit is fullest and has_most and not (is_list or _is_like(hit, crowd))
+            return is_wanted
 
         # The best may all belong to a second flooder.
         further = [each for each in others if each is firsts[each.org]][: RESERVED_COUNT + 1]
         considered = {each.delta_id: each for each in (*best, fullest, *further)}
         return list(islice(filter(may_answer, considered.values()), RESERVED_COUNT))
 
+    @cached_property
+    def _asked(self) -> QueryTerms:
+        return analyse_query(self._text, MASK_BITS, is_question=True)
+
     def _is_stuffed(self, hit: Candidate) -> bool:
         """Whether it has very many terms of a question, or all of them in a row."""
-        if not _QUESTION.search(self._text):
+        if hit.matched.bit_count() < RUN_TERMS_MIN or not _QUESTION.search(self._text):
             return False
-        words = analyse_query(self._text, MASK_BITS, is_question=True)
+        words = self._asked
         if hit.matched.bit_count() >= STUFFED_TERMS_MIN + 2 * words.identifier_count:
             return True
         asked = set(words.terms)
@@ -199,8 +207,7 @@ class FloodGuard:
 
 def _is_like(hit: Candidate, among: Sequence[Candidate]) -> bool:
     """Whether it follows the template of most of them."""
-    members = alike(term_set(hit.words), (term_set(each.words) for each in among))
-    return 100 * len(members) >= CROWD_PERCENT * len(among)
+    return 100 * len(_like(hit, among)) >= CROWD_PERCENT * len(among)
 
 
 def _is_in_series(hit: Candidate, among: Sequence[Candidate]) -> bool:
@@ -208,9 +215,16 @@ def _is_in_series(hit: Candidate, among: Sequence[Candidate]) -> bool:
 
     So one other organisation cannot turn a hit into a record by imitating it.
     """
-    own = term_set(hit.words)
-    orgs = [each.org for each in among if alike(own, [term_set(each.words)])]
+    orgs = [each.org for each in _like(hit, among)]
     return max(orgs.count(hit.org), len(set(orgs)) - 1) >= MEMBERS_MIN
+
+
+def _like(hit: Candidate, among: Sequence[Candidate]) -> list[Candidate]:
+    """Those of its template. Comparing lengths first spares most prose a comparison of terms."""
+    own, length = term_set(hit.words), len(hit.words)
+    slack = min(length, 4 * LENGTH_DIFFERENCE_MAX)  # a term has four bytes
+    near = (each for each in among if abs(len(each.words) - length) <= slack)
+    return [each for each in near if each is hit or alike(own, [term_set(each.words)])]
 
 
 def _diverse(others: list[Candidate]) -> list[Candidate]:

@@ -49,6 +49,8 @@ RAISED_COUNT_MAX: Final = 4
 OTHERS_COUNT: Final = RAISED_COUNT_MAX + 3
 CLOSE_PERCENT: Final = 60
 """Two matches are close if the lower has this share of the higher's score."""
+TOPIC_TERMS_MAX: Final = 2
+"""A query this short, such as "pump 7", names a topic rather than a kind of record."""
 BLOCK_COUNT: Final = 128
 FRONT_COUNT: Final = 24
 """At least this many rows reach the score from which the best are sought first."""
@@ -150,6 +152,8 @@ class Retrieval:
         masks = self._words.masks
         if len(page) < FIRST_PAGE_COUNT or not (needed := masks.item(page[-1])):
             return []
+        if needed == self._question.all_terms and needed.bit_count() > TOPIC_TERMS_MAX:
+            return []  # the series is what was asked for
         tied = [at for at in page if masks.item(at) == needed]
         if 2 * len(tied) < len(page):
             return []

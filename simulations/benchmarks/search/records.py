@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import product
 from typing import Final
 
 from hive.wire.randomness import Stream
@@ -46,11 +47,8 @@ _FINDINGS: Final = {
 }
 
 
-def templated_records(count: int) -> tuple[Collection, list[Question], list[Question]]:
-    """The records in order of subject, with list questions; then questions for single texts.
-
-    These ask for a finding among routine readings, and for a ticket by its number.
-    """
+def templated_records(count: int) -> tuple[Collection, list[Question]]:
+    """The records in order of subject, with list questions; and a question for each finding."""
     stream = Stream(b"hive/bench", "records")
 
     def pick(among: Sequence[str]) -> str:
@@ -72,10 +70,15 @@ def templated_records(count: int) -> tuple[Collection, list[Question], list[Ques
             question = f"What is wrong with the {thing} in {site}?"
             findings.append(Question(question, frozenset([len(texts)])))
             texts.append(Text(text.format(site=site)))
-    lookups = [
-        Question(f"Who is fixing the outage in {each.text.split()[1][:-1]}?", frozenset([number]))
-        for number, each in enumerate(texts)
-        if each.text.startswith("Ticket")
-    ]
     lists = [Question(text, frozenset(numbers)) for text, numbers in answers.items()]
-    return Collection(texts, lists), findings, lookups[::20]
+    return Collection(texts, lists), findings
+
+
+def release_notes() -> Collection:
+    """Notes of different lengths whose version numbers have the same digits in another order."""
+    versions = [".".join(each) for each in product("123", repeat=3)]
+    notes = "Release {} changed little", "In {} the label printer no longer jams on long addresses"
+    return Collection(
+        [Text(notes[n % 2].format(each)) for n, each in enumerate(versions)],
+        [Question(f"What changed in release {x}?", frozenset([n])) for n, x in enumerate(versions)],
+    )

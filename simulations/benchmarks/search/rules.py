@@ -26,7 +26,7 @@ from .question_answering import (
     keyword_flood,
 )
 from .question_sets import Collection, Question, Text
-from .records import templated_records
+from .records import release_notes, templated_records
 
 RECORDS_MIN: Final = 10
 FLOODED_COUNT: Final = 30
@@ -96,7 +96,7 @@ def measure_rules(
     record_count: int, sets: Mapping[str, Sequence[Collection]], *, ablates: bool
 ) -> RulesReport:
     """`sets` add a figure each. If it `ablates`, all figures are measured again for each rule."""
-    embedder, (records, findings, lookups) = (
+    embedder, (records, findings) = (
         StaticEmbedder(),
         templated_records(max(record_count, RECORDS_MIN)),
     )
@@ -110,10 +110,11 @@ def measure_rules(
         "ten, by subject": (ten := Shared(embedder, records, 10)),
     }
     known = Shared(embedder, Collection([Text(each.answer) for each in facts()], []), 1)
+    releases = release_notes()
     figures: dict[str, Figure] = {
         "lists": partial(_recall, [(ten, records.questions)]),
         "findings": partial(_recall, [(alone, findings)]),
-        "lookups": partial(_recall, [(alone, lookups)], 1),
+        "lookups": partial(_recall, [(Shared(embedder, releases, 1), releases.questions)], 1),
         "updates": lambda: _first_share(known, lambda fact: fact.updates),
         "look-alikes": lambda: 1 - _first_share(known, lambda fact: fact.others),
     }
