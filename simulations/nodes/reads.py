@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any, Final
 
-from hive.errors import NotFound
+from hive.errors import NotFound, Refused
 
 from .model import Memory, Model, Write
 from .observer import REQUESTS
@@ -73,8 +73,12 @@ class Reader:
     async def check_all(self) -> None:
         async def check(model: Model) -> None:
             await self._listing(model)
-            await self._recall(model, "recall")
-            await self._recall(model, "search")
+            try:
+                await self._recall(model, "recall")
+                await self._recall(model, "search")
+            except Refused as error:  # these run as the agent, whose record a revert can outdate
+                if self._session.is_calm or error.reason != "leaf_not_valid":
+                    raise
             for memory in model.memories:
                 await self._memory(model, memory)
 
