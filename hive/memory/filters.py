@@ -20,7 +20,7 @@ class Corrections(NamedTuple):
     def left_out(self, filter: RecallFilter) -> frozenset[bytes]:
         """The versions that do not match a filter, whatever an index says of them."""
         at_ms = filter.valid_at_ms
-        ended = () if at_ms is None else (id for id, end in self.ends_ms if end <= at_ms)
+        ended = () if at_ms is None else (id for id, end in sorted(self.ends_ms) if end <= at_ms)
         return self.forgotten.union(ended, () if filter.include_superseded else self.replaced)
 
 
