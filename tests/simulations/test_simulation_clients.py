@@ -1,0 +1,166 @@
+"""The whole-node check: its scripts, its model, planted defects, and faults that it has found."""
+
+import json
+from dataclasses import replace
+
+import pytest
+from click.testing import CliRunner
+
+from cli.main import main
+from hive.errors import ConfigError
+from hive.memory.life_cycle import Life
+from simulations.nodes.features import FEATURES, pairs_of, pairs_report
+from simulations.nodes.model import Holdings, Model, Write
+from simulations.nodes.script import VERBS, parse_script, without
+from simulations.nodes.world import World
+from simulations.sweeps.scenario import load, with_settings
+from simulations.sweeps.trial import case_of, parse_case, run
+
+SCENARIO = load("life-cycle")
+
+
+def scripted(text):
+    return replace(case_of(SCENARIO, 0), script=parse_script(text.strip().splitlines()))
+
+
+def test_drawn_scripts_use_every_verb_and_survive_a_case_file():
+    cases = [case_of(SCENARIO, seed) for seed in range(30)]
+    assert {step.verb for case in cases for step in case.script} == set(VERBS)
+    assert [parse_case(case.to_json()) for case in cases] == cases
+
+
+def test_a_feature_can_be_left_out():
+    scenario = with_settings(SCENARIO, {"clients.without": '["ttl", "policy"]'})
+    steps = [step for seed in range(10) for step in case_of(scenario, seed).script]
+    assert not [step for step in steps if step.verb == "policy" or "ttl" in step.options]
+
+
+@pytest.mark.parametrize(
+    "setting", [{"nodes": "5"}, {"faults.crash": "1"}, {"length": "501"}, {"without": '["x"]'}]
+)
+def test_a_setting_that_whole_nodes_cannot_honour_is_refused(setting):
+    with pytest.raises(ConfigError):
+        with_settings(SCENARIO, setting)
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        [""],
+        [7],
+        None,
+        ["1 nobody read"],
+        ["1 acme-1 fly"],
+        ["1 acme-1 forget"],
+        ["1 acme-1 forget of=-1"],
+        ["1 acme-1 remember in=elsewhere"],
+        ["1 acme-1 read", "1 acme-2 read"],
+    ],
+)
+def test_a_damaged_script_is_refused(script):
+    with pytest.raises(ConfigError):
+        parse_case(json.dumps(json.loads(case_of(SCENARIO, 0).to_json()) | {"script": script}))
+
+
+def test_a_step_that_names_a_removed_update_keeps_its_memory():
+    steps = parse_script(["2 acme-1 update of=1", "3 acme-1 remove of=2", "4 acme-1 forget of=3"])
+    assert list(map(str, without(steps, steps[:2]))) == ["4 acme-1 forget of=1"]
+
+
+def test_the_report_shows_the_pairs_that_met():
+    _, title, *rows = pairs_report(dict.fromkeys(pairs_of(["scope", "put"]), 7))
+    assert title.startswith(f"1 of {len(pairs_of(FEATURES))} pairs")
+    assert rows[2].split() == ["3", "scope", "7", "."]
+    assert pairs_report({"crash": 1}) == []
+
+
+def write(number, kind="version", **fields):
+    return Write(stamp=number, id=str(number), kind=kind, org="acme", namespace="acme", **fields)
+
+
+def test_in_the_model_an_expiry_erases_earlier_versions():
+    first, second = write(1, text="a"), write(2, text="b", targets=("1",), expires_at_ms=9)
+    held = Holdings(frozenset({first, second}))
+    assert (Model(held, 8).listed(), Model(held, 8).kept_texts()) == ([second], {"a", "b"})
+    assert (Model(held, 9).listed(), Model(held, 9).kept_texts()) == ([], set())
+
+
+def test_in_the_model_only_a_new_text_survives_a_concurrent_forget():
+    tagged = write(2, text="a", targets=("1",), text_from=("1",))
+    rewritten, forget = write(3, text="b", targets=("1",)), write(4, "forget", targets=("1",))
+    held = Holdings(frozenset({write(1, text="a"), tagged, rewritten, forget}))
+    assert Model(held, 0).listed() == [rewritten]
+
+
+@pytest.mark.integration
+def test_a_planted_defect_is_found_shrunk_and_replayed(tmp_path, monkeypatch):
+    def simulate(*words):
+        done = CliRunner().invoke(main, ["simulate", *map(str, words), "--json"])
+        return done.exit_code, json.loads(done.stdout)
+
+    case = scripted("""
+        1 acme-1 remember in=commons/notes
+        2 acme-2 update of=1
+        3 acme-1 invalidate of=2
+        4 bell-1 crash""")
+    (path := tmp_path / "case.json").write_text(case.to_json())
+    monkeypatch.setattr(Life, "invalidation", lambda *_: None)
+    _, small = simulate("shrink", path)
+    assert small["script"] == ["1 acme-1 remember in=commons/notes", "3 acme-1 invalidate of=1"]
+    code, replayed = simulate("replay", small["case"])
+    assert code == 1
+    assert [(x["promise"], x["text"]) for x in replayed["violations"]] == [
+        ("L1", small["violation"])
+    ]
+
+
+@pytest.mark.integration
+def test_text_that_an_erasure_pass_leaves_in_a_file_is_found(monkeypatch):
+    call = World.call
+
+    async def without_passes(world, node, operation, **arguments):
+        return {} if operation == "compact" else await call(world, node, operation, **arguments)
+
+    monkeypatch.setattr(World, "call", without_passes)
+    (found,) = run(scripted("1 acme-1 remember in=commons/notes\n2 acme-1 forget of=1")).violations
+    assert found.promise == "P11"
+    assert "zq0001qz in " in found.text
+
+
+FOUND = {
+    "a tag is added while a subject erasure waits": """
+        1 acme-2 remember in=commons/notes about=Ivor
+        2 acme-1 policy in=commons/notes approval=forget
+        3 acme-1 erase-subject about=Ivor
+        4 acme-1 tag of=1 tag=blue""",
+    "two updates of one version wait for approval": """
+        1 acme-2 remember in=acme/shared
+        2 acme-1 policy in=acme/shared approval=supersede
+        3 acme-1 update of=1
+        4 acme-1 update of=1""",
+    "an agent is revoked while its write waits": """
+        1 acme-1 policy in=acme/shared approval=write
+        2 acme-1 remember in=acme/shared by=temp
+        3 acme-1 revoke""",
+    "a revert loses the draft of a pending write": """
+        1 cora-1 policy in=commons/notes approval=write
+        2 cora-1 remember in=commons/notes
+        3 cora-1 revert""",
+    "a remote reader names an expired version": """
+        1 acme-2 put in=acme/shared key=door ttl=1
+        2 acme-1 put in=acme/shared key=door
+        3 acme-1 update of=2""",
+    "a remote reader names a version that was forgotten during its update": """
+        1 acme-1 remember in=acme/shared
+        2 acme-1 partition
+        3 acme-2 update of=1
+        4 acme-1 forget of=1""",
+}
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("name", FOUND)
+def test_the_nodes_agree_with_the_model_when(name):
+    outcome = run(scripted(FOUND[name]))
+    assert outcome.violations == ()
+    assert "steps skipped" not in outcome.sometimes
