@@ -6,11 +6,16 @@ import errno
 import fcntl
 import os
 import resource
+import struct
 import sys
 from pathlib import Path
 from typing import Final
 
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
+_AT_FDCWD: Final = -100
+_STATX_BTIME: Final = 0x800
+_STATX: Final = struct.Struct("=I76xqI164x")
+"""The mask and the birth time in Linux's `struct statx`, whose layout is the same everywhere."""
 
 
 def exists(path: Path) -> bool:
@@ -20,6 +25,20 @@ def exists(path: Path) -> bool:
     except (FileNotFoundError, NotADirectoryError):
         return False
     return True
+
+
+def birth_time_ns(path: Path) -> int:
+    """When a file was created, or 0 if the system does not report it."""
+    if sys.platform != "linux":
+        return int(getattr(path.stat(), "st_birthtime", 0) * 1e9)
+    import ctypes
+
+    statx = getattr(ctypes.CDLL(None), "statx", None)
+    status = ctypes.create_string_buffer(_STATX.size)
+    if statx is None or statx(_AT_FDCWD, os.fsencode(path), 0, _STATX_BTIME, status):
+        return 0
+    mask, seconds, nanoseconds = _STATX.unpack(status.raw)
+    return int(seconds * 10**9 + nanoseconds) if mask & _STATX_BTIME else 0
 
 
 def fsync(descriptor: int) -> None:

@@ -21,6 +21,10 @@ if TYPE_CHECKING:
     from hive.node.node import Node
 
 PID_FILE, LOG_FILE = "node.pid", "node.log"
+_COPY_WARNING = (
+    "this home was restored or copied, so the node takes a new identity, which does not vote; "
+    "run `hive doctor` for the next steps"
+)
 _RUNNING_HINT = "a node is probably running already: see `hive status`, or stop it with `hive down`"
 
 
@@ -48,7 +52,9 @@ def up(
     if detach:
         from ..detached import start
 
-        session.emit(*_shown(start(session, session.home / LOG_FILE, bootstrap, http)))
+        started = start(session, session.home / LOG_FILE, bootstrap, http)
+        session.warn(started)
+        session.emit(*_shown(started))
         return
     run(session, bootstrap, ready_fd, http)
 
@@ -104,6 +110,8 @@ def run(
         with suppress(OSError):  # it is for people: a full disk keeps no node from running
             pid_file.write_text(f"{os.getpid()}\n", encoding="ascii")
         found = _described(node, session.home) | ({"http": url} if url else {})
+        if node.started_as_copy:
+            found["warnings"] = [_COPY_WARNING]
         is_told = True
         announce(node, "ready", "READY=1", f"STATUS={_shown(found)[1].splitlines()[0]}")
         if ready_fd is None:

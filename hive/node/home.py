@@ -1,8 +1,8 @@
 """A node's home folder: `config.toml`, `keys/`, `store/`, `recall/` and the control socket.
 
 `initialise` creates a federation for one machine: a 1-of-1 root, an organisation, an issuer, a node
-and an agent, with all keys in one keyring. `Home.place` detects a copied store, which must not
-append to the original's logs.
+and an agent, with all keys in one keyring. `Home.is_original` detects a copied store, which must
+not append to the original's logs.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from hive.node import clocks, config
 from hive.node.config import NodeConfig
 from hive.node.layout import CONFIG_FILE, MOVE_FOLDER, absent, control_socket
 from hive.node.placement import CELL, ZONE, require_place
-from hive.protocol.ports import PutMeta, PutRecord
+from hive.protocol.ports import PutMeta, PutRecord, StoreReader
 from hive.store.lmdb.read_only import ReadOnlyStore, is_read_only
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig
 from hive.store.lock import StoreInUse
@@ -44,6 +44,7 @@ ROOT, ORG, ISSUER, NODE, DATAGRAM = "root", "org", "issuer", "node", "datagram"
 AGENT_PREFIX: Final = "agent-"
 SESSION_PREFIX: Final = "session-"
 PLACE_META: Final = "place"
+BIRTH_META: Final = "place-birth"
 ORIGINALS: Final = "originals-{}.bundle"
 
 
@@ -139,12 +140,38 @@ class Home:
         `data` names a new file that is about to replace the store's. Renaming keeps its inode.
         """
         status = (data or self.store / DATA_FILE).stat()
-        try:
-            machine = Path("/etc/machine-id").read_text(encoding="ascii").strip()
-        except (OSError, UnicodeDecodeError):
-            machine = ""
-        text = f"{machine}:{status.st_dev}:{status.st_ino}"
+        text = f"{_machine_id()}:{status.st_dev}:{status.st_ino}"
         return digest("hive/place", text.encode())
+
+    def birth_mark(self, data: Path | None = None) -> bytes:
+        """Like `place`, but without the device number, which a reboot can change.
+
+        The birth time distinguishes a copied file, and the path a snapshot that is mounted beside
+        the original. Empty if the file system has no birth times.
+        """
+        data = data or self.store / DATA_FILE
+        if not (born_ns := system.birth_time_ns(data)):
+            return b""
+        text = f"{_machine_id()}:{data.stat().st_ino}:{born_ns}:"
+        return digest("hive/place-birth", text.encode() + bytes(self.store.resolve()))
+
+    def marks(self, data: Path | None = None) -> list[PutMeta]:
+        """The writes that mark the store's file, or its replacement `data`, as the original."""
+        return [PutMeta(PLACE_META, self.place(data)), PutMeta(BIRTH_META, self.birth_mark(data))]
+
+    def is_original(self, reader: StoreReader) -> bool:
+        """Whether either stored mark fits the store's file. Earlier releases wrote only `place`."""
+        if reader.meta(PLACE_META) in (None, self.place()):
+            return True
+        kept = reader.meta(BIRTH_META)
+        return bool(kept) and kept == self.birth_mark()
+
+
+def _machine_id() -> str:
+    try:
+        return Path("/etc/machine-id").read_text(encoding="ascii").strip()
+    except (OSError, UnicodeDecodeError):
+        return ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -368,5 +395,5 @@ def settle(
     """Completes a home: stores its first records and `meta`, then writes the settings file."""
     with home.open_store(settings) as store:
         store.apply([PutRecord(parse_untrusted(each).id, each) for each in records])
-        store.apply([PutMeta(PLACE_META, home.place()), *meta])
+        store.apply([*home.marks(), *meta])
     config.write(home.config_file, settings)

@@ -126,7 +126,8 @@ class Node:
         self.metrics = Metrics()
         self.signers = Signers(keyring, OutsideKeys(home.keys, ssh_agent))
         boot, kept = next_boot(store)
-        store.apply([kept])
+        marks = [] if store.is_read_only or is_copied(home, store) else home.marks()
+        store.apply([kept, *marks])
         identity = find(home, store, keyring, boot)
         self.signers.refresh()
         self.is_copy = identity.is_copy or store.is_read_only
@@ -252,6 +253,7 @@ class Node:
         self.on_reload: list[Callable[[], None]] = []
         """Called in order on SIGHUP. Each logs its own failure."""
         self.has_new_identity = False
+        self.started_as_copy = False
         self.nursery: trio.Nursery
 
     def empty_index(self) -> SearchIndex:
@@ -389,11 +391,12 @@ async def running(
                 await reader.renewer.renew_for_reading()
                 yield reader
             return
-        if is_copied(home, store):
+        if started_as_copy := is_copied(home, store):
             async with _driven(_opened(home, settings, keyring, store, log)) as copy:
                 await copy.renewer.renew_what_is_due()
                 await take_new_identity(copy, is_online=is_online)
         async with _driven(_opened(home, settings, keyring, store, log, is_online)) as node:
+            node.started_as_copy = started_as_copy
             if node.postgres:
                 await node.nursery.start(node.postgres.run, is_online)
             if node.indexer.is_local:

@@ -260,7 +260,8 @@ NO_LEASE = _reason(
     7,
     Fault.OURSELVES,
     "This node cannot confirm with a quorum of voters that it knows the current policy.",
-    "Retry when a quorum of voters is reachable; see `hive governance status`.",
+    "Retry when a quorum of voters is reachable; see `hive governance status`. "
+    "If they are lost for good, the root's holders run `hive governance reset`.",
 )
 NOT_FRESH = _reason(
     "not_fresh",

@@ -40,6 +40,9 @@ class SimulatedHome(Home):
         """A constant, because a disk image keeps the inodes by which a node detects a copy."""
         return self.path.name.encode()
 
+    def birth_mark(self, data: Path | None = None) -> bytes:
+        return b""
+
     def image(self) -> Image:
         """The files as they are now, which is what `kill -9` would leave."""
         return {

@@ -15,7 +15,7 @@ from hive.custody.signer import Signer
 from hive.errors import DAMAGED_HINT, ConfigError, StateError, StoreError
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
-from hive.node.home import DATAGRAM, NODE, PLACE_META, Home, datagram_key, software_key
+from hive.node.home import DATAGRAM, NODE, Home, datagram_key, software_key
 from hive.node.issuer.messages import (
     FIND_AGENT,
     FIND_NODE,
@@ -173,15 +173,12 @@ def own_node(signed: Signed[NodeRecord], boot: int) -> OwnNode:
 
 def is_copied(home: Home, reader: StoreReader) -> bool:
     """Whether this store was restored, or has moved since it was last written."""
-    if reader.meta(RESTORED):
-        return True
-    kept = reader.meta(PLACE_META)
-    return kept is not None and kept != home.place()
+    return bool(reader.meta(RESTORED)) or not home.is_original(reader)
 
 
 def clear_copy_mark(home: Home) -> tuple[Write, ...]:
     """The writes that stop treating the store as a copy, once it has its own identity."""
-    return PutMeta(PLACE_META, home.place()), PutMeta(RESTORED, b"")
+    return *home.marks(), PutMeta(RESTORED, b"")
 
 
 def compact(home: Home, without: tuple[str, ...] = ()) -> tuple[int, int]:
@@ -200,7 +197,7 @@ def compact(home: Home, without: tuple[str, ...] = ()) -> tuple[int, int]:
         if without:
             shutil.rmtree(home.recall, ignore_errors=True)
             shutil.rmtree(home.graph, ignore_errors=True)
-        sizes = compact_store(store, lambda data: [PutMeta(PLACE_META, home.place(data))], without)
+        sizes = compact_store(store, home.marks, without)
     shutil.rmtree(home.recall, ignore_errors=True)
     shutil.rmtree(home.graph, ignore_errors=True)
     return sizes

@@ -37,6 +37,10 @@ COPIED_STORE: Final = Reason(
     "This store was restored or copied; the original may have signed later entries.",
     "Run `hive up` while your organisation's issuer is reachable.",
 )
+RESET_REMEDY: Final = (
+    "This home was restored or copied from a voter, and its new identity does not vote. Run "
+    "`hive governance reset` here, unless the original node can be started again."
+)
 INTENDED: Final = (
     refusals.NOT_COVERED,
     refusals.NOT_A_HOLDER,
@@ -118,6 +122,8 @@ def with_nodes(node: Node, refusal: Refusal, namespace: str = "") -> Refusal:
             nodes = _silent_issuers(node)
         case refusals.NO_LEASE:
             nodes = describe_voters(node)
+            if node.governance.needs_former_identity():
+                refusal = replace(refusal, reason=replace(refusal.reason, remedy=RESET_REMEDY))
         case refusals.REPLICATION_LAG | refusals.DURABILITY_NOT_MET:
             nodes = describe_holders(node, namespace)
         case refusals.CLOCK_AHEAD:

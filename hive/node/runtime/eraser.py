@@ -278,12 +278,13 @@ class Eraser:
         )
 
     def _place(self, data: Path) -> list[Write]:
-        """The write that updates `Home.place` for the rewritten file.
+        """The writes that update `Home.marks` for the rewritten file.
 
         An original store must still count as the original afterwards, and a copy as a copy.
         """
-        is_copy = self._store.meta(PLACE_META) not in (None, self._home.place())
-        return [PutMeta(PLACE_META, b"copy" if is_copy else self._home.place(data))]
+        if self._home.is_original(self._store):
+            return [*self._home.marks(data)]
+        return [PutMeta(PLACE_META, b"copy")]
 
     async def _sweep_cut_off_offline(self) -> None:
         """Sweeps cut-off deltas at the end of a command.
