@@ -22,6 +22,7 @@ from hive.memory.bodies import ForgetBody, LinkBody, LinkBodyV2, searchable_text
 from hive.memory.delta import Kind
 from hive.memory.log import Held
 from hive.node import views
+from hive.node.row_epochs import NO_EPOCH
 from hive.protocol.ports import Row
 from hive.trust.capability import RECALL, covers_namespace
 
@@ -162,6 +163,13 @@ async def changes(
     key = await call.shared.cursors.key(call.node, "changes", call.caller.agent, prefix)
     if cursor:
         at = _Position.parse(open_cursor(key, cursor), call.now_ms)
+        if (row := call.node.row_epochs.surviving_row(at.epoch, at.row)) is None:
+            raise ConfigError(
+                "the node was reverted to a snapshot from before this cursor, or the cursor is "
+                "too old",
+                hint="drop the cursor, and read again with `from_start` (`--from-start`)",
+            )
+        at.row = row
     watch = await Watch.open(call, question(query), prefix, bool(cursor)) if query else None
     page: Changes = {"changes": [], "cursor": ""}
     ask_at = trio.current_time()
@@ -172,6 +180,7 @@ async def changes(
             await _add_remote(call, watch, at, count, page)
             ask_at = trio.current_time() + REMOTE_POLL_S
         if page["changes"] or trio.current_time() >= deadline or call.node.stop.is_set():
+            at.epoch = await call.node.row_epochs.epoch_of(at.row)
             page["cursor"] = seal_cursor(key, at.to_bytes(is_remote=reach == "federation"))
             return page
         await trio.sleep(POLL_S)
@@ -184,15 +193,18 @@ class _Position:
     row: int
     since_ms: int
     seen_us: int = 0
+    epoch: int = NO_EPOCH
 
     @classmethod
     def parse(cls, position: bytes, now_ms: int) -> _Position:
         row, *remote = (int.from_bytes(position[at : at + 8]) for at in range(0, len(position), 8))
-        return cls(row, *(remote or [now_ms]))
+        epoch = remote.pop() if len(remote) % 2 else NO_EPOCH
+        since_ms, seen_us = remote or (now_ms, 0)
+        return cls(row, since_ms, seen_us, epoch)
 
     def to_bytes(self, *, is_remote: bool) -> bytes:
         fields = (self.row, self.since_ms, self.seen_us) if is_remote else (self.row,)
-        return b"".join(each.to_bytes(8) for each in fields)
+        return b"".join(each.to_bytes(8) for each in (*fields, self.epoch))
 
 
 async def _scan(

@@ -67,6 +67,7 @@ from hive.node.orgs.exchange import RequestExchange
 from hive.node.orgs.ledger import RequestLedger
 from hive.node.presets import peer_config
 from hive.node.recall import Recaller
+from hive.node.row_epochs import RowEpochs
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.eraser import Eraser
 from hive.node.runtime.graph_indexer import GraphIndexer
@@ -128,6 +129,7 @@ class Node:
         boot, kept = next_boot(store)
         marks = [] if store.is_read_only or is_copied(home, store) else home.marks()
         store.apply([kept, *marks])
+        self.row_epochs = RowEpochs(store, log)
         identity = find(home, store, keyring, boot)
         self.signers.refresh()
         self.is_copy = identity.is_copy or store.is_read_only
