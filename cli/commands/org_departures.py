@@ -26,6 +26,9 @@ _YES = click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmati
     help="Sign with this founder's keyring.  [default: the node's keys]",
 )
 @FOUNDER_PASSPHRASE
+@click.option(
+    "--abandon-forgets", is_flag=True, help="Leave although no member has confirmed a forget."
+)
 @WAIT
 @_YES
 def leave(
@@ -34,12 +37,13 @@ def leave(
     founder_passphrase_fd: int | None,
     wait: int | None,
     yes: bool,
+    abandon_forgets: bool = False,
 ) -> None:
     """Take this node's organisation out of the federation, for good.
 
     Its nodes and agents are revoked, and its nodes erase what other organisations wrote. They keep
     the organisation's own memories for `hive export`. What it shared stays with the other holders,
-    so first forget what should not stay.
+    so first forget what should not stay. The command refuses until a member has those forgets.
     """
     from hive.federation.ceremony import combine_ceremony, sign_ceremony
 
@@ -50,6 +54,8 @@ def leave(
         warn_ignored("without --dir", "--founder-passphrase-fd")
     keyring = opened(session, directory, founder_passphrase_fd) if directory else None
     options: dict[str, Any] = {"wait_s": wait} if wait else {}
+    if abandon_forgets:
+        options["abandon_forgets"] = True
     if not yes:
         checked = _warned(session.call("org_leave", dry_run=True, **options))
         session.confirm(f"Take {checked['name']} out of the federation? This cannot be undone.")

@@ -38,6 +38,7 @@ from hive.memory.log import Held, State
 from hive.node import signing
 from hive.node.issuer.head_collector import WAIT_S
 from hive.node.node import Node
+from hive.node.orgs.forget_handover import unconfirmed_forgets
 from hive.node.pending_writes import request_approval
 from hive.node.runtime.replication_lag import replication_status
 from hive.node.split_items import with_whole_items
@@ -89,20 +90,22 @@ async def org_leave(
     dry_run: Annotated[bool, "Only check, and return the proposal for signing elsewhere."] = False,
     revocation: Annotated[Encoded, "That proposal, signed and combined."] = "",
     wait_s: Wait = WAIT_S,
+    abandon_forgets: Annotated[bool, "Leave although no member has confirmed a forget."] = False,
 ) -> View:
     """Revoke this node's organisation for good, and erase what this node held for others."""
     node, ledger = call.node, call.node.org_requests.ledger
     done: View = {"name": ledger.org_name, "state": "left", "warnings": []}
     if node.departure.own is None:
-        if not revocation:
-            drafted = await _draft_departure(node, wait_s)
-            if dry_run:
-                return done | drafted | {"state": "member"}
-            done["warnings"] = drafted["warnings"]
-            revocation = await _signed_here(node, drafted["proposal"].encode())
-        elif dry_run:
-            raise ConfigError("a dry run takes no revocation", hint="omit one of them")
-        await _admit_departure(node, revocation.encode())
+        async with call.shared.editing:  # no forget between the check and the revocation
+            if not revocation:
+                drafted = await _draft_departure(node, wait_s, abandon_forgets)
+                if dry_run:
+                    return done | drafted | {"state": "member"}
+                done["warnings"] = drafted["warnings"]
+                revocation = await _signed_here(node, drafted["proposal"].encode())
+            elif dry_run:
+                raise ConfigError("a dry run takes no revocation", hint="omit one of them")
+            await _admit_departure(node, revocation.encode())
     elif node.departure.own.is_expelled:
         done["state"] = "expelled"
     if not dry_run:
@@ -116,7 +119,7 @@ async def org_leave(
     return done
 
 
-async def _draft_departure(node: Node, wait_s: int) -> View:
+async def _draft_departure(node: Node, wait_s: int, abandon_forgets: bool) -> View:
     ledger = node.org_requests.ledger
     require_no_root_key(ledger.founded, ledger.org_name)
     warnings = _require_dispensable(node, member(ledger.founded, ledger.org_name).record)
@@ -125,6 +128,15 @@ async def _draft_departure(node: Node, wait_s: int) -> View:
             "this node reaches no other organisation, so none would learn that it left",
             hint="start it with `hive up`, and try again when `hive peers` lists their nodes",
         )
+    if names := await unconfirmed_forgets(node, wait_s):
+        problem = f"no other organisation has confirmed the forgets in {', '.join(names[:8])}"
+        if not abandon_forgets:
+            raise StateError(
+                problem,
+                hint="try again when another holder's node is running. With `--abandon-forgets` "
+                "you leave now, and the holders may keep those memories",
+            )
+        warnings.append(problem)
     warnings += await _await_replication(node, wait_s)
     drafted = await revocations.propose_after_asking(
         node,

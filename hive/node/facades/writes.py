@@ -13,7 +13,7 @@ from hive.protocol.refusals import Refusal
 
 class Writes:
     def __init__(self, peer: Peer) -> None:
-        self._core, self._authoring = peer.core, peer.authoring
+        self._core, self._authoring, self._lag = peer.core, peer.authoring, peer.lag
 
     def durability_classes(self, namespace: str, requested: str = "") -> tuple[str, ...]:
         """The classes above `local` that the policy and the caller require."""
@@ -23,6 +23,10 @@ class Writes:
         """True if a durability class or a bound on replication lag can refuse the write."""
         classes = self.durability_classes(namespace, requested)
         return bool(classes or lag_bound_s(self._core, namespace))
+
+    def length_at_partners(self, head: Head) -> int:
+        """How much of a log another organisation has confirmed in answer to `MeasureLag`."""
+        return self._lag.at_partners.get(head.chain) or 0
 
     def as_signed(self, draft: Draft, namespace: str) -> Draft:
         """The draft as it is signed. A parent's id is blinded if some holder of `namespace` may not

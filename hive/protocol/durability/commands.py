@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from hive.lazy_dataclass import dataclass
+from hive.memory.log import Head
 from hive.memory.storage_receipts import SignedReceipt
 from hive.protocol.commands import Answer, BackgroundCommand
 from hive.wire.ids import DeltaId
@@ -62,3 +63,5 @@ class MeasureLag(BackgroundCommand):
 
     may_connect: bool = False
     """Whether to connect to another holder if no connected one can confirm a namespace's writes."""
+    at_partners: tuple[Head, ...] = ()
+    """If given, asks only other organisations' holders, and about a sample of these logs."""

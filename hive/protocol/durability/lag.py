@@ -83,6 +83,8 @@ class LagMonitor(Component):
         self._logs = OwnLogs(self.core)
         self._confirmed: BoundedMap[tuple[Digest, bool], int] = BoundedMap(LOG_COUNT_MAX)
         """The confirmed length, keyed by log and by whether only copies in other regions count."""
+        self.at_partners: BoundedMap[Digest, int] = BoundedMap(LOG_COUNT_MAX)
+        """The length that another organisation has confirmed, for logs in `MeasureLag`."""
         self._waiting: dict[RequestId, tuple[str, int]] = {}
         """The namespace ("" for a measurement) and deadline of each unanswered command."""
         self._unanswered: dict[PeerId, None] = {}
@@ -164,6 +166,8 @@ class LagMonitor(Component):
         if isinstance(command, MeasureLag):
             self._unanswered.clear()
             self._waiting[request] = "", now.monotonic_us + PROBE_US
+            if command.at_partners:
+                return [*self._probe_partners(command.at_partners, now), *self._replies(now)]
             return [*self._probe("", now, command.may_connect), *self._replies(now)]
         assert isinstance(command, CheckWrite)
         name = command.namespace
@@ -231,13 +235,37 @@ class LagMonitor(Component):
         return effects
 
     def _probe(self, namespace: str, now: Now, may_connect: bool = True) -> Effects:
-        core, effects = self.core, Effects()
         wanted: dict[PeerId, list[Digest]] = {}
         logs = {namespace: self._at_risk(namespace, now)} if namespace else self._sampled(now)
         for name, heads in logs.items():
             chains = [head.chain for head in heads]
             for peer in self._witnesses(name, now, may_connect) if chains else ():
                 wanted.setdefault(peer, []).extend(chains)
+        return self._ask_for_heads(wanted)
+
+    def _probe_partners(self, heads: tuple[Head, ...], now: Now) -> Effects:
+        core, placement = self.core, self._placement
+        logs: dict[str, list[Digest]] = {}
+        for head in core.stream.sample(heads, PAGE_COUNT):
+            logs.setdefault(head.namespace, []).append(head.chain)
+            self.at_partners.put(head.chain, self.at_partners.get(head.chain) or 0)
+        wanted: dict[PeerId, list[Digest]] = {}
+        for name, chains in logs.items():
+            partners = filter(self._is_partner, placement.ranked(name, now))
+            live = list(filter(placement.is_reachable, partners))
+            ready = [peer for peer in live if self._collector.shares(peer, name)]
+            if not ready:
+                self._collector.pin([p for p in live if p not in core.connected][:1], now)
+            for peer in core.stream.sample(ready, PROBED_COUNT):
+                wanted.setdefault(peer, []).extend(chains)
+        return self._ask_for_heads(wanted)
+
+    def _is_partner(self, peer: PeerId) -> bool:
+        contact = self.core.contacts.get(peer)
+        return contact is not None and contact.chain.org != self.core.own.org
+
+    def _ask_for_heads(self, wanted: dict[PeerId, list[Digest]]) -> Effects:
+        core, effects = self.core, Effects()
         for peer, chains in wanted.items():
             self._unanswered[peer] = None
             effects += self.send(peer, WantLogHeads(tuple(core.stream.sample(chains, PAGE_COUNT))))
@@ -274,4 +302,8 @@ class LagMonitor(Component):
         for held in filter(None, map(core.pending.held, message.ids)):
             if core.access.may_hold(sender, held.delta.header.namespace):
                 self._confirm(held.delta.id, core.contacts.regions.get(sender) or core.own.region)
+                header = held.delta.header
+                known = self.at_partners.get(header.chain)
+                if known is not None and self._is_partner(sender):
+                    self.at_partners.put(header.chain, max(known, header.sequence))
         return self._replies(now)
