@@ -354,7 +354,10 @@ class Call:
             hint = "a revocation or a fork may have cut it off: see `hive cut-off list`"
             raise NotFound(f"no delta on this node with id {prefix}", hint=hint)
         if not found:
-            raise NotFound(f"no delta on this node with id {prefix}", hint="see `hive log` for ids")
+            hint = "see `hive log` for ids"
+            if self.scope.has_scope_id and self.scope.confines_ids:
+                hint = f"only {self.scope.name} was searched: check `namespace` and `scope_id`"
+            raise NotFound(f"no delta on this node with id {prefix}", hint=hint)
         if len(found) > 1:
             raise StateError(
                 f"{len(found)} deltas on this node with id {prefix}", hint="give more digits"

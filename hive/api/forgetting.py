@@ -92,6 +92,7 @@ async def forget(
             hint="give either ids, or `key` with its namespace and `if_version`",
         )
     writes = {each.id.hex(): each for each in own_open_writes(call, namespace or "")}
+    writes |= {id[:16]: each for id, each in writes.items()}  # as messages print an action's id
     plan = _Plan(Leftovers(call), pending_writes=[writes[id] for id in ids if id in writes])
     for action in plan.pending_writes:
         require_droppable(call, action)

@@ -179,11 +179,13 @@ class Api:
             self._shared.reading_count -= is_brief_read
         if self.node.access.policies.audited:
             await record_answer(call, found, resolved, result)
-        if found.place == "prefix" or verb == "log":
+        if is_search := found.place == "prefix" or verb == "log":
             prefix = named.get("prefix") or named.get("namespace")
             call.warnings += namespace_warnings(call, prefix, result)
-            if self.node.settings.strict_interest:
-                call.warnings += filter(None, [interest_notice(call, found, resolved)])
+        if self.node.settings.strict_interest and (
+            is_search or (verb == "forget" and named.get("key"))
+        ):
+            call.warnings += filter(None, [interest_notice(call, found, resolved)])
         if warnings := [*time_warnings(arguments), *call.warnings]:
             result = {**result, "warnings": [*result.get("warnings", ()), *warnings]}
         return await conclude_write(call, found, result)

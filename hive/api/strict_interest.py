@@ -22,6 +22,8 @@ def interest_notice(call: Call, operation: Operation, arguments: Mapping[str, An
     can_reach = any(each.name == "reach" for each in operation.parameters)
     if operation.is_feed and not arguments.get("query"):  # only a watch can ask other nodes
         can_reach = False
+    if arguments.get("key") is not None:  # keys are looked up only locally
+        can_reach = False
     place = arguments.get("prefix") or arguments.get("namespace")
     if not place and operation.place == "namespace" and arguments.get("key"):
         place = call.default_namespace

@@ -30,6 +30,8 @@ _DASH: Final = re.compile("[\u2010-\u2015\u2212]")
 _HTML_REFERENCE: Final = re.compile("&#?[0-9A-Za-z]{1,32};?")
 """Bounded, because `html.unescape` raises on a number with thousands of digits."""
 _URL_ESCAPES: Final = re.compile("(?:%[0-9A-Fa-f]{2})+")
+_BETWEEN_WORDS: Final = r"(?:[*_]{0,3}\s++[*_]{0,3}|[_.+-])"
+"""Allows Markdown emphasis on a single word, as in `**Anna** Schmidt`."""
 _NESTING_MAX: Final = 3
 _ID_FIELDS: Final = ("target", "targets")
 _ID: Final = re.compile("[0-9a-f]{64}")
@@ -100,7 +102,7 @@ class Term:
         self.folded = " ".join(words)
         """Equal for two spellings that match the same texts."""
         self._segment = segment_of(self.text.encode("utf-8", "replace").decode())
-        self._pattern = re.compile(r"(?:\s+|[_.+-])".join(map(re.escape, words)))
+        self._pattern = re.compile(_BETWEEN_WORDS.join(map(re.escape, words)))
 
     def is_in(self, text: str) -> bool:
         if "\\" in text or "&" in text or "%" in text:

@@ -283,7 +283,13 @@ class Assembly:
         pins, disseminator = self.replication.pins, self.replication.disseminator
         agents, sessions = self.record_sync.agents, self.record_sync.sessions
         self.erasure = ErasureReceipts(
-            core, pins, ports.erasure_progress, ports.draft_progress, ports.check_edits
+            core,
+            pins,
+            ports.erasure_progress,
+            ports.draft_progress,
+            ports.check_edits,
+            disseminator.wants,
+            ports.has_remnants,
         )
         self.repairs = Repairs(dispatcher)
         self.governance: Governance = Governance(

@@ -85,6 +85,8 @@ class PeerPorts:
     """How far a forgotten body is erased from the node's files."""
     draft_progress: Callable[[bytes], Progress] = lambda action: Progress.NOT_STORED
     """The same for the drafts of a pending write, by the id of its action."""
+    has_remnants: Callable[[], bool] = lambda: True
+    """Whether the node's files may have content that is in none of its logs."""
     check_edits: Callable[[Token, Held], None] | None = None
     """Asks whether the edits that repeat an erased text are gone. `EditsChecked` must follow."""
     wake_reviewer: Callable[[], None] | None = None

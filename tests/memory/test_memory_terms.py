@@ -20,6 +20,7 @@ SALT = bytes(32)
         ("Anna Schmidt", "Anna Sch\u00admidt"),
         ("Anna Schmidt", "\uff21nna\u3000Schmidt"),
         ("Anna Schmidt", json.dumps("Anna\nSchmidt")),
+        ("Anna Schmidt", "**Anna** _Schmidt_"),
         ("Jürgen Groß", "JU\u0308RGEN GROSS"),
         ("Ju\u0308rgen", json.dumps(json.dumps("Jürgen"))),
         ("𠮷田", json.dumps("𠮷田さん")),

@@ -12,8 +12,10 @@ from hive.api.pacing import paced_map
 from hive.api.results import SubjectEntry
 from hive.api.versions import version_ids
 from hive.errors import ConfigError, StoreError
+from hive.memory.delta import Kind
 from hive.memory.log import Held
 from hive.memory.terms import Term
+from hive.node.remains import versions_of
 from hive.wire.ids import DeltaId
 
 LEFT_COUNT_MAX: Final = 100
@@ -62,7 +64,7 @@ class Leftovers:
         """Up to `LEFT_COUNT_MAX` entries that remain after the targets. It also adds a warning."""
         call, gone = self._call, {each.delta.id for each in targets}
         if targets:
-            await self._add_referring([each.delta.id for each in targets])
+            await self._add_referring(targets)
         found = [each for id, each in self._found.items() if id not in gone]
         left = [
             entry_of(call, each, is_replaced=each.id in (await version_ids(call, each.held))[:-1])
@@ -82,13 +84,17 @@ class Leftovers:
             )
         return left
 
-    async def _add_referring(self, ids: Sequence[DeltaId]) -> None:
+    async def _add_referring(self, targets: Sequence[Held]) -> None:
+        ids = [each.delta.id for each in targets]
+        updates = [each.delta.id for each in targets if each.delta.header.kind == Kind.SUPERSEDE]
         call, count = self._call, len(ids) + LEFT_COUNT_MAX + 1
 
         async def look_up(namespaces: Sequence[str] | None) -> list[bytes]:
             return await call.node.graph.read(lambda index: index.referring(ids, namespaces, count))
 
         try:
+            # An entry can refer to a version that has expired, and so is no target.
+            ids = list(dict.fromkeys([*ids, *await versions_of(call.node, updates)]))
             # Listing namespaces is slow, so do it only if unreadable entries could hide others.
             if len(found := await look_up(None)) == count and not call.sees_everything:
                 found = await look_up(call.namespaces())

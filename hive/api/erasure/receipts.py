@@ -36,7 +36,7 @@ from hive.node.remains import remains_of, versions_of
 from hive.node.views import View
 from hive.policy.regions import admits
 from hive.protocol.consensus.members import Member
-from hive.protocol.persistence.erasure import AskHolder, HolderAnswer, erasable
+from hive.protocol.persistence.erasure import NOT_A_HOLDER, AskHolder, HolderAnswer, erasable
 from hive.protocol.ports import PutMeta, StoreReader, is_dropped, noted
 from hive.trust.departures import departures
 from hive.trust.records import OrgRecord
@@ -139,7 +139,9 @@ async def collect_receipts(
         rows = found[held.delta.id]
         earlier = saved(held)  # a concurrent call may have added receipts
         for node, row in earlier.items():
-            if "receipt" in row and "receipt" not in rows.get(node, {}):
+            is_silent = node not in rows or rows[node]["state"] in ("no_answer", "not_asked")
+            is_excused = is_silent and row["state"] == NOT_A_HOLDER
+            if is_excused or ("receipt" in row and "receipt" not in rows.get(node, {})):
                 rows[node] = row
             rows.setdefault(node, {**row, "state": "not_asked"})
         if rows != earlier:
@@ -155,7 +157,11 @@ async def collect_receipts(
         await paced_map(merge, erased)
         if writes:
             await trio.to_thread.run_sync(call.node.store.apply, writes)
-    return found
+    return {id: _of_holders(rows) for id, rows in found.items()}
+
+
+def _of_holders(rows: Rows) -> Rows:
+    return {node: row for node, row in rows.items() if row["state"] != NOT_A_HOLDER}
 
 
 def orgs_without_known_nodes(call: Call, namespace: str, rows: Rows) -> list[str]:
@@ -191,7 +197,7 @@ async def issue_certificate(
 
     def entry(id: DeltaId) -> CertifiedEntry:
         held = erasable(node.store, id)
-        rows = receipts.get(id) or ({} if held else _saved(call, id))
+        rows = receipts.get(id) or ({} if held else _of_holders(_saved(call, id)))
         state = "forgotten" if rows else "not_forgotten" if held else "not_stored"
         unknown = orgs_without_known_nodes(call, held.delta.header.namespace, rows) if held else []
         # A former member can never sign a receipt, so it is named instead of awaited. It keeps

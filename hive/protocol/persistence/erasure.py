@@ -29,6 +29,7 @@ from hive.wire.schema import Record, record
 from hive.wire.version import EXTENSIONS
 
 IN_FLIGHT_MAX: Final = 1_024
+NOT_A_HOLDER: Final = "not_a_holder"
 _Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
 
 
@@ -70,7 +71,11 @@ class ErasureQuery(Record):
 @record("erasure-report", 1, bytes_max=256)
 @dataclass(frozen=True, slots=True)
 class ErasureReport(Record):
-    """The answer. With `ERASED` it carries the time and signature of the sender's receipt."""
+    """The answer. With `ERASED` it carries the time and signature of the sender's receipt.
+
+    `NOT_STORED` with a time says that the sender neither replicates nor stores the namespace. That
+    does not depend on the target, so it reveals nothing about a delta in another namespace.
+    """
 
     target: _Id
     progress: Annotated[int, Integer(0, len(Progress) - 1)]
@@ -89,7 +94,10 @@ class AskHolder(Command):
 
 @dataclass(frozen=True, slots=True)
 class HolderAnswer(Answer):
-    """`state` is a `Progress` name in lower case, or an error. Any `receipt` is verified."""
+    """`state` is a `Progress` name in lower case, `NOT_A_HOLDER` or an error.
+
+    Any `receipt` is verified.
+    """
 
     state: str
     receipt: ErasureReceipt | None = None
@@ -136,11 +144,13 @@ class ErasureReceipts(Component):
         on_disk: Callable[[Held], Progress] = lambda held: Progress.PENDING,
         of_drafts: Callable[[bytes], Progress] = lambda action: Progress.NOT_STORED,
         check_edits: Callable[[Token, Held], None] | None = None,
+        wants: Callable[[str], bool] = lambda namespace: True,
+        has_remnants: Callable[[], bool] = lambda: True,
     ) -> None:
         super().__init__(core)
         self.on_disk = on_disk
         self._pins, self._of_drafts = pins, of_drafts
-        self._check_edits = check_edits
+        self._check_edits, self._wants, self._has_remnants = check_edits, wants, has_remnants
         self._checking: dict[Token, tuple[PeerId, bytes]] = {}
         self._asking: dict[RequestId, tuple[AskHolder, int]] = {}
         self._verifying: dict[RequestId, HolderAnswer] = {}
@@ -195,6 +205,8 @@ class ErasureReceipts(Component):
 
     def _check(self, request: RequestId, report: ErasureReport, sender: PeerId) -> Effects:
         core, state = self.core, Progress(report.progress).name.lower()
+        if report.progress == Progress.NOT_STORED and report.at_ms:
+            state = NOT_A_HOLDER
         if report.progress != Progress.ERASED:
             return self._finish(request, HolderAnswer(state))
         if sender == core.own.peer:
@@ -250,12 +262,21 @@ class ErasureReceipts(Component):
             progress = Progress.NOT_FORGOTTEN
         else:
             progress = self.on_disk(held)
+        if progress is Progress.NOT_STORED and not self._may_have(query.namespace):
+            report = ErasureReport(query.target, int(progress), now.wall_us // MILLISECOND_US)
+            return self._deliver(sender, report, now)
         if not (held and progress is Progress.ERASED and self._check_edits):
             return self._report(sender, query.target, progress, now)
         if len(self._checking) < IN_FLIGHT_MAX:
             self._checking[token := core.tokens.fresh()] = sender, query.target
             self._check_edits(token, held)
         return []
+
+    def _may_have(self, namespace: str) -> bool:
+        """Whether this node may have content of the namespace, or be about to receive some."""
+        if self._wants(namespace) or self._has_remnants():
+            return True
+        return namespace in self.core.reader.namespaces(namespace, count_max=1)
 
     def _report(self, sender: PeerId, target: bytes, progress: Progress, now: Now) -> Effects:
         core = self.core
