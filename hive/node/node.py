@@ -330,6 +330,7 @@ class Node:
                 is_copy=self.is_copy,
                 erasure_progress=lambda held: self.eraser.progress(held),
                 draft_progress=lambda action: self.eraser.draft_progress(action),
+                has_remnants=lambda: self.eraser.has_remnants,
                 check_edits=lambda *ask: self.nursery.start_soon(self.eraser.check_edits, *ask),
                 wake_reviewer=lambda: self.held_review.wake(),
             ),

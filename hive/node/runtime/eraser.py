@@ -84,6 +84,12 @@ class Eraser:
         deltas = max(self._postgres_backlog(), unscrubbed_count(self._store))
         return deltas + self._held_writes.unscrubbed_count
 
+    @property
+    def has_remnants(self) -> bool:
+        """Whether the files may have content that is in none of the store's logs."""
+        is_set_aside = self._home.replaced_stores or self._store.cut_off_ids(b"", 1)
+        return bool(is_set_aside or self.pending_count or self._purged())
+
     def _postgres_backlog(self) -> int:
         return erasure_backlog(self._store) if self._postgres or is_attached(self._store) else 0
 
