@@ -80,6 +80,18 @@ def check_listen(
         session.say(f'Note: {problem}. Set listen = "{wanted}" in config.toml before `hive up`.')
 
 
+def upgrade_new_home(session: Session, passphrase: Passphrase | None) -> None:
+    """Switches a federation that has only this node to the current formats."""
+    from hive.client.client import connect
+
+    try:
+        with connect(session.home, passphrase) as client:
+            client.call("upgrade")
+    except HiveError as error:
+        error.hint += f"; the home is complete, so go on with `hive upgrade --home {session.home}`"
+        raise
+
+
 def finish(
     session: Session, made: Made, passphrase: Passphrase | None, *, is_up: bool, **more: Any
 ) -> None:

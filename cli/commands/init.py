@@ -11,7 +11,7 @@ from ..custody import CUSTODY
 from ..flags import warn_ignored
 from ..grants import assertion_option
 from ..inputs import CELL, NAME, NAMESPACE, OLD_FILE, SEED
-from ..new_node import ADVERTISE, LISTEN, UP, check_listen, finish
+from ..new_node import ADVERTISE, LISTEN, UP, check_listen, finish, upgrade_new_home
 from ..session import Session
 
 
@@ -53,6 +53,12 @@ from ..session import Session
     help="Read the founder's passphrase from this file descriptor.",
 )
 @CUSTODY
+@click.option(
+    "--upgraded",
+    "is_upgraded",
+    is_flag=True,
+    help="Start on the current formats, as after `hive upgrade`. Older releases cannot join.",
+)
 def init(
     session: Session,
     name: str,
@@ -71,6 +77,7 @@ def init(
     founder_passphrase_fd: int | None,
     is_up: bool = False,
     custody: str = "",
+    is_upgraded: bool = False,
 ) -> None:
     """Start a federation, or create the first node of an organisation that was enrolled offline.
 
@@ -90,6 +97,8 @@ def init(
         raise click.UsageError("with --founder, the namespaces come from the federation file")
     if founder and assertions:
         raise click.UsageError("with --founder, the assertions come from the federation file")
+    if founder and is_upgraded:
+        raise click.UsageError("with --founder, the root's holders decide: use `hive upgrade`")
     if founder is None:
         warn_ignored("without --founder", "--founder-passphrase-fd")
     from hive.node.home import initialise, require_vacant
@@ -114,6 +123,8 @@ def init(
             passphrase=passphrase,
             custody=custody,
         )
+        if is_upgraded:
+            upgrade_new_home(session, passphrase)
         if bootstrap:
             session.say(
                 "Note: this is a new federation, so --bootstrap reaches only nodes that join it. "

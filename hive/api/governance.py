@@ -18,6 +18,7 @@ from hive.protocol.consensus.charter import ENABLE
 from hive.protocol.consensus.requests import NO_QUORUM
 from hive.protocol.consensus.service import Decided, Propose, ReadIndex, SubmitCharter
 from hive.protocol.consensus.upgrades import UPGRADE
+from hive.wire.version import NEW_FORMATS
 
 ANSWER_TIMEOUT_S: Final = 30
 """The log times out by itself. This covers an answer that a failing disk holds back."""
@@ -72,6 +73,8 @@ async def enable_solo(node: Node) -> None:
 
 async def require_protocol(node: Node, protocol: int) -> None:
     """Upgrades the log if it is older. Raises `StateError` while older nodes take part in it."""
+    if node.governance.is_upgraded:  # a log that was just enabled may not have repeated that yet
+        protocol = max(protocol, NEW_FORMATS)
     if protocol <= node.governance.status().protocol:
         return
     try:

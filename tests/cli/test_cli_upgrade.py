@@ -103,3 +103,14 @@ def test_a_forget_by_id_erases_a_held_memory(org, monkeypatch):
         eventually(lambda: hive.call("cut_off_list")["entries"])
         hive.call("forget", ids=[heron["id"]])
         assert not hive.call("cut_off_list")["entries"]
+
+
+@pytest.mark.integration
+def test_a_federation_can_start_upgraded_and_its_first_policy_follows_the_upgrade(tmp_path):
+    org, policy = Laptop(tmp_path / "home"), tmp_path / "policy.toml"
+    org.ask("init", "--org", "acme", "--upgraded")
+    assert org.ask("upgrade", "--dry-run")["upgraded"]
+    policy.write_text('namespace = "acme"\nretention_days = 3650\n')
+    org.ask("policy", "propose", str(policy), "--approve")
+    entries = sorted(org.ask("governance", "log")["entries"], key=lambda each: each["index"])
+    assert 0 <= str(entries).find("upgrade") < str(entries).find("policy-"), entries
