@@ -235,6 +235,8 @@ async def governance_export(
         raise StateError(
             _pruned(log.first), hint=f"export with `--first {log.first}`, or {ARCHIVE_HINT}"
         )
+    if first < log.first and (missing := governance.missing_history()):
+        raise missing
     if not log.index or first < log.first:
         raise StateError("this node is still fetching the log", hint="try again later")
     last = last or log.index

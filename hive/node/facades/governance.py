@@ -7,6 +7,7 @@ from typing import Final
 
 import trio
 
+from hive.errors import StateError
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.labels import listed_names
@@ -109,6 +110,18 @@ class Governance:
             keeps_history=log.pruner.keeps_history,
         )
 
+    def missing_history(self) -> StateError | None:
+        """The error for older entries that this node should keep, but cannot fetch."""
+        if not self._log.sync.is_history_unavailable:
+            return None
+        first = self._log.ledger.position.first
+        return StateError(
+            f"this node lacks the log before entry {first}, and no connected node supplies it",
+            hint=f"export the rest with `hive governance log -o FILE --first {first}`. Only a "
+            "voter, an archive or an earlier export can have the older entries; policies and "
+            "writes do not need them",
+        )
+
     def warnings(self) -> list[str]:
         """Problems that the operator should act on."""
         log, trust, warnings = self._log, self._core.trust, []
@@ -119,7 +132,9 @@ class Governance:
             )
         if outdated := ", ".join(self.outdated(log.ledger.protocol)):
             warnings.append(f"these nodes are excluded from the log until upgraded: {outdated}")
-        if log.is_catching_up or log.sync.is_backfilling:
+        if missing := self.missing_history():
+            warnings.append(f"{missing}: {missing.hint}")
+        if log.is_catching_up or (log.sync.is_backfilling and not missing):
             warnings.append("this node is still fetching the log")
         if log.sync.has_oversized_snapshot and not log.ledger.is_upgraded:
             warnings.append(

@@ -28,6 +28,8 @@ from hive.wire.clock import Now
 from hive.wire.ids import PeerId, RecordId
 
 PAGE_BYTES_MAX: Final = 1024 * 1024
+BACKFILL_ATTEMPTS: Final = 8
+"""After this many fetches without progress, a peer is assumed to lack the older entries."""
 
 
 class Sync:
@@ -49,6 +51,9 @@ class Sync:
         self._fetch_at_us = self._announce_at_us = 0
         self._published = (0, 0)
         self._contradicting: dict[PeerId, None] = {}
+        self._backfills: dict[PeerId, tuple[int, int]] = {}
+        """For each peer, the fetches of older entries since the last progress, and the time of the
+        latest. A reply without entries looks like an announcement, so only attempts can count."""
         self.last_refusal = ""
         self.has_heard = False
         """Whether any peer has reported its log position since this node started."""
@@ -76,6 +81,13 @@ class Sync:
     def is_backfilling(self) -> bool:
         """Whether this node keeps the history and still lacks some of it."""
         return self._ledger.position.first > 1 and self._pruner.keeps_history
+
+    @property
+    def is_history_unavailable(self) -> bool:
+        """Whether no connected peer supplies the older entries that this node lacks."""
+        counts = (self._backfills.get(peer, (0, 0))[0] for peer in self._core.connected)
+        is_asked = all(count >= BACKFILL_ATTEMPTS for count in counts)
+        return self.is_backfilling and self._ledger.is_upgraded and is_asked
 
     @property
     def deadline(self) -> int | None:
@@ -127,11 +139,21 @@ class Sync:
             if self.sources.pop(peer) > self._position:
                 is_invited = ledger.charter is not None and self.awaited_checkpoint is not None
                 self._storage.send(peer, WantChunk() if is_invited else Fetch(*self._position))
-            elif self.is_backfilling:
+            elif self.is_backfilling and self._attempt_backfill(peer, now_us):
                 self._storage.send(peer, Fetch(ledger.generation, ledger.position.first, True))
             else:
                 continue
             self._fetch_at_us = now_us + self._config.retry_us
+
+    def _attempt_backfill(self, peer: PeerId, now_us: int) -> bool:
+        """Counts a fetch, or returns False to slow down fetches from a peer without the entries."""
+        count, last_us = self._backfills.get(peer, (0, 0))
+        is_futile = count >= BACKFILL_ATTEMPTS and self._ledger.is_upgraded
+        if is_futile and now_us < last_us + self._config.announce_us:
+            return False
+        self._backfills = {p: x for p, x in self._backfills.items() if p in self._core.connected}
+        self._backfills[peer] = count + 1, now_us
+        return True
 
     # Receiving.
 
@@ -227,6 +249,7 @@ class Sync:
                 ledger.append(certified)
         elif 0 < entry.index == ledger.position.first - 1 and self.is_backfilling:
             ledger.backfill(certified)
+            self._backfills.clear()
 
     def _suspect_own_branch(self, sender: PeerId) -> None:
         """Rolls the log back, because the reset seems to continue a different branch than this node

@@ -270,3 +270,20 @@ def test_an_anchor_with_the_wrong_signer_does_not_cover_its_log():
     (head,) = hive.until(lambda: reader.store.heads("commons/notes"))
     close(hive)
     assert hive.anchoring(reader).finality.covered(head) == (0, False)
+
+
+@pytest.mark.integration
+def test_a_new_voter_reports_history_that_no_peer_has_until_an_archive_returns():
+    hive = upgraded(Governed(voters=1))
+    lost, successor, _ = hive.nodes
+    grow(hive, 24)
+    hive.run(4)
+    hive.world.stop(lost)
+    assert hive.submit(successor, RESET, [successor]).ok
+    sync = hive.log(successor).sync
+    assert sync.is_backfilling
+    assert not sync.is_history_unavailable
+    hive.until(lambda: sync.is_history_unavailable)
+    hive.start(lost)
+    hive.until(lambda: not sync.is_backfilling)
+    assert not sync.is_history_unavailable
