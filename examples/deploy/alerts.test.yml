@@ -93,6 +93,18 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'hive_trust_partners_expiring{instance="bad"}', values: "1+0x60"}
+      - {series: 'hive_trust_partners_expiring{instance="good"}', values: "0+0x60"}
+    alert_rule_test:
+      - alertname: HivePartnerExpiring
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations:
+              summary: A partner's record expires within 30 days. Run `hive org extend NAME`; `hive doctor` has the name.
+
+  - interval: 1m
+    input_series:
       - {series: 'hive_store_bytes{instance="bad", what="used"}', values: "81+0x60"}
       - {series: 'hive_store_bytes{instance="good", what="used"}', values: "79+0x60"}
       - {series: 'hive_store_bytes{instance="bad", what="max"}', values: "100+0x60"}

@@ -51,6 +51,13 @@ groups:
         annotations:
           summary: The organisation or root record expires within 21 days. Arrange a signing ceremony.
 
+      - alert: HivePartnerExpiring
+        expr: hive_trust_partners_expiring > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A partner's record expires within 30 days. Run `hive org extend NAME`; `hive doctor` has the name.
+
       - alert: HiveStoreFilling
         expr: hive_store_bytes{what="used"} / ignoring (what) hive_store_bytes{what="max"} > 0.8
         for: 15m

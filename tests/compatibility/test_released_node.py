@@ -127,7 +127,7 @@ def test_a_released_node_votes_signs_receipts_and_answers_queries(
         # The upgrade goes through the log, once the released voter runs this release too.
         with pytest.raises(StateError, match="bell/bell runs an older release"):
             call("acme", "upgrade")
-        assert not call("acme", "doctor")["advice"]
+        assert "hive upgrade" not in str(call("acme", "doctor")["advice"])
         nodes.stop("bell")
         nodes.start("bell")
         eventually(lambda: call("acme", "governance_status")["available"])

@@ -9,7 +9,7 @@ from hive.api.erasure.requests import SubjectRequest, request_view, stored_reque
 from hive.api.operation import operation
 from hive.federation.file import newest
 from hive.federation.renewal import ends_of, is_ending
-from hive.node.monitoring import erasure
+from hive.node.monitoring import erasure, partners
 from hive.node.monitoring.status import REMEDIES
 from hive.node.runtime.replication_lag import replication_status
 from hive.store.lmdb.rewrite import erased_count
@@ -20,7 +20,10 @@ TOKEN_WARNING_MS: Final = 7 * DAY_MS
 
 
 class Expiry(TypedDict):
-    """`is_near`: a record is in the last quarter of its life, or a token in its last week."""
+    """`is_near`: a record is in the last quarter of its life, or a token in its last week.
+
+    On a root holder, a partner's record is near in its last 30 days.
+    """
 
     kind: str
     name: str
@@ -87,6 +90,13 @@ async def dashboard_expiries(call: Call) -> Expiries:
         )
         for record, end_ms in ends
     ]
+    due = partners.expiring(call.node, now_ms)
+    for each in found:
+        if each["kind"] == "organisation" and each["name"] in due:
+            each["is_near"], each["remedy"] = (
+                True,
+                partners.remedy(each["name"], due[each["name"]] <= now_ms),
+            )
     found += [
         Expiry(
             kind="token",

@@ -9,7 +9,7 @@ import trio
 from hive.api.call import Call
 from hive.api.operation import operation
 from hive.node.metrics import ARRIVAL_COUNT_MAX
-from hive.node.monitoring import prometheus, topology
+from hive.node.monitoring import partners, prometheus, topology
 from hive.node.monitoring import status as reports
 from hive.node.monitoring.embedder import embedder_advice, embedder_findings
 from hive.node.monitoring.writes import await_first_lease
@@ -83,6 +83,7 @@ async def doctor(call: Call) -> View:
     await call.node.driver.ask(MeasureLag(may_connect=True))
     writes = reports.write_findings(call.node)
     advice = [UPGRADE_ADVICE] if call.node.governance.is_ready_to_upgrade() else []
+    advice += partners.advice(call.node)
     found = await trio.to_thread.run_sync(reports.doctor, call.node, writes)
     found["findings"] += await embedder_findings(call.node)
     return {**found, "advice": advice + await embedder_advice(call.node)}

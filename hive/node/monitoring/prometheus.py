@@ -14,7 +14,7 @@ from typing import Final
 from hive.federation.renewal import ends_of
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
-from hive.node.monitoring import custody
+from hive.node.monitoring import custody, partners
 from hive.node.monitoring.writes import default_writes
 from hive.node.node import Node
 from hive.protocol import events as ev
@@ -339,6 +339,12 @@ def _trust(node: Node) -> Iterator[MetricFamily]:
             left[label] = (min(ends) * 1_000 - now.wall_us) // 1_000_000
     yield by(
         "hive_trust_left_seconds", "gauge", "Time until the trust record expires.", "record", left
+    )
+    yield one(
+        "hive_trust_partners_expiring",
+        "gauge",
+        "On a root holder, the other organisations that need `hive org extend` within 30 days.",
+        len(partners.expiring(node, now.wall_us // 1_000)),
     )
     age_us = core.freshness.age_us(now)
     age_s = -1.0 if age_us >= NEVER_US or node.driver.datagrams is None else age_us / 1e6

@@ -20,6 +20,7 @@ from hive.node.monitoring import (
     holder_checks,
     membership,
     network_checks,
+    partners,
     policy_checks,
     postgres,
     seals,
@@ -238,6 +239,7 @@ def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
     findings = [
         *ending_findings(node.peer.core, clocks.read().wall_us // 1_000),
         *(write_findings(node) if on_writes is None else on_writes),
+        *partners.findings(node),
         *_store_findings(node),
         *erasure.findings(node),
         *postgres.findings(node),
