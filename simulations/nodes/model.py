@@ -27,6 +27,8 @@ class Write:
     """What it replaces, disputes, invalidates or forgets."""
     origins: tuple[str, ...] = ()
     """The cut-off writes of which it is a restored copy."""
+    first: str = ""
+    """For an update, the first version of its memory, which connects it across absent ones."""
     text: str = ""
     text_from: tuple[str, ...] = ()
     """The earlier versions through which an edit inherited its text, nearest first."""
@@ -104,7 +106,7 @@ class Model:
         """Groups the versions that updates or a common key connect."""
         groups: list[tuple[set[object], list[Write]]] = []
         for each in self._versions:
-            names: set[object] = {each.id, *each.origins, *each.targets}
+            names: set[object] = {each.id, *each.origins, *each.targets, each.first or each.id}
             if each.key is not None and each in self.readable:
                 names.add((each.org, each.namespace, each.key))
             members = [each]
@@ -176,6 +178,7 @@ class Model:
         assert memory is not None
         for ending, target in self._about(version, "invalidation"):
             was_replaced = target in self._replaced([x for x in memory.versions if x < ending])
+            was_replaced |= version.key is not None  # any later value of a key replaces it
             is_between = target < self._by_id.get(source, version) < ending
             if source == self._first_with_text(target) or (was_replaced and is_between):
                 return "invalidated"

@@ -77,6 +77,7 @@ class Observer:
             namespace=header.namespace,
             targets=tuple(targets),
             origins=tuple(each.id.hex() for each in origins_of(header)),
+            first=base.first or base.id if base else "",
             text=text,
             text_from=(base.id, *base.origins, *base.text_from)
             if base and base.text == text

@@ -135,8 +135,8 @@ class Reader:
             place = {"org": first.org, "namespace": first.namespace, "key": first.key}
             await self._get(model, keyed, "get by key", **place)
         page = await self._call("history", id=first.id, count=PAGE_COUNT)
-        earlier = [each.id for each in reversed(memory.history) if each != memory.current]
-        expected = [memory.current.id, *earlier] if memory.current else []
+        earlier = [each for each in memory.history if each not in memory.heads]
+        expected = [each.id for each in reversed(earlier + memory.heads) if memory.current]
         self._expect(f"history: {first.id}", [x["id"] for x in page.get("memories", ())], expected)
 
 
