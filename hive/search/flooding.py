@@ -37,6 +37,8 @@ STUFFED_TERMS_MIN: Final = 6
 RUN_TERMS_MIN: Final = 3
 LENGTH_DIFFERENCE_MAX: Final = 16
 """In terms, between two records of one template."""
+LONG_QUERY_WORDS: Final = 16
+"""Honest texts rarely repeat a query this long, so it counts as a question in any form."""
 PASS_COUNT_MAX: Final = 4
 
 (_POSSESSIVE,) = terms("s").tolist()
@@ -62,6 +64,8 @@ class FloodGuard:
 
     def __init__(self, ranker: Ranker, text: str) -> None:
         self._ranker, self._text = ranker, text[:READ_CHARACTERS_MAX]
+        is_long = len(self._text.split()) >= LONG_QUERY_WORDS
+        self._is_question = is_long or bool(_QUESTION.search(self._text))
 
     def share(
         self, found: list[Candidate], ranked: list[Candidate]
@@ -89,7 +93,7 @@ class FloodGuard:
 
     def _flooders(self, found: list[Candidate]) -> set[bytes]:
         """The organisations with many echoes. Honest texts often contain all of a keyword query."""
-        if not _QUESTION.search(self._text):
+        if not self._is_question:
             return set()
         echoes = Counter[bytes]()
         for each in found[: self._ranker.depth]:
@@ -195,7 +199,7 @@ class FloodGuard:
 
     def _is_stuffed(self, hit: Candidate) -> bool:
         """Whether it has very many terms of a question, or all of them in a row."""
-        if hit.matched.bit_count() < RUN_TERMS_MIN or not _QUESTION.search(self._text):
+        if hit.matched.bit_count() < RUN_TERMS_MIN or not self._is_question:
             return False
         words = self._asked
         if hit.matched.bit_count() >= STUFFED_TERMS_MIN + 2 * words.identifier_count:

@@ -259,7 +259,7 @@ class Retrieval:
         best = self._corpus.top(self._scores, self._current(), 1)
         needed = masks.item(best[0]) if best else 0
         equal: Mask = masks & needed == needed
-        return equal & ~(equal & self._is_dated).any()
+        return np.zeros_like(equal) if (equal & self._is_dated).any() else equal
 
     def _hop(self) -> None:
         """Raises rows that are linked to a seed, most if they have the terms that it lacks.
