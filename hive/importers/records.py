@@ -116,4 +116,7 @@ def record_of(memory: Mapping[str, Any]) -> dict[str, Any]:
     for name in ("created_at", "valid_from", "valid_until", "expires_at"):
         if time_ms := memory.get(f"{name}_ms"):
             record[name] = format_time(time_ms)
+    if end_ms := memory.get("invalidated_from_ms"):  # a copy must not be current again
+        end_ms = min(end_ms, memory["valid_until_ms"] or end_ms)
+        record["valid_until"] = format_time(max(end_ms, memory["valid_from_ms"] + 1))
     return record | {name: memory[name] for name in _PROVENANCE}

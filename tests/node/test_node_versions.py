@@ -8,6 +8,8 @@ import trio
 
 from hive import NotFound
 from hive.graph.index import GraphIndex
+from hive.graph.model import format_time
+from hive.importers.records import record_of
 
 KEY = {"key": "code", "namespace": "commons"}
 
@@ -76,6 +78,7 @@ def test_invalidations_and_disputes_follow_the_text(in_world):
             hits = (await bell("recall", text="valve", reach=reach))["hits"]
             assert [each["state"] for each in hits] == ["current", "invalidated"]
         assert await listed(bell, valid_at="now") == ["The valve was painted"]
+        assert record_of(found)["valid_until"] == format_time(found["invalidated_from_ms"])
 
         await a("update", id=id, text="Valve nine holds 9 bar")
         found = await a("get", id=id)
