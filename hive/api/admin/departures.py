@@ -9,6 +9,7 @@ from typing import Annotated, Final, Literal
 import trio
 
 from hive.api.admin import revocations
+from hive.api.admin.forget_handover import unconfirmed_forgets
 from hive.api.admin.orgs import open_request
 from hive.api.admin.trust import Wait
 from hive.api.arguments import ITEM_COUNT_MAX, DryRun, Encoded, Id, Prefix
@@ -38,7 +39,6 @@ from hive.memory.log import Held, State
 from hive.node import signing
 from hive.node.issuer.head_collector import WAIT_S
 from hive.node.node import Node
-from hive.node.orgs.forget_handover import unconfirmed_forgets
 from hive.node.pending_writes import request_approval
 from hive.node.runtime.replication_lag import replication_status
 from hive.node.split_items import with_whole_items
