@@ -112,14 +112,14 @@ class Session:
 
     def _connect(self, patience_s: float | None) -> Client:
         from hive.client.client import connect
-        from hive.store.lock import OWN_HINT, StoreInUse
+        from hive.store.lock import StoreInUse, StoreOpenHere
 
         passphrase, waited_s, has_told = self.passphrase(self.home / "keys"), 0.0, False
         while True:
             try:
                 return connect(self.home, passphrase, patience_s)
             except StoreInUse as error:
-                if error.hint == OWN_HINT or waited_s > (patience_s or STORE_WAIT_S):
+                if isinstance(error, StoreOpenHere) or waited_s > (patience_s or STORE_WAIT_S):
                     raise
                 if waited_s > PATIENCE_S and not has_told:
                     self.say(f"Waiting: {error}.")

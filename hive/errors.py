@@ -152,9 +152,20 @@ class DamagedMetadata(StoreError):
         self.name = name
 
 
+class StoreDamaged(StoreError):
+    """Stored data is missing or does not decode; the disk itself may work."""
+
+
+class RebuildNeeded(StoreError):
+    """The store has damage that cannot be repaired in place."""
+
+
+class LineError(ConfigError):
+    """A mistake in a text that the caller supplied. The message starts with the line's number."""
+
+
 DAMAGED_HINT = (
     "run `hive repair`, which fetches what is damaged from peers; without peers, stop the node and "
     "run `hive restore BACKUP`"
 )
 REBUILD_HINT = "stop the node with `hive down`, then run `hive repair` to rebuild the store"
-DAMAGE_HINTS = (DAMAGED_HINT, REBUILD_HINT)

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import click
 
-from hive.errors import ConfigError
+from hive.errors import ConfigError, LineError
 
 from ..command import command, group
 from ..flags import warn, warn_ignored
@@ -268,9 +268,7 @@ def _reading(file: Path, namespace: str) -> Iterator[str]:
     try:
         text = document.normalise(_decode(read_file_bounded(file, FILE_BYTES_MAX)))
         yield document.from_cedar(text, namespace.removesuffix("/*")) if is_cedar else text
-    except ConfigError as error:
-        if not str(error).startswith("line "):
-            raise
+    except LineError as error:
         raise ConfigError(f"{file}, {error}", hint=error.hint) from None
 
 
@@ -280,7 +278,7 @@ def _decode(content: bytes) -> str:
         return content.decode("utf-16" if is_wide else "utf-8")
     except UnicodeDecodeError as error:
         line = content.count(b"\n", 0, error.start) + 1
-        raise ConfigError(f"line {line}: this is not UTF-8", hint="save it as UTF-8") from None
+        raise LineError(f"line {line}: this is not UTF-8", hint="save it as UTF-8") from None
 
 
 def _warnings(changes: dict[str, Any]) -> list[str]:

@@ -20,7 +20,14 @@ from hive.api.pacing import paced_map
 from hive.api.results import Written
 from hive.api.schema import ECHO_MAX
 from hive.api.tokens import TokenTable
-from hive.errors import ConfigError, NotFound, NotPermitted, StateError, StoreError, Unauthenticated
+from hive.errors import (
+    ConfigError,
+    NotFound,
+    NotPermitted,
+    StateError,
+    StoreDamaged,
+    Unauthenticated,
+)
 from hive.lazy_dataclass import dataclass
 from hive.memory.authoring import Draft, Unsigned, drafts_of
 from hive.memory.copies import LOCAL, require_class
@@ -346,7 +353,7 @@ class Call:
             if held.delta.header.kind != Kind.READS:
                 self.denied.setdefault(held.delta.header.namespace, []).append(held.delta.id)
         if self.sees_everything and not all(hidden):
-            raise StoreError(
+            raise StoreDamaged(
                 f"{prefix} is corrupted on disk and cannot be decoded", hint=DAMAGED_HINT
             )
         found = found or self._copies_of(octets, prefix)

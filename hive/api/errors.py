@@ -40,6 +40,8 @@ _STATUS: Final[dict[type, HTTPStatus]] = {
 def to_plain(error: HiveError) -> dict[str, Any]:
     """The `error` object of the control socket."""
     fields = _fields(error)
+    if isinstance(error, errors.LineError):  # released clients expect the code `ConfigError`
+        fields["has_line"] = True
     return {"type": _COARSE.get(fields["code"], fields["code"]), "message": str(error), **fields}
 
 
@@ -54,6 +56,8 @@ def from_plain(plain: Mapping[str, Any]) -> HiveError:
     """The exception that `to_plain` or `to_problem` described."""
     cls = _CLASSES.get(plain.get("code", "")) or _CLASSES.get(plain.get("type", ""), HiveError)
     message, hint = plain.get("message") or plain.get("detail", ""), plain.get("hint", "")
+    if plain.get("has_line"):
+        return errors.LineError(message, hint=hint)
     if cls is errors.NotYetDurable:
         return errors.NotYetDurable(message, hint=hint, ids=plain.get("ids", ()))
     if cls is not Refused:

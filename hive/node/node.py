@@ -22,7 +22,7 @@ import trio
 from hive.custody.file import FileKeyring
 from hive.custody.outside import OutsideKeys
 from hive.custody.passphrase import Passphrase
-from hive.errors import DAMAGED_HINT, HiveError, StoreError
+from hive.errors import DAMAGED_HINT, StoreDamaged
 from hive.node import clocks
 from hive.node.config import NodeConfig, cache_folder, ssh_agent
 from hive.node.embedding import Embedding, require_models
@@ -43,6 +43,7 @@ from hive.node.identity.agents import Agents
 from hive.node.identity.certificate import NodeCertificate
 from hive.node.identity.devices import DeviceMonitor
 from hive.node.identity.records import (
+    OwnRecordMissing,
     federation_of,
     find,
     is_copied,
@@ -177,6 +178,7 @@ class Node:
             metrics=self.metrics,
             log=log,
             on_news=self._on_news,
+            damage_found=lambda: self.scrubber.request(),
             issuers_changed=self.listener.issuers_changed,
             evaluate=lambda job: self.questions.serve(job),
         )
@@ -203,7 +205,7 @@ class Node:
         self.copy_watch = CopyWatch(
             self.peer, self.issuer_service, self.admit, log, self.head_collector
         )
-        self.scrubber = Scrubber(store, self.driver)
+        self.scrubber: Scrubber = Scrubber(store, self.driver)
         self.devices = DeviceMonitor(self.signers, self.driver, log, self.renewer.renew_what_is_due)
         self.graph = GraphIndexer(
             None if store.is_read_only else home.graph, store, core.trust, log
@@ -287,8 +289,6 @@ class Node:
                     self.listener.organisation_admitted()
             case events.RefusedNews(refusal, None, delta) if refusal.reason is BODY_MISMATCH:
                 self.scrubber.request(delta)
-            case events.RefusedNews(refusal, None) if "damaged" in refusal.detail:
-                self.scrubber.request()
             case _:
                 pass
 
@@ -436,7 +436,7 @@ def _require_own_chain(node: Node) -> None:
     """Raises if the node's own trust chain is damaged: it could not connect to repair it."""
     core = node.peer.core
     if core.trust.signed(core.own.record) is None and damaged_records(node.store, core.federation):
-        raise StoreError("this node's own trust records are damaged", hint=DAMAGED_HINT)
+        raise StoreDamaged("this node's own trust records are damaged", hint=DAMAGED_HINT)
 
 
 def _opened(
@@ -457,8 +457,8 @@ def _opened(
 
     try:
         return make()
-    except HiveError as error:
-        if error.hint != DAMAGED_HINT or not (count := store.reindex()):
+    except (StoreDamaged, OwnRecordMissing) as error:
+        if not (count := store.reindex()):
             raise
         log.write("warning", "indexes_repaired", reason=str(error), count=count)
     return make()

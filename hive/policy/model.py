@@ -15,7 +15,7 @@ from dataclasses import asdict, field
 from functools import cached_property
 from typing import Any, Final
 
-from hive.errors import ConfigError
+from hive.errors import LineError
 from hive.lazy_dataclass import dataclass
 from hive.memory.delta import Kind
 from hive.policy.grants import Grant
@@ -64,7 +64,7 @@ def line_of(source: str, key: str, start: int = 1) -> int:
     return next((number for number, line in lines if pattern.match(line)), start)
 
 
-class PolicyError(ConfigError):
+class PolicyError(LineError):
     """A mistake at one line of a policy file."""
 
     def __init__(self, problem: str, line: int = 1, *, hint: str = "") -> None:

@@ -20,7 +20,7 @@ from typing import Final
 import lmdb
 
 from hive import system
-from hive.errors import StateError, StoreError
+from hive.errors import StateError, StoreDamaged, StoreError
 from hive.lazy_dataclass import dataclass
 from hive.memory.log import State
 from hive.protocol.limits.quota import NOTHING_COUNTED
@@ -75,7 +75,7 @@ class Contents:
     """The first damaged entries, if they were allowed."""
 
 
-class DamagedEntries(StoreError):
+class DamagedEntries(StoreDamaged):
     """The pages of a store are sound, but some of its entries are not."""
 
 
@@ -253,9 +253,7 @@ def blaming_backup() -> Iterator[None]:
     """Gives damage in a backup its own hint, because `hive repair` works on the home's store."""
     try:
         yield
-    except StoreError as error:
-        if error.hint != DAMAGED_HINT:
-            raise
+    except StoreDamaged as error:
         hint = "restore another backup, or rebuild the store from peers with `hive repair`"
         if isinstance(error, DamagedEntries):
             hint += "; `--allow-damage` restores this one with its damaged entries"

@@ -10,7 +10,7 @@ from typing import Final
 import lmdb
 
 from hive.errors import DAMAGED_HINT as DAMAGED_HINT
-from hive.errors import StoreError
+from hive.errors import StoreDamaged, StoreError
 
 
 class StoreFull(StoreError):
@@ -73,7 +73,7 @@ def fault_of(error: Exception) -> StoreError:
     if _is_one_of((errno.ENOMEM,), error):
         return OutOfMemory(f"the store is out of address space: {error}", hint=MEMORY_HINT)
     if isinstance(error, _DAMAGE):
-        return StoreError(f"the store is damaged: {error}", hint=DAMAGED_HINT)
+        return StoreDamaged(f"the store is damaged: {error}", hint=DAMAGED_HINT)
     return StoreError(f"the store failed: {error}", hint=FAILED_HINT)
 
 

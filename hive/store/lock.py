@@ -26,6 +26,10 @@ class StoreInUse(StateError):
     """Another process holds the store."""
 
 
+class StoreOpenHere(StoreInUse):
+    """This process holds the store, so waiting would not help."""
+
+
 class StoreLock:
     """Holds the lock of a directory from construction to `release`; `StoreInUse` if taken."""
 
@@ -39,10 +43,10 @@ class StoreLock:
         except OSError:
             holder = os.read(self._fd, 32).decode(errors="replace").strip() or "unknown"
             os.close(self._fd)
-            raise StoreInUse(
-                f"the store in {directory} is in use by process {holder}",
-                hint=OWN_HINT if holder == str(os.getpid()) else OTHERS_HINT,
-            ) from None
+            problem = f"the store in {directory} is in use by process {holder}"
+            if holder == str(os.getpid()):
+                raise StoreOpenHere(problem, hint=OWN_HINT) from None
+            raise StoreInUse(problem, hint=OTHERS_HINT) from None
         self.was_killed = os.fstat(self._fd).st_size > 0
         self._process = os.getpid()
         own = f"{self._process}\n".encode()

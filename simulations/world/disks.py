@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import Final
 
-from hive.errors import HiveError, StoreError
+from hive.errors import HiveError, StoreDamaged, StoreError
 from hive.memory.delta import Delta, Kind
 from hive.memory.log import Held, State
 from hive.protocol import events as ev
@@ -45,7 +45,7 @@ class _Rows(dict[int, Held]):
 
     def __getitem__(self, row: int) -> Held:
         if row in self.torn:
-            raise StoreError("an entry does not decode", hint=DAMAGED_HINT)
+            raise StoreDamaged("an entry does not decode", hint=DAMAGED_HINT)
         return super().__getitem__(row)
 
     @contextmanager

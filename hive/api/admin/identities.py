@@ -16,14 +16,15 @@ from hive.errors import ConfigError, NotPermitted, StateError
 from hive.federation.invites import WRITER, write_token
 from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, revoked_issuers
 from hive.node import clocks, signing
+from hive.node.committing import commit_in_order
 from hive.node.home import AGENT_PREFIX, NODE, require_agent_name, require_record_name
 from hive.node.identity.agents import next_key_missing
 from hive.node.identity.records import upcoming_datagram_key
 from hive.node.identity.rotation import (
     Member,
-    begun,
     end_former_generations,
     member,
+    record_begun,
     signed_by_issuer,
 )
 from hive.node.issuer.cosigning import end_of
@@ -88,7 +89,7 @@ async def invite(
         addresses=node.addresses.invite_addresses,
         hours=hours,
     )
-    node.store.apply([ledger])
+    await commit_in_order(node.store, [ledger])
     if kind == "node":
         body = with_checkpoint(unarmour(INVITE, text.encode()), node.governance.checkpoint())
         text = write_token(WRITER, body) if writer else armour(INVITE, body).decode("ascii")
@@ -161,7 +162,7 @@ async def _rotate_once(node: Node, name: str, key_name: str, ssh_key: str, custo
         custody_class=_new_class(old.record, revealed),
     )
     node.signers.refresh()
-    node.store.apply([begun(node.store, key_name, old.record.generation + 1)])
+    await record_begun(node, key_name, old.record.generation + 1)
     reply = await signed_by_issuer(node, old.record, revealed, make)
     await admit_own(node, reply.records)
     if outside:
@@ -194,7 +195,7 @@ async def _rotate_derived(node: Node, agent: Signed[AgentRecord]) -> View:
         next_digest=derived.after(revealed, old.name, generation).public.digest,
         now_ms=clocks.read().wall_us // 1_000,
     )
-    node.store.apply([begun(node.store, key_name, generation)])
+    await record_begun(node, key_name, generation)
     await admit_own(node, (await signed_by_issuer(node, old, revealed, make)).records)
     node.agents.follow_rotation(Inception(old.inception))
     return await _seal_old_key(node, old.name, key_name, revealed)

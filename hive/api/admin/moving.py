@@ -16,7 +16,7 @@ from hive.api.cut_off.lookup import restorable
 from hive.api.cut_off.restoring import restored_as
 from hive.api.operation import operation
 from hive.api.pacing import paced_map, to_base64
-from hive.errors import DAMAGED_HINT, MalformedFrame, NotFound, StateError, StoreError
+from hive.errors import DAMAGED_HINT, MalformedFrame, NotFound, StateError, StoreDamaged, StoreError
 from hive.lazy_dataclass import dataclass
 from hive.memory.bundle import parse_bundle_untrusted, write_bundle
 from hive.memory.delta import ACTION_OF, PERMANENT_KINDS, Delta, Kind
@@ -86,9 +86,11 @@ async def take_inventory(call: Call) -> Inventory:
             if held.state is not State.LIVE or is_over:
                 erased.add(id)
             elif views.body_of(held.delta) is None:
-                raise StoreError(f"the content of {id.hex()[:12]} is unreadable", hint=DAMAGED_HINT)
+                raise StoreDamaged(
+                    f"the content of {id.hex()[:12]} is unreadable", hint=DAMAGED_HINT
+                )
         if count != head.sequence:
-            raise StoreError(f"a log in {head.namespace} is damaged", hint=DAMAGED_HINT)
+            raise StoreDamaged(f"a log in {head.namespace} is damaged", hint=DAMAGED_HINT)
     while updates:  # an expiry or a forget may be about to erase other versions too
         life = await node.lives.of(updates.pop(), whole=True)
         erased.update(set(life.stored_ids).difference(life.history()))

@@ -18,7 +18,14 @@ from typing import Final
 import trio
 
 from hive.custody.file import FileKeyring
-from hive.errors import DAMAGE_HINTS, ConfigError, HiveError, StateError, StoreError
+from hive.errors import (
+    ConfigError,
+    HiveError,
+    RebuildNeeded,
+    StateError,
+    StoreDamaged,
+    StoreError,
+)
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks, config
 from hive.node.home import AGENT_PREFIX, NODE, Home, first_settings
@@ -98,7 +105,8 @@ class Rebuilder:
                 self._complete_records(store, backup)
                 return fault_count
         except UNREADABLE as error:
-            if isinstance(error, StoreError) and error.hint not in DAMAGE_HINTS:
+            is_damage = isinstance(error, StoreDamaged | RebuildNeeded)
+            if isinstance(error, StoreError) and not is_damage:
                 raise
             return None
 

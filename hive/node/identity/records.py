@@ -12,7 +12,7 @@ from typing import Final, Self
 
 from hive.custody.file import FileKeyring
 from hive.custody.signer import Signer
-from hive.errors import DAMAGED_HINT, ConfigError, StateError, StoreError
+from hive.errors import DAMAGED_HINT, ConfigError, StateError, StoreDamaged
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.home import DATAGRAM, NODE, Home, datagram_key, software_key
@@ -42,6 +42,10 @@ from hive.wire.ids import Digest, FederationId, Inception, RecordId, peer_id
 BOOT_META: Final = "boot"
 BOOT_MAX: Final = 1 << 40
 """The limit of the boot counter, which starts from the wall clock's seconds."""
+
+
+class OwnRecordMissing(StateError):
+    """The store has no record of the node's key, possibly because an index is damaged."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +87,7 @@ def find(home: Home, reader: StoreReader, keyring: FileKeyring, boot: int) -> Id
     if newest is None and is_copied(home, reader):
         newest = _former_record(reader, keyring.signer(NODE).public.digest)
     if newest is None:
-        raise StateError(
+        raise OwnRecordMissing(
             f"{home.path} holds no record for its node key",
             hint=DAMAGED_HINT,
         )
@@ -103,7 +107,7 @@ def federation_of(named: str, reader: StoreReader) -> FederationId:
         if first.hex() == named:
             return FederationId(first)
     if not firsts:
-        raise StoreError("the store's first root record is damaged or missing", hint=DAMAGED_HINT)
+        raise StoreDamaged("the store's first root record is damaged or missing", hint=DAMAGED_HINT)
     raise ConfigError(
         f"the settings specify federation {named!r}, but the store belongs to another",
         hint="\n".join(

@@ -6,6 +6,7 @@ old one. An interruption between them loses nothing, and each renewal pass retri
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -42,6 +43,7 @@ from hive.trust.rotation import end_of_former
 from hive.wire.ids import Inception, RecordId
 
 ROTATED_META: Final = "rotated"
+_UPDATING: Final = threading.Lock()
 NOTHING_BEGUN: Final = PutMeta(ROTATED_META, b"")
 """Clears the pending rotations of a copied store. The copy must not finish them, because its seal
 would cut off the writes that only the original has."""
@@ -152,6 +154,21 @@ def begun(reader: StoreReader, name: str, generation: int) -> PutMeta:
     return _kept({**_begun(reader), name: generation})
 
 
+async def record_begun(node: Rotating, name: str, generation: int) -> None:
+    """Commits the write of `begun`."""
+    await _update(node, lambda: begun(node.store, name, generation))
+
+
+async def _update(node: Rotating, write: Callable[[], PutMeta]) -> None:
+    """Reads and rewrites the pending tasks in a worker thread, one caller at a time."""
+
+    def update() -> None:
+        with _UPDATING:
+            node.store.apply([write()])
+
+    await trio.to_thread.run_sync(update)
+
+
 def _kept(waiting: Mapping[str, int]) -> PutMeta:
     lines = [f"{name} {generation}" for name, generation in waiting.items()]
     return PutMeta(ROTATED_META, "\n".join(lines).encode())
@@ -175,9 +192,12 @@ async def end_former_generations(
     """
     answers = {} if collected is None else collected
     ended = [each for each in _begun(node.store).items() if await _is_ended(node, *each, answers)]
+
+    def without_ended() -> PutMeta:
+        return _kept(dict(each for each in _begun(node.store).items() if each not in ended))
+
     if ended:
-        standing = (each for each in _begun(node.store).items() if each not in ended)
-        node.store.apply([_kept(dict(standing))])
+        await _update(node, without_ended)
     return tuple(_begun(node.store))
 
 

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
-import trio
-
 from hive.errors import MalformedFrame
 from hive.node import signing
+from hive.node.committing import commit_in_order
 from hive.node.issuer.cosigning import countersigned, extend_seal, member_to_seal, revocation_in
 from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.messages import (
@@ -178,7 +177,7 @@ class IssuerServer:
         reply, ledger, record = await signing.run(self._issuer_service.enrol, letter)
         self._log_refusals("enrolment_refused")
         if ledger is not None:
-            await trio.to_thread.run_sync(self._store.apply, [ledger])
+            await commit_in_order(self._store, [ledger])
         if record:
             await self._admit([record])
         await stream.send(reply.to_body())

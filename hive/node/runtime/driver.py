@@ -18,7 +18,7 @@ from typing import Final, NamedTuple, Protocol
 
 import trio
 
-from hive.errors import HiveError
+from hive.errors import HiveError, StoreDamaged
 from hive.node import clocks, signing
 from hive.node.logs import Log
 from hive.node.metrics import Metrics
@@ -100,6 +100,7 @@ class Driver:
         on_news: Callable[[ev.News], None] = lambda news: None,
         issuers_changed: Callable[[], None] = lambda: None,
         evaluate: Callable[[ev.Evaluate], Awaitable[None]] | None = None,
+        damage_found: Callable[[], None] = lambda: None,
     ) -> None:
         """`evaluate` answers other nodes' queries. Without it they are declined."""
         self.peer = peer
@@ -112,6 +113,7 @@ class Driver:
         self.links: Links | None = None
         self.issuers_changed = issuers_changed
         self.on_news = on_news
+        self._damage_found = damage_found
         self.followers = Followers(indexer)
         self.evaluate = evaluate or self._decline
         self._verifiers = Verifiers()
@@ -391,6 +393,8 @@ class Driver:
         if error is not None:
             self.log.write("error", "store_failed", reason=str(error), hint=error.hint)
             is_full = isinstance(error, StoreFull) and not isinstance(error, DiskFull)
+            if isinstance(error, StoreDamaged):
+                self._damage_found()
             self.post(ev.StoreFailed(effect.token, is_full, str(error)))
             return
         rows = [*erased.rows, *self.store.erased_rows(erased.last, sys.maxsize)] if erased else []

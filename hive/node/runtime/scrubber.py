@@ -13,7 +13,12 @@ from typing import Final
 
 import trio
 
-from hive.errors import DAMAGE_HINTS, REBUILD_HINT, HiveError, StoreError
+from hive.errors import (
+    REBUILD_HINT,
+    HiveError,
+    RebuildNeeded,
+    StoreDamaged,
+)
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.runtime.driver import Driver
@@ -86,9 +91,10 @@ class Scrubber:
             try:
                 found = await trio.to_thread.run_sync(self._scan, is_background, is_dry_run)
             except UNREADABLE as error:
-                if isinstance(error, HiveError) and error.hint not in ("", *DAMAGE_HINTS):
+                is_damage = isinstance(error, StoreDamaged | RebuildNeeded)
+                if isinstance(error, HiveError) and error.hint and not is_damage:
                     raise
-                raise StoreError(f"the store is damaged: {error}", hint=REBUILD_HINT) from None
+                raise RebuildNeeded(f"the store is damaged: {error}", hint=REBUILD_HINT) from None
             if not is_dry_run and (found.damage or found.index_fault_count):
                 await self._unindex_lost(found.damage)
                 await self._driver.ask(Repair(found.damage, bool(found.index_fault_count)))

@@ -583,7 +583,7 @@ class HeadCollection(Component):
             holder.rejected[chain], holder.has_invalid = None, True
             return False
         fault = header_fault(self.core.trust, last, now.wall_us // MILLISECOND_US)
-        if fault.startswith("forged"):
+        if fault in ("forged_signature", "forged_receipt"):
             raise MalformedFrame(fault)
         if fault or not self._is_of(collection.command.subject, last):
             holder.rejected[chain] = None

@@ -11,7 +11,7 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from hive.errors import MalformedFrame, StoreError
+from hive.errors import MalformedFrame, StoreDamaged
 from hive.memory.delta import Delta
 from hive.memory.joined import Joined
 from hive.memory.run import parse_own_joined
@@ -76,7 +76,7 @@ def _decode(block: _Block) -> Joined:
     try:
         return parse_own_joined(value[end:], ids)
     except (MalformedFrame, ValueError) as error:
-        raise StoreError(f"a block does not decode: {error}", hint=DAMAGED_HINT) from None
+        raise StoreDamaged(f"a block does not decode: {error}", hint=DAMAGED_HINT) from None
 
 
 @lru_cache(maxsize=2)

@@ -10,7 +10,7 @@ import hashlib
 import struct
 from typing import Any, Final, NamedTuple
 
-from hive.errors import MalformedFrame, StoreError
+from hive.errors import MalformedFrame, StoreDamaged
 from hive.lazy_dataclass import dataclass
 from hive.memory.delta import Delta, Header, Proof
 from hive.memory.log import Held, State
@@ -48,7 +48,7 @@ def decode_own(value: bytes) -> Any:
     try:
         return decode_typed(value, _OURS, bytes_max=len(value))
     except MalformedFrame as error:
-        raise StoreError(f"an entry does not decode: {error}", hint=DAMAGED_HINT) from None
+        raise StoreDamaged(f"an entry does not decode: {error}", hint=DAMAGED_HINT) from None
 
 
 class _Receipt(NamedTuple):
@@ -197,7 +197,7 @@ class EntryReader:
         try:
             return self._unpack(row, value, id)
         except (TypeError, ValueError, LookupError, OverflowError, struct.error) as error:
-            raise StoreError(f"an entry does not decode: {error}", hint=DAMAGED_HINT) from None
+            raise StoreDamaged(f"an entry does not decode: {error}", hint=DAMAGED_HINT) from None
 
     def _unpack(self, row: bytes, value: bytes, id: DeltaId | None) -> Held:
         (header_bytes, signature, first, count, place, path, *receipt) = decode_own(
@@ -239,7 +239,7 @@ class EntryReader:
     def _require(self, key: bytes, table: Any) -> bytes:
         value: bytes | None = self.txn.get(key, db=table)
         if value is None:
-            raise StoreError("an entry refers to missing data", hint=DAMAGED_HINT)
+            raise StoreDamaged("an entry refers to missing data", hint=DAMAGED_HINT)
         return value
 
 
@@ -272,14 +272,14 @@ def header_of(header_bytes: bytes) -> Header:
     try:
         return Header(*decode_own(header_bytes)[2:])
     except TypeError as error:
-        raise StoreError(f"a header does not decode: {error}", hint=DAMAGED_HINT) from None
+        raise StoreDamaged(f"a header does not decode: {error}", hint=DAMAGED_HINT) from None
 
 
 def identity_in(value: bytes) -> tuple[DeltaId, Header]:
     """Id and header in the value of a row; `StoreError` where a disk changed it."""
     row = decode_own(value[STATE_BYTES:])
     if not isinstance(row, tuple) or not row or not isinstance(row[0], bytes):
-        raise StoreError("an entry has no header", hint=DAMAGED_HINT)
+        raise StoreDamaged("an entry has no header", hint=DAMAGED_HINT)
     return DeltaId(Header.id_of(row[0])), header_of(row[0])
 
 

@@ -12,7 +12,7 @@ from typing import BinaryIO, Final
 
 from lmdb.verify import VerifyError, verify
 
-from hive.errors import StoreError
+from hive.errors import StoreDamaged
 from hive.store.errors import DAMAGED_HINT
 
 MARKER_FILE: Final = "hive.store"
@@ -34,10 +34,10 @@ def require_sound_file(path: Path, *, was_killed: bool) -> None:
     except FileNotFoundError:
         size = 0
     except (OSError, struct.error) as error:
-        raise StoreError(f"{path} cannot be read: {error}", hint=DAMAGED_HINT) from None
+        raise StoreDamaged(f"{path} cannot be read: {error}", hint=DAMAGED_HINT) from None
     marker = path.with_name(MARKER_FILE)
     if size == 0 and marker.exists():
-        raise StoreError(f"{path} is missing or empty", hint=DAMAGED_HINT)
+        raise StoreDamaged(f"{path} is missing or empty", hint=DAMAGED_HINT)
     if 0 < size <= (WALK_AFTER_KILL_BYTES_MAX if was_killed else WALK_BYTES_MAX):
         require_sound_pages(path)
 
@@ -47,10 +47,10 @@ def require_sound_pages(path: Path) -> None:
     try:
         findings = verify(str(path), subdir=False)  # type: ignore[no-untyped-call]
     except (VerifyError, OSError, struct.error) as error:
-        raise StoreError(f"{path} is damaged: {error}", hint=DAMAGED_HINT) from None
+        raise StoreDamaged(f"{path} is damaged: {error}", hint=DAMAGED_HINT) from None
     if findings:
         shown = "; ".join(findings[:_FINDINGS_SHOWN])
-        raise StoreError(f"{path} is damaged: {shown}", hint=DAMAGED_HINT)
+        raise StoreDamaged(f"{path} is damaged: {shown}", hint=DAMAGED_HINT)
 
 
 def mark_directory(directory: Path) -> None:
@@ -65,8 +65,10 @@ def _require_whole(path: Path, size: int, file: BinaryIO) -> None:
     file.seek(first[2] if first[:2] == _OURS else 0)
     second = _META.unpack(file.read(_META.size))
     if (first[:2], second[:2]) != (_OURS, _OURS):
-        raise StoreError(f"{path} is not a hive store: not an LMDB file", hint=DAMAGED_HINT)
+        raise StoreDamaged(f"{path} is not a hive store: not an LMDB file", hint=DAMAGED_HINT)
     _, _, page_bytes, last_page, _ = max(first, second, key=lambda meta: int(meta[-1]))
     wanted = (last_page + 1) * page_bytes
     if size < wanted:
-        raise StoreError(f"{path} is truncated: found {size} of {wanted} bytes", hint=DAMAGED_HINT)
+        raise StoreDamaged(
+            f"{path} is truncated: found {size} of {wanted} bytes", hint=DAMAGED_HINT
+        )

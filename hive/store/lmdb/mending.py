@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import NamedTuple
 
-from hive.errors import StoreError
+from hive.errors import StoreDamaged
 from hive.memory.delta import Delta, commitment_of
 from hive.memory.log import Head, Held, State
 from hive.store.errors import DAMAGED_HINT
@@ -62,7 +62,7 @@ def require_true_head(
         is_last = row_at(txn, tables, number, head.sequence + 1) is None
         is_true = is_last and (listed == row if listed else _read(txn, tables, row) is None)
     if not is_true:
-        raise StoreError("the stored end of a log is damaged", hint=DAMAGED_HINT)
+        raise StoreDamaged("the stored end of a log is damaged", hint=DAMAGED_HINT)
 
 
 def _read(txn: Transaction, tables: Tables, row: bytes | None) -> Held | None:

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 import lmdb
 
-from hive.errors import StoreError
+from hive.errors import StoreDamaged, StoreError
 from hive.memory.log import Head, Held, State
 from hive.protocol.ports import CutOff, Forget, KeptFork, Position, Row, Summary, Usage
 from hive.store.cut_off import CutOffReader
@@ -75,7 +75,7 @@ class Snapshot:
         if isinstance(error, lmdb.Error):
             raise fault_of(error) from None
         if isinstance(error, ValueError | TypeError | IndexError | struct.error):
-            raise StoreError(f"a table does not decode: {error}", hint=DAMAGED_HINT) from error
+            raise StoreDamaged(f"a table does not decode: {error}", hint=DAMAGED_HINT) from error
 
 
 class OpenFile(NamedTuple):

@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from hive.errors import REBUILD_HINT, MalformedFrame, StoreError
+from hive.errors import REBUILD_HINT, MalformedFrame, RebuildNeeded, StoreError
 from hive.memory.delta import Header
 from hive.memory.log import Head, State
 from hive.store.lmdb.blocks import deltas_in, is_block, pack_position, row_at
@@ -250,7 +250,7 @@ class Reindex:
                 return replace(head, sequence=stored.sequence, delta=stored.delta, hlc=stored.hlc)
             if row_at(self._txn, self._tables, self._numbers[chain], head.sequence + 1) is None:
                 return head
-        raise StoreError(f"the end of log {chain.hex()[:16]} is unknown", hint=REBUILD_HINT)
+        raise RebuildNeeded(f"the end of log {chain.hex()[:16]} is unknown", hint=REBUILD_HINT)
 
     def _drop_strays(self) -> None:
         """Removes index entries that belong to no delta."""

@@ -36,7 +36,7 @@ from typing import Any, Final
 
 import lmdb
 
-from hive.errors import StoreError
+from hive.errors import StoreDamaged, StoreError
 from hive.lazy_dataclass import dataclass
 from hive.memory.authority import OrgOf, org_in
 from hive.memory.log import Head
@@ -119,7 +119,7 @@ def open_tables(env: Any, *, is_writable: bool) -> Tables:
     """Opens the tables, makes them in an empty store, migrates; refuses what is not ours."""
     is_empty = env.stat()["entries"] == 0
     if is_empty and not is_writable:
-        raise StoreError("the store is empty: no tables", hint=DAMAGED_HINT)
+        raise StoreDamaged("the store is empty: no tables", hint=DAMAGED_HINT)
     if not is_empty:
         _require_known_schema(env)
     if not is_writable:
@@ -138,11 +138,11 @@ def _require_known_schema(env: Any) -> None:
     try:
         meta = env.open_db(b"meta", create=False)
     except (lmdb.NotFoundError, lmdb.ReadonlyError, lmdb.IncompatibleError):
-        raise StoreError("the file is not a hive store", hint=DAMAGED_HINT) from None
+        raise StoreDamaged("the file is not a hive store", hint=DAMAGED_HINT) from None
     with env.begin() as txn:
         value = txn.get(_SCHEMA_NAME, db=meta)
     if value is None or len(value) != _NUMBER.size:
-        raise StoreError("the file is not a hive store: no schema version", hint=DAMAGED_HINT)
+        raise StoreDamaged("the file is not a hive store: no schema version", hint=DAMAGED_HINT)
     (version,) = _NUMBER.unpack(value)
     if version > SCHEMA_VERSION:
         raise StoreError(

@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import Final, NamedTuple, assert_never
 
-from hive.errors import StateError, StoreError
+from hive.errors import StateError, StoreDamaged, StoreError
 from hive.memory.delta import Delta, Header
 from hive.memory.joined import Joined
 from hive.memory.log import Continuation, Head, State, continuation
@@ -274,7 +274,7 @@ class WriteTransaction:
     def _break_up(self, row: bytes) -> None:
         place = place_of(self._txn, self._tables, row)
         if place is None:
-            raise StoreError("an entry looks like a block", hint=DAMAGED_HINT)
+            raise StoreDamaged("an entry looks like a block", hint=DAMAGED_HINT)
         run, first, tables, put = place.run, place.first_row, self._tables, self._txn.put
         known = self._chain(run.chain)
         assert known is not None
