@@ -19,7 +19,7 @@ a policy denies the re-issue."""
 def disagreements(nodes: Sequence[Node]) -> Iterator[str]:
     """What the nodes still wait for or differ in. The cheapest checks come first."""
     for node in nodes:
-        yield from (f"{node.own.name} {each}" for each in _missing(node, nodes))
+        yield from (f"{node.own.name} {each}" for each in _missing(node))
     yield from _differing("revocations", nodes, lambda node: node.trust.revocation_index)
     yield from _differing("the governance log", nodes, _log_head)
     for name in sorted({name for node in nodes for name in node.store.namespaces()}):
@@ -28,12 +28,17 @@ def disagreements(nodes: Sequence[Node]) -> Iterator[str]:
             yield from _differing(f"namespace {name}", holders, partial(_digest, name))
 
 
-def _missing(node: Node, nodes: Sequence[Node]) -> Iterator[str]:
+def missing_links(nodes: Sequence[Node], *, all_pairs: bool) -> Iterator[str]:
+    """The pairs without a direct link, or else only the nodes without any."""
+    for node in nodes:
+        absent = [each.own.name for each in nodes if not node.network.is_connected(each.own.peer)]
+        if absent and (all_pairs or len(absent) == len(nodes) - 1):
+            yield f"{node.own.name} is not connected to {', '.join(absent)}"
+
+
+def _missing(node: Node) -> Iterator[str]:
     if node.records.live_chain(node.own.record) is None:
         yield "has no valid record"
-    for other in nodes:
-        if not node.network.is_connected(other.own.peer):
-            yield f"is not connected to {other.own.name}"
     if not node.network.is_fresh():
         yield "has no recent freshness statement"
     due_us = node.peer.healing.deadline

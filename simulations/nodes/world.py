@@ -13,6 +13,7 @@ A process enrols the federation once and keeps images of its homes. Each run sta
 
 from __future__ import annotations
 
+import itertools
 import json
 import os
 import tempfile
@@ -29,7 +30,7 @@ from hive.node.node import Node
 from hive.wire.clock import SECOND_US
 
 from . import operators
-from .agreement import disagreements
+from .agreement import disagreements, missing_links
 from .determinism import Environment
 from .disk import Image, SimulatedHome
 from .machine import Machine
@@ -40,6 +41,8 @@ NAMES: Final = ("acme-1", "acme-2", "bell-1", "cora-1")
 FOUNDED_AT_US: Final = 1_798_761_600 * SECOND_US
 """2027-01-01T00:00:00Z."""
 SETTLE_S_MAX: Final = 400
+FULL_MESH_WAIT_S: Final = 20
+"""A few nodes usually end up with a link between each pair, but the overlay does not promise it."""
 MEMORY_FOLDER: Final = "/dev/shm"
 
 T = TypeVar("T")
@@ -193,7 +196,9 @@ class World:
         while True:
             waited_s = trio.current_time() - began_s
             await trio.sleep(0.02 + waited_s / 4 if waited_s < 4 else 1)
-            found = disagreements([self.node(name) for name in self.members])
+            nodes = [self.node(name) for name in self.members]
+            links = missing_links(nodes, all_pairs=waited_s < FULL_MESH_WAIT_S)
+            found = itertools.chain(links, disagreements(nodes))
             if (first := next(found, None)) is None:
                 return
             if waited_s > SETTLE_S_MAX:
