@@ -151,7 +151,7 @@ def postgres_server():
     pytest.importorskip("psycopg")
     if find_programs() is None:
         pytest.skip(
-            "no Postgres with pgvector is on PATH; `.ci/run tools real` installs and uses it"
+            "no Postgres with pgvector is on PATH; `.ci/run tools slow` installs and uses it"
         )
     with temporary_server() as server:
         yield server
