@@ -25,6 +25,7 @@ HARMLESS: dict[str, str] = {
     "hive/protocol/discovery/messages.py:skip": PAGE,
     "hive/protocol/discovery/messages.py:skip_pointers": PAGE,
     "hive/protocol/discovery/messages.py:skip_records": PAGE,
+    "simulations/nodes/handshakes.py:_NO_CHECK_TIME": "simulator only; dates use virtual time",
 }
 """file:name -> why the name does not turn off a check. An entry that matches nothing fails."""
 
