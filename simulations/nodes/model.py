@@ -81,7 +81,8 @@ class Model:
         self.unrestored = holdings.cut_off.intersection(self._versions)
 
         self._held = held = holdings.logged | holdings.cut_off | holdings.held_back
-        named = {id for each in self._logged if each.kind == "forget" for id in each.targets}
+        applied = holdings.logged | holdings.cut_off  # cutting a forget off does not undo it
+        named = {id for each in applied if each.kind == "forget" for id in each.targets}
         named |= {id for each in held if each.id in named for id in each.origins}
         self.forgotten = {x for x in held if named & {x.id, *x.origins, *x.text_from}}
         self.expired = {each for each in held if 0 < each.expires_at_ms <= now_ms}

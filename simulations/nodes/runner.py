@@ -162,11 +162,11 @@ class Runner:
     async def _revert(self, node: str) -> None:
         """The only voter must catch up before it orders anything, as docs/operations.md says."""
         if node == FOUNDER:
-            await self._world.settle()
+            await self._converge()
         await self._world.revert(node)
         self._clients.approvals = dict.fromkeys(self._clients.approvals)
         if node == FOUNDER:
-            await self._world.settle()
+            await self._converge()
 
     def _is_revoked(self, step: Step) -> bool:
         return "by" in step.options and step.node in self._clients.revoked
@@ -228,7 +228,7 @@ class Runner:
     async def _settle(self) -> None:
         """Also waits for approved actions and missing bodies, and learns the policies in force."""
         for _ in range(ACTION_S_MAX):
-            await self._world.settle()
+            await self._converge()
             actions = await self._open_actions()
             running = [each for each in actions if each["state"] in ("prepared", "approved")]
             if not (running or self._unfetched()):
@@ -244,6 +244,28 @@ class Runner:
             approvals[each["namespace"]] = approval["actions"][0] if approval else ""
         approvals |= {each["namespace"]: None for each in actions if each["kind"] == "policy"}
         self._session.is_calm = True
+
+    async def _converge(self) -> None:
+        """A cut-off forget holds only on the nodes that saw it first, until an operator repeats it
+        (docs/security.md). That is the one reason for which replicas may need help."""
+        try:
+            await self._world.settle()
+        except NotSettled:
+            if not any([await self._repeat_cut_off_forgets(node) for node in NODES]):
+                raise
+            await self._world.settle()
+
+    async def _repeat_cut_off_forgets(self, node: str) -> bool:
+        session, model = self._session, self._session.observer.model(node)
+        own = (x for x in model.holdings.cut_off if x.org == self._world.org_of(node))
+        if ids := sorted(x.id for x in own if x.kind == "forget" and model.find(x.id) == x):
+            session.report.counts["cut-off forgets repeated"] += len(ids)
+            await session.call(node, "cut_off_restore", ids=ids)
+            for action in await self._open_actions():
+                if (action["kind"], action["state"]) == ("forget", "pending"):
+                    await self._vote(action, "policy_approve")
+            await self._world.advance(SWEEP_S)
+        return bool(ids)
 
     def _unfetched(self) -> list[tuple[str, str]]:
         """The bodies that one node lacks and another has. Replica digests do not cover them."""

@@ -127,6 +127,19 @@ def test_text_that_an_erasure_pass_leaves_in_a_file_is_found(monkeypatch):
     assert "zq0001qz in " in found.text
 
 
+@pytest.mark.integration
+def test_restoring_a_cut_off_forget_makes_the_replicas_agree(monkeypatch):
+    monkeypatch.setattr("simulations.nodes.world.SETTLE_S_MAX", 20)
+    case = scripted("""
+        1 acme-1 remember in=commons/notes
+        2 acme-2 partition
+        3 acme-2 revoke
+        4 acme-2 forget of=1 by=temp""")
+    outcome = run(case)
+    assert outcome.violations == ()
+    assert outcome.sometimes["cut-off forgets repeated"] == 1
+
+
 FOUND = {
     "a tag is added while a subject erasure waits": """
         1 acme-2 remember in=commons/notes about=Ivor
