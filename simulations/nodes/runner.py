@@ -113,7 +113,7 @@ class Runner:
             case _ if node not in world.running:
                 return "skipped"
             case verb if verb in FAULTS:
-                await self._fault(step)
+                return await self._fault(step)
             case "read":
                 await Reader(session, node).check_all()
             case "policy" | "approve" | "reject" | "restore" | "answer-requests" | "prove":
@@ -133,10 +133,9 @@ class Runner:
             if self._session.is_calm:
                 raise
 
-    async def _fault(self, step: Step) -> None:
+    async def _fault(self, step: Step) -> str:
         session, world, node = self._session, self._world, step.node
         session.is_calm = False
-        session.report.faults[step.verb] += 1
         before = session.observer.model(node)
         affected = set(before.readable)
         if step.verb == "crash":
@@ -150,14 +149,18 @@ class Runner:
             self._at_risk |= lost.difference(*held)
             affected &= lost
         elif step.verb == "revoke":
+            try:
+                await world.revoke_agent(node, temporary_agent(node))
+            except HiveError:  # the issuer is down or expired, or knows no such valid agent
+                return "refused"
             self._clients.revoked.add(node)
             affected = {x for by, x in self._clients.acknowledged if self._is_revoked(by)}
-            with self._unavailable_after_faults():
-                await world.revoke_agent(node, temporary_agent(node))
         else:
             await world.jump(int(step.options["days"]))
             await self._settle()
+        session.report.faults[step.verb] += 1
         session.touch(affected, step.verb)
+        return "done"
 
     async def _revert(self, node: str) -> None:
         """The only voter must catch up before it orders anything, as docs/operations.md says."""
