@@ -66,6 +66,24 @@ def used_by(
     return [id for id in used if id not in known and not reader.is_gone(id)]
 
 
+def versions_behind_marks(
+    index: GraphIndex, scope: Scope, untrusted: Sequence[Lookup], now_ms: int
+) -> dict[bytes, bool]:
+    """The versions of each named memory in which a dispute or another mark names an erased version,
+    and whether to send each body. An erased version has no hint, so only headers connect it."""
+    if (BRIEF, "") not in untrusted:
+        return {}
+    reader, found = EvidenceReader(index, scope, now_ms), dict[bytes, bool]()
+    ids = (bytes.fromhex(name) for _, name in untrusted if ID.fullmatch(name))
+    for held in filter(None, map(reader.cited, ids)):
+        life = reader.view.lives(now_ms).of(held)
+        erased = [each.id.hex() for each in life.versions if not life.is_readable(each)]
+        if held.delta.id not in found and life.current and reader.marks(erased):
+            life = reader.view.lives(now_ms).of(held, VERSION_COUNT_MAX)
+            found |= {x.id: life.is_readable(x) for x in life.versions if not x.is_cut_off}
+    return found
+
+
 def versions_after_erasure(
     index: GraphIndex, scope: Scope, untrusted: Sequence[Lookup], now_ms: int
 ) -> dict[bytes, bool]:

@@ -131,7 +131,7 @@ def test_text_that_an_erasure_pass_leaves_in_a_file_is_found(monkeypatch):
 def test_restoring_a_cut_off_forget_makes_the_replicas_agree(monkeypatch):
     monkeypatch.setattr("simulations.nodes.world.SETTLE_S_MAX", 20)
     case = scripted("""
-        1 acme-1 remember in=commons/notes
+        1 acme-2 remember in=commons/notes by=temp
         2 acme-2 partition
         3 acme-2 revoke
         4 acme-2 forget of=1 by=temp""")
@@ -141,6 +141,14 @@ def test_restoring_a_cut_off_forget_makes_the_replicas_agree(monkeypatch):
 
 
 FOUND = {
+    "a remote reader needs the dispute of an expired version": """
+        1 acme-1 remember in=acme/shared
+        2 acme-1 update of=1
+        3 acme-1 update of=2
+        4 acme-1 dispute of=3
+        5 acme-1 update of=3 ttl=1
+        6 acme-1 update of=5 ttl=0
+        7 acme-1 update of=6""",
     "a tag is added while a subject erasure waits": """
         1 acme-2 remember in=commons/notes about=Ivor
         2 acme-1 policy in=commons/notes approval=forget

@@ -81,7 +81,6 @@ async def find_anywhere(call: Call, id: str, reach: Reach, timeout_s: float) -> 
         return reader.cited(current.id) if current else None
 
     gathering = Gathering(call, "", timeout_s)
-    gathering.takes_headers = True
     everywhere = RemoteEvidence(call, gathering, scope_of(call, ()), call.now_ms, is_brief=True)
     found = await everywhere.read(read, (), [(SOURCE, id), (ERASED, id)])
     if found is None:

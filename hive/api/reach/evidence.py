@@ -42,6 +42,7 @@ class RemoteEvidence:
     ) -> None:
         """With `is_brief`, holders send only the versions that decide a memory's state."""
         self._flags = [(BRIEF, "")] if is_brief else []
+        gathering.takes_headers = is_brief
         self._call, self._gathering, self._scope, self._now_ms = call, gathering, scope, now_ms
         self._namespaces = dict(scope.namespaces)
         self.gap = ""

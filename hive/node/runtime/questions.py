@@ -17,6 +17,7 @@ from hive.graph.evidence_lookups import (
     is_about_evidence,
     used_by,
     versions_after_erasure,
+    versions_behind_marks,
 )
 from hive.graph.model import Scope
 from hive.graph.partial import statements
@@ -120,7 +121,13 @@ class Questions:
                 )
                 if versions:
                     return await trio.to_thread.run_sync(self._load_versions, versions)
-            ids = await self._graph.read(lambda index: used_by(index, scope, asked.lookups, now_ms))
+            question = scope, asked.lookups, now_ms
+            ids, versions = await self._graph.read(
+                lambda index: (used_by(index, *question), versions_behind_marks(index, *question))
+            )
+            if versions:
+                wanted = dict.fromkeys(ids, True) | versions
+                return await trio.to_thread.run_sync(self._load_versions, wanted)
             is_cut = len(ids) > DELTA_COUNT_MAX
             found = await trio.to_thread.run_sync(self._load, ids[:DELTA_COUNT_MAX], is_cut)
             return replace(found, payload=ANSWERED)
@@ -134,9 +141,10 @@ class Questions:
         return finality.past("", as_of_ms or 0, set(namespaces).__contains__).hidden
 
     def _load_versions(self, with_body: dict[bytes, bool]) -> Findings:
-        stored = (self._driver.store.delta(DeltaId(id)) for id in with_body if not with_body[id])
+        ids = list(with_body)[:DELTA_COUNT_MAX]
+        stored = (self._driver.store.delta(DeltaId(id)) for id in ids if not with_body[id])
         headers = [replace(held.delta, body=b"") for held in stored if held]
-        found = self._load([id for id in with_body if with_body[id]], False)
+        found = self._load([id for id in ids if with_body[id]], len(ids) < len(with_body))
         return replace(found, deltas=(*found.deltas, *headers), payload=WITH_HEADERS)
 
     def _load(self, ids: Sequence[bytes], is_truncated: bool) -> Findings:
