@@ -121,7 +121,7 @@ def test_a_seed_that_fails_says_what_runs_it_again_and_shrinks_itself(
     command: str, tiny: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for module in ("trial.Trial", "trial.run", "shrinking.run", "sweep.run"):
-        judge: Any = Broken if module == "trial.Trial" else lambda case: Broken(case).run()
+        judge: Any = Broken if module == "trial.Trial" else lambda case, **_: Broken(case).run()
         monkeypatch.setattr(f"simulations.sweeps.{module}", judge)
     monkeypatch.setattr(sweep, "engine_of", lambda *_: Here())
     settings = ("--set", "faults.slow node=1", "--json")
