@@ -149,6 +149,11 @@ class Authoring(Component):
         """Whether writes wait for their log to be fetched or repaired."""
         return bool(self._delayed)
 
+    def would_wait(self, author: Inception, namespace: str, now: Now) -> bool:
+        """Whether a write would now wait for its log or for a lease."""
+        has_lease = self.core.access.gate.has_lease(namespace, now)
+        return not has_lease or self._must_wait(author, namespace, now)
+
     def resume_delayed(self, now: Now) -> Effects:
         """Retries the writes that wait for their log to be fetched or repaired."""
         delayed, self._delayed = self._delayed, {}

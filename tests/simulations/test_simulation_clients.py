@@ -141,6 +141,16 @@ def test_restoring_a_cut_off_forget_makes_the_replicas_agree(monkeypatch):
 
 
 FOUND = {
+    "an update is approved while its restarted node still fetches a forget": """
+        1 acme-2 policy in=acme/shared approval=supersede
+        2 acme-2 put in=acme/shared key=door
+        3 acme-1 update of=2
+        4 acme-1 crash
+        5 acme-2 forget of=2
+        6 acme-2 wait seconds=8
+        7 acme-2 partition
+        8 acme-1 restart
+        9 acme-1 approve""",
     "a remote reader needs the dispute of an expired version": """
         1 acme-1 remember in=acme/shared
         2 acme-1 update of=1

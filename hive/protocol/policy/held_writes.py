@@ -321,6 +321,8 @@ class HeldWrites(Component):
             return self._await_receipts(entry, now)
         if now.monotonic_us < entry.retry_at_us:
             return []
+        if self._authoring.would_wait(Inception(proposal.author), proposal.namespace, now):
+            return []  # in the queue, it would miss a forget that arrives after its last review
         # Forgets are exempt, so that an outage cannot prevent erasure.
         is_exempt = all(ref.kind == Kind.FORGET for ref in proposal.writes)
         check = CheckWrite(proposal.namespace, entry.write.durability)
