@@ -130,7 +130,7 @@ class Question:
         else:
             found = 100 * matched.bit_count() // wanted.bit_count() + similar
         if similarity and self.crosses_languages:
-            found -= MULTILINGUAL_PERCENT
+            found, similar = found - MULTILINGUAL_PERCENT, similar - MULTILINGUAL_PERCENT
         if names and similarity:
             found += 2 * NAMES_PERCENT * (matched & names).bit_count() // names.bit_count()
             found -= NAMES_PERCENT

@@ -49,6 +49,7 @@ async def embedded(node):
     await until(lambda: work.percent == 100 and not work.failure, "embedding")
 
 
+@pytest.mark.integration
 def test_writes_and_recall_go_on_through_every_fault(home, server, flags, monkeypatch):
     faults = {
         "down": "not answer",
@@ -89,6 +90,7 @@ def test_writes_and_recall_go_on_through_every_fault(home, server, flags, monkey
     assert KEY.encode() not in bytes_under(home.path)
 
 
+@pytest.mark.integration
 def test_a_new_model_embeds_old_memories_once_and_no_text_blocks_it(home, server, flags):
     async def main():
         async with living(home, is_online=False, **{**flags, "embedder": "wordllama"}) as node:
@@ -114,6 +116,7 @@ def test_a_new_model_embeds_old_memories_once_and_no_text_blocks_it(home, server
     run(main)
 
 
+@pytest.mark.integration
 def test_foreign_and_resident_text_goes_out_only_where_allowed(tmp_path, server):
     realm = found(tmp_path, ("acme", "bell"))
     ours, theirs = realm.member("acme"), realm.member("bell")
