@@ -104,7 +104,6 @@ class Assembly:
             Ingress(self.view, steps), config.waiting, self.core.tokens.fresh
         )
         self._build_storage_and_trust(config, ports)
-        self.write_queue.expiry.deadlines.cuts = self.cut_check
         scope = config.interest if config.strict_interest else ("",)
         self.read_log = ReadLog(self.core, self.authoring, seed, scope)
         self._build_network(config, ports, seed)
@@ -201,7 +200,7 @@ class Assembly:
         retention = RecordRetention(core, config.collection.keep_ms)
         if ports.trust is None:
             core.trust.use_store(RecordArchive(core.reader), core.custody.holds, retention.dropped)
-        self.write_queue = WriteQueue(core, config.expiry, retention)
+        self.write_queue = WriteQueue(core, config.expiry, retention, self.cut_check)
         self.collector = Collector(core, config.collection, self.write_queue)
         self.retirement = Retirement(core, self.write_queue, self.collector)
         self.head_pages = HeadPages(core, self.write_queue)

@@ -57,9 +57,9 @@ def may_expire(
 class Deadlines:
     """The expiry schedule of one store."""
 
-    def __init__(self, core: Core) -> None:
+    def __init__(self, core: Core, cuts: CutCheck | None = None) -> None:
         self._core = core
-        self.cuts: CutCheck | None = None
+        self._cuts = cuts
         self._is_loaded = False
         self._due_ms: dict[int, int] = {}
         """The earliest deadline by block number."""
@@ -168,7 +168,7 @@ class Deadlines:
         if leaf is None or writer is None or self._walked_count >= VERSION_COUNT_MAX:
             return False
         region, at_ms = writer.region, receipt.admitted_at_ms
-        cuts = None if header.writer == core.own.inception else self.cuts
+        cuts = None if header.writer == core.own.inception else self._cuts
         if cuts and not cuts.may_have_forgotten(header, leaf, region, at_ms):
             return False
 

@@ -24,6 +24,7 @@ from hive.memory.run import Run
 from hive.protocol.core import Core
 from hive.protocol.persistence.deadlines import Deadlines
 from hive.protocol.ports import DropBody, PutBody, PutDelta, PutRun, Summary, Write, is_dropped
+from hive.protocol.state.cut_check import CutCheck
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Hlc, Now, hlc_at
 
 _BEGINNING: Final = (Hlc(0), b"")
@@ -50,7 +51,7 @@ class ExpiryConfig:
 class Expiry:
     """Decides which deltas have expired, as of the current event."""
 
-    def __init__(self, core: Core, config: ExpiryConfig) -> None:
+    def __init__(self, core: Core, config: ExpiryConfig, cuts: CutCheck | None = None) -> None:
         self._core = core
         self._config = config
         self._sweep_at = 0
@@ -61,7 +62,7 @@ class Expiry:
         self._left_off = ""
         """The namespace at which the last sweep stopped early. The next one starts after it."""
         self.dropped_count = 0
-        self.deadlines = Deadlines(core)
+        self.deadlines = Deadlines(core, cuts)
         self._deadlines_at = 0
 
     def set_time(self, now: Now) -> None:

@@ -41,6 +41,7 @@ from hive.protocol.ports import (
 )
 from hive.protocol.reconciliation.digests import leaf_of
 from hive.protocol.refusals import Refusal
+from hive.protocol.state.cut_check import CutCheck
 from hive.protocol.state.log_cuts import CUT_BATCH_COUNT, CUTS_META
 from hive.protocol.state.rule_table import REGIONS_META
 from hive.protocol.state.withdrawn import WITHDRAWAL_META
@@ -63,9 +64,15 @@ class WriteQueue(Component):
 
     version = ANY_VERSION
 
-    def __init__(self, core: Core, config: ExpiryConfig, leaves: RecordRetention) -> None:
+    def __init__(
+        self,
+        core: Core,
+        config: ExpiryConfig,
+        leaves: RecordRetention,
+        cuts: CutCheck | None = None,
+    ) -> None:
         super().__init__(core)
-        self.expiry = Expiry(core, config)
+        self.expiry = Expiry(core, config, cuts)
         self.cut_off = CutOffKeeper(core, config, self.expiry)
         self._affected: dict[Token, tuple[DeltaId, ...]] = {}
         self.leaves = leaves
