@@ -479,7 +479,8 @@ def _typed(name: str, value: object, source: str) -> object:
     if name in _LISTS and isinstance(value, list) and all(isinstance(v, str) for v in value):
         return tuple(value)
     shown = "not a string" if name in ("postgres_url", "proxy", "embedder_url") else repr(value)
-    raise ConfigError(f"{name} in {source} is {shown}", hint=f"it must be of type {expected}")
+    wanted = 'a list of strings: ["a", "b"]' if name in _LISTS else f"of type {expected}"
+    raise ConfigError(f"{name} in {source} is {shown}", hint=f"it must be {wanted}")
 
 
 def write(path: Path, config: NodeConfig) -> None:
