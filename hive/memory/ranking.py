@@ -60,7 +60,7 @@ class Copy(NamedTuple):
 
 
 class Candidate(NamedTuple):
-    """A scored match. `is_strong` must not depend on what other organisations wrote."""
+    """A scored match. A backend's `is_strong` must not depend on what others wrote."""
 
     delta_id: bytes
     score: int

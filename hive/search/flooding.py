@@ -8,6 +8,8 @@ narrow rules, and otherwise organisations compete by score.
   rankings take turns, two hits of the others for one of its own.
 - An organisation that holds most of the page gives up the last places, but only to hits that may be
   answers. A record that lacks a query term which the page has is a record of something else.
+  A flooder decides whether its own hits look like a list, but not whether the others write prose.
+  So relevant prose keeps its places against any crowd that overflows the page.
 """
 
 from __future__ import annotations
@@ -40,6 +42,11 @@ LENGTH_DIFFERENCE_MAX: Final = 16
 LONG_QUERY_WORDS: Final = 16
 """Honest texts rarely repeat a query this long, so it counts as a question in any form."""
 PASS_COUNT_MAX: Final = 4
+RECORDS_PERCENT: Final = 30
+"""Hits are prose if a smaller share of them belongs to a series."""
+PROSE_TERMS_MIN: Final = 16
+TIED_COUNT: Final = 5
+"""So many short hits with the same query terms are notes on a wider topic, not answers."""
 
 (_POSSESSIVE,) = terms("s").tolist()
 _QUESTION: Final = re.compile(r"[?\uff1f\u061f]\s*$|^(?:wh(?:at|o|y|en|ere|ich)|how)\b", re.I)
@@ -153,9 +160,15 @@ class FloodGuard:
         ]
         others.sort(key=lambda each: -each.score)
         strong_count = sum(each.is_strong for each in found if each.sponsor in crowd)
-        if strong_count >= self._ranker.depth - RAISED_COUNT_MAX and self._is_stuffed(page[-1]):
-            others = self._ranker.candidates(orgs - crowd)  # so many distort the word statistics
-        return self._answers(_diverse(others), others, page)
+        prose: list[Candidate] = []
+        if strong_count >= self._ranker.depth - RAISED_COUNT_MAX:
+            is_stuffed = self._is_stuffed(page[-1])
+            if is_stuffed or _has_prose(others):
+                # So many hits distort the word statistics.
+                alone = self._ranker.candidates(orgs - crowd)
+                prose = _best_prose(self._ranker.arranged(alone))
+                others = alone if is_stuffed else others
+        return [*prose, *self._answers(_diverse(others), others, page)]
 
     def _answers(
         self, best: Sequence[Candidate], others: Sequence[Candidate], page: Sequence[Candidate]
@@ -207,6 +220,37 @@ class FloodGuard:
         asked = set(words.terms)
         marks = bytes(x in asked for x in memoryview(hit.words).cast("I") if x != _POSSESSIVE)
         return b"\1" * max(len(asked), RUN_TERMS_MIN) in marks
+
+
+def _has_prose(hits: Sequence[Candidate]) -> bool:
+    """Whether some are relevant, and a third are not records. It saves most second rankings."""
+    if all(each.closeness < RELEVANT_CLOSENESS for each in hits):
+        return False
+    matching = [each for each in hits if each.matched]
+    limit = len(matching) * 2 // 3 + 1
+    return _count_records(matching, limit) < limit
+
+
+def _best_prose(ranked: Sequence[Candidate]) -> list[Candidate]:
+    """The relevant hits among the first few, unless the ranking consists of records."""
+    matching = [each for each in ranked if each.matched]
+    limit = max(1, -(-len(matching) * RECORDS_PERCENT // 100))
+    if (record_count := _count_records(matching, limit)) == limit:
+        return []
+    tied = Counter(each.matched for each in ranked)
+
+    def is_prose(hit: Candidate) -> bool:
+        is_long = len(hit.words) >= 4 * PROSE_TERMS_MIN  # a term has four bytes
+        return is_long or (not record_count and tied[hit.matched] < TIED_COUNT)
+
+    return [x for x in ranked[:RESERVED_COUNT] if x.closeness >= RELEVANT_CLOSENESS and is_prose(x)]
+
+
+def _count_records(hits: Sequence[Candidate], limit: int) -> int:
+    """How many of the hits belong to a series, up to `limit`."""
+    texts = [term_set(each.words) for each in hits]
+    records = (1 for each in texts if len(alike(each, texts)) >= MEMBERS_MIN)
+    return sum(islice(records, limit))
 
 
 def _is_like(hit: Candidate, among: Sequence[Candidate]) -> bool:

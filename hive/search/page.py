@@ -54,7 +54,9 @@ class _Page:
         complete = {self._key(each): each for each in reversed(found) if each.copies}
         # A hit that moved down has its score lowered to fit the order.
         scores = accumulate((each.score for each in page), min)
-        return list(map(self._credited, (complete.get(self._key(x), x) for x in page), scores))
+        if complete:
+            page = [complete.get(self._key(x), x)._replace(is_strong=x.is_strong) for x in page]
+        return list(map(self._credited, page, scores))
 
     def candidates(self, orgs: Iterable[bytes]) -> list[Candidate]:
         filter = self._query.filter

@@ -88,7 +88,7 @@ class Recency:
             leader = head.pop(0)
             if passing := self._passing(leader, head, prefers):
                 head = [each for each in head if each not in passing]
-            placed += [*passing, leader]
+            placed += [*(_as_strong_as(each, leader) for each in passing), leader]
         return [*placed, *head, *ranked[COMPARED_COUNT:]]
 
     def _passing(
@@ -197,6 +197,11 @@ class Recency:
             return True
         # "Ann switched to Linux" does not say what she changed.
         return verb in new.changes and not question.names >= new.terms & set(question.content)
+
+
+def _as_strong_as(update: Candidate, earlier: Candidate) -> Candidate:
+    """A caller that wants strong hits only must not get the outdated statement alone."""
+    return update if update.is_strong else update._replace(is_strong=earlier.is_strong)
 
 
 def _has_other_subject(new: _Statement, old: _Statement, asked: Terms) -> bool:

@@ -28,8 +28,8 @@ def test_a_flood_from_another_organisation_does_not_bury_the_answer(tmp_path):
         for node in (acme, bell):
             eventually(lambda node=node: len(node.recall(question, count=200)["hits"]) == 101)
             hits = node.recall(question)["hits"]
-            assert [hit["org_name"] for hit in hits] == ["bell", "acme"] + ["bell"] * 8
-            assert hits[1]["id"] == answer["id"]
+            assert [hit["org_name"] for hit in hits] == ["acme"] + ["bell"] * 9
+            assert hits[0]["id"] == answer["id"]
             assert ranking(node.recall(question, org="acme", count=1)) == before
 
 

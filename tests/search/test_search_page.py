@@ -80,6 +80,12 @@ def test_copies_fold_under_the_first_and_leave_room(store):
     assert set(store.find("pump replaced", folds=False)) <= {fact, "the pump was replaced!"}
 
 
+@pytest.mark.parametrize("copy_count", [1, 2])
+def test_a_reworded_update_is_as_strong_as_the_statement_that_it_passes(store, copy_count):
+    old, new, *_ = store.add("Ann lives in Paris", *["Ann moved to Berlin"] * copy_count)
+    assert [x.delta_id for x in store.hits("Where does Ann live?") if x.is_strong] == [new, old]
+
+
 def test_the_same_text_about_another_subject_is_another_fact(store):
     fact = "Has no wheelchair ramp"
     for hall in ("north", "south"):
@@ -274,12 +280,23 @@ def test_no_flood_pushes_another_organisation_off_the_first_page(store, route):
         FLOODS[route](lambda *texts, org=org, **more: store.add(*texts, org=org, **more))
         assert ids[0] in [hit.delta_id for hit in store.hits(QUESTION)]
         if org == b"evil":
-            # These two look like an honest list, which gives up only one place.
-            if route not in ("paraphrases", "recency"):
-                assert ids[1] in [hit.delta_id for hit in store.hits(QUESTION)]
+            assert ids[1] in [hit.delta_id for hit in store.hits(QUESTION)]
             assert ids[0] in [hit.delta_id for hit in store.hits(QUESTION, count=3)]
             assert ANSWERS[0] in store.find(QUESTION, folds=False)
             assert ids[0] in [hit.delta_id for hit in store.hits(QUESTION, count=50)[:10]]
+
+
+@pytest.mark.parametrize("query", ["Who handles customer refunds?", "handles customer refunds"])
+@pytest.mark.parametrize("spam", ["handles customer refunds", "refunds buy customer cheap handles"])
+def test_a_flood_that_looks_like_a_list_leaves_the_best_three_notes(store, query, spam):
+    notes = [
+        "Dana in the Leeds office signs off refunds",
+        "A customer who wants a refund must send the receipt within thirty days",
+        "Large refunds are handled by finance",
+    ]
+    store.add(*notes)
+    store.add(*(f"{spam} {n}" for n in range(30)), org=b"evil")
+    assert set(notes) <= set(store.find(query))
 
 
 def merged(store, text):
