@@ -187,6 +187,8 @@ class Governance(Component):
         def done(outcome: Outcome) -> None:
             self._effects.append(Reply(request, Decided(outcome)))
 
+        if self.log.voter and isinstance(command, Propose | SubmitCharter | RequestClose):
+            self.log.voter.has_client = True
         match command:
             case Propose():
                 self.log.propose(command.kind, command.payload, now, done)

@@ -57,6 +57,7 @@ class Sync:
         self.last_refusal = ""
         self.has_heard = False
         """Whether any peer has reported its log position since this node started."""
+        self._highest_claim = (0, 0)
         self.has_oversized_snapshot = False
         """Whether a peer had to replay the log, because chunks need the upgrade."""
         self.forked_at = 0
@@ -106,8 +107,15 @@ class Sync:
     def heard(self, peer: PeerId, generation: int, index: int) -> None:
         """Notes how far a peer says the log has grown."""
         self.has_heard |= peer != self._core.own.peer
+        if peer != self._core.own.peer:
+            self._highest_claim = max(self._highest_claim, (generation, index))
         if (generation, index) > self._position or self.is_backfilling:
             self.sources[peer] = generation, index
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether a peer has claimed entries that this node lacks. The claim is not verified."""
+        return self._highest_claim > self._position
 
     def publish(self, now: Now, *, is_leader: bool) -> None:
         """Tells peers that the ledger has grown."""

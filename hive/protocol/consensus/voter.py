@@ -44,6 +44,7 @@ from hive.protocol.consensus.messages import (
 from hive.protocol.consensus.raft import HardState, Raft, Role
 from hive.protocol.consensus.reconfiguration import Reconfiguration
 from hive.protocol.consensus.storage import SignRequest, Storage
+from hive.protocol.consensus.sync import Sync
 from hive.protocol.core import Core
 from hive.protocol.limits.bounded import SharedMap, in_turn
 from hive.protocol.machine import earliest
@@ -63,6 +64,7 @@ class Host(Protocol):
     storage: Storage
     ledger: Ledger
     members: Members
+    sync: Sync
     reconfiguration: Reconfiguration
     admit_records: Callable[[tuple[bytes, ...], Now], None]
 
@@ -95,6 +97,9 @@ class VoterRole:
         self._signing, self._sign_at_us = b"", 0
         self._progress_us = self._review_at_us = int(now.monotonic_us)
         self._distrusted_until_us: dict[PeerId, int] = {}
+        self._catch_up_until_us = now.monotonic_us + self._config.stall_us
+        self.has_client = False
+        """Whether a client of this node has proposed something."""
 
     @property
     def deadline(self) -> int | None:
@@ -251,6 +256,8 @@ class VoterRole:
 
     def _lead(self) -> None:
         """Appends the next step of a voter change, or else the valid proposals."""
+        if self._may_be_reverted():
+            return
         raft, ledger = self.raft, self._ledger
         step = self._host.reconfiguration.next_step(ledger.voters)
         promoted = step.configuration.voters if step else ()
@@ -270,6 +277,18 @@ class VoterRole:
             entry = replace(entry, checkpoint=ledger.snapshot().digest)
         self._progress_us = self._now.monotonic_us
         raft.append(Slot(entry, self._evidence(check)), self._now.monotonic_us)
+
+    def _may_be_reverted(self) -> bool:
+        """Whether a sole voter that has just started should first compare its log with a peer's.
+
+        After a revert to a disk snapshot, its own routine proposals would fork the log. The wait is
+        short, and a client does not wait for a silent peer, because the node may be offline.
+        """
+        host = self._host
+        if self._now.monotonic_us >= self._catch_up_until_us or not self.raft.is_alone:
+            return False
+        is_unconfirmed = not (host.sync.has_heard or self.has_client)
+        return len(host.members.nodes) > 1 and (is_unconfirmed or host.sync.is_behind)
 
     def _has_caught_up(self, learner: PeerId) -> bool:
         silent_us = self._now.monotonic_us - self.raft.heard_us.get(learner, 0)
