@@ -98,7 +98,7 @@ def test_until_includes_the_whole_named_day_for_reads_but_not_for_forgets(hive, 
     assert texts(hive.forget_matching(prefix=space, dry_run=True, **day)["targets"]) == [times[1]]
     assert len(hive.forget_matching(prefix=space, dry_run=True, on="2023-05-20")["targets"]) == 2
     for wrong in ("", "soon", "2023-02-30"):
-        with pytest.raises(ConfigError, match="not a day, month or year"):
+        with pytest.raises(ConfigError, match="not a day, month or year" if wrong else "is empty"):
             hive.forget_matching(prefix=space, on=wrong)
 
     written = hive.get(hive.remember("now", namespace=space)["id"])["created_at_ms"]
