@@ -98,6 +98,8 @@ async def forget(
         require_droppable(call, action)
     stored = dict.fromkeys(id for id in ids if id not in writes)
     named = await paced_map(partial(find_to_forget, call), stored)
+    for name in dict.fromkeys(held.delta.header.namespace for held in named):
+        await call.node.writes.wait_for_log(call.agent, name)
     async with call.shared.editing:
         versions: dict[DeltaId, Held] = {}
         for held in named:
@@ -111,6 +113,7 @@ async def _forget_key(
     call: Call, namespace: str, key: str, if_version: str | None, reason: str, dry_run: bool
 ) -> Forgotten:
     """A key without a memory is no error, so that a retry succeeds."""
+    await call.node.writes.wait_for_log(call.agent, namespace)
     async with call.shared.editing:
         await call.node.driver.wait_for_writes()
         (life,) = await lives_by_key(call, namespace, [key], whole=True)

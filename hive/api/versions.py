@@ -117,6 +117,7 @@ async def update(
         fields = ", ".join(name for name in MemoryChanges.__annotations__ if name != "text")
         raise ConfigError("update: nothing to change", hint=f"give new content or one of {fields}")
     named = call.find(id)
+    await call.node.writes.wait_for_log(call.agent, named.delta.header.namespace)
     async with call.shared.editing:
         await call.node.driver.wait_for_writes()
         life = await life_of(call, named)

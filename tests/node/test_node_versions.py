@@ -10,6 +10,7 @@ from hive import NotFound
 from hive.graph.index import GraphIndex
 from hive.graph.model import format_time
 from hive.importers.records import record_of
+from hive.protocol.recovery.catch_up import CatchUp
 
 KEY = {"key": "code", "namespace": "commons"}
 
@@ -230,3 +231,24 @@ def test_an_expired_id_names_its_memory_on_a_node_that_does_not_keep_it(in_world
         await world.settle()
         with pytest.raises(NotFound):
             await bell("get", id=ids[0], reach="federation")
+
+
+def test_an_update_that_waits_for_its_log_builds_on_what_arrives(in_world, monkeypatch):
+    @in_world
+    async def _(world):
+        a, *_ = clients(world)
+        id = (await a("remember", text="first", namespace="commons"))["id"]
+        await world.settle()
+        await world.snapshot("acme-1")
+        lost = await a("update", id=id, text="second")
+        await world.settle()
+        world.partition("acme-1")
+        await world.revert("acme-1")
+        store = world.node("acme-1").store
+        monkeypatch.setattr(
+            CatchUp, "is_behind", lambda *_: not store.has(bytes.fromhex(lost["id"]))
+        )
+        world.heal()
+        with trio.fail_after(60):
+            assert (await a("update", id=id, tags=["blue"]))["supersedes"] == lost["id"]
+        assert await listed(a) == ["second"]

@@ -63,6 +63,8 @@ class Batch:
         puts = await paced_map(lambda at: self._checked(at, items[at]), range(len(items)))
         has_keys = any(put.content.key is not None for put in puts)
         log = chain_digest(call.agent, call.node.own.inception, self._namespace)
+        if has_keys or self._once:
+            await call.node.writes.wait_for_log(call.agent, self._namespace)
         async with AsyncExitStack() as locks:
             if has_keys:
                 await locks.enter_async_context(call.shared.editing)

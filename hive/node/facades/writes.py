@@ -2,18 +2,34 @@
 
 from __future__ import annotations
 
+import trio
+
 from hive.memory.authoring import Draft, Unsigned
 from hive.memory.log import Head
 from hive.node import clocks
 from hive.protocol.commands import Author
 from hive.protocol.durability.placement import lag_bound_s, required_classes
 from hive.protocol.peer import Peer
+from hive.protocol.recovery.healing import STEP_US
 from hive.protocol.refusals import Refusal
+from hive.wire.clock import SECOND_US
+from hive.wire.ids import Inception
 
 
 class Writes:
     def __init__(self, peer: Peer) -> None:
         self._core, self._authoring, self._lag = peer.core, peer.authoring, peer.lag
+        self._healing = peer.healing
+
+    async def wait_for_log(self, author: Inception, namespace: str) -> None:
+        """Waits as long as a write would, while the agent's log is fetched after a revert.
+
+        Call it before reading what a write will build on, because the fetch may change that.
+        """
+        while True:
+            if not self._healing.delays(author, namespace, clocks.read()):
+                return
+            await trio.sleep(STEP_US / SECOND_US)
 
     def durability_classes(self, namespace: str, requested: str = "") -> tuple[str, ...]:
         """The classes above `local` that the policy and the caller require."""
