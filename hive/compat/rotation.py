@@ -42,6 +42,8 @@ class _ReleasedNode:
         vars(self)["_node"] = node
 
     def __getattr__(self, name: str) -> Any:
+        if name in ("own", "trust", "records"):
+            return getattr(self._node.driver.facades, name)
         return getattr(self._node, _RELEASED_NAMES.get(name, name))
 
     def __setattr__(self, name: str, value: object) -> None:

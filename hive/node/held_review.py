@@ -74,7 +74,7 @@ class HeldReview:
     """Drops the held writes that no longer apply, and releases the others once approved."""
 
     def __init__(self, node: Reviewing) -> None:
-        self._node, self._held = node, node.peer.policy.held_writes
+        self._node, self._held = node, node.approvals.drafts
         self._lock, self._wake = trio.Lock(), trio.Event()
 
     def wake(self) -> None:

@@ -8,6 +8,9 @@ import trio
 
 from hive.errors import HiveError
 from hive.node import clocks
+from hive.node.facades.all import Facades
+from hive.node.facades.governance import Governance
+from hive.node.facades.network import Network
 from hive.node.facades.records import Records
 from hive.node.home import DATAGRAM, NODE, datagram_key, software_key
 from hive.node.identity.addresses import WATCH_INTERVAL_S, AdvertisedAddresses, bind
@@ -48,6 +51,9 @@ RENEWAL_RETRY_S: Final = 2
 class Listening(Renewing, Copy, Protocol):
     """The parts of a node that the listener needs."""
 
+    facades: Facades
+    governance: Governance
+    network: Network
     records: Records
     renewer: Renewer
     addresses: AdvertisedAddresses
@@ -121,9 +127,9 @@ class Listener:
         node = self._node
         if not node.is_copy:
             self._save_addresses()
-        if len(node.peer.handshakes.known):
+        if node.network.contacts():
             with trio.move_on_after(GOODBYE_S):
-                if node.peer.governance.log.is_leader:
+                if node.governance.is_leader:
                     await node.driver.ask(TransferLeadership())
                 await node.driver.ask(Leave())
                 await trio.sleep(GOODBYE_S / 2)
@@ -188,7 +194,7 @@ class Listener:
 
     def _signed_tls_port(self, udp: Address) -> int:
         """The TCP port that a contact signed along with this UDP address, or 0."""
-        records = (each.record for _, each in self._node.peer.handshakes.known.items())
+        records = (each.record for each in self._node.network.contacts())
         signed = (address for record in records if record for address in record.addresses)
         return next((each.tls_port for each in signed if (each.host, each.udp_port) == udp), 0)
 
@@ -211,7 +217,7 @@ class Listener:
             node.log,
             self._answer_request,
             node.head_collector,
-            node.peer.core,
+            node.facades,
         )
         config = link_config(node.settings)
         return Links(self.streams, node.driver.post, node.driver.has_room, server.serve, config)
@@ -220,7 +226,7 @@ class Listener:
         node, own = self._node, self._node.own
         chain = node.issuer_service.path_to(own.record)
         key = datagram_key(node.keyring.signer(DATAGRAM))
-        above, versions = tuple(reversed(chain[:-1])), node.peer.core.formats.versions
+        above, versions = tuple(reversed(chain[:-1])), node.network.versions
         return OwnIdentity(own.peer, key, chain[-1], above, own.boot, versions)
 
     async def _watch_address(self, links: Links) -> None:
@@ -231,7 +237,7 @@ class Listener:
         node, watch, is_alone = self._node, clocks.Watch(), True
         while True:
             await trio.sleep(WATCH_INTERVAL_S)
-            was_alone, is_alone = is_alone, node.peer.handshakes.is_alone
+            was_alone, is_alone = is_alone, node.network.is_alone
             if watch.has_jumped() or (was_alone and not is_alone):
                 self._maintenance_due.set()
             try:
@@ -258,7 +264,7 @@ class Listener:
                     hint = "run `hive doctor` for renewal instructions"
                     node.log.write("warning", f"{kind}_ending", days_left=days, hint=hint)
                 self._save_addresses()
-                await self._bootstrap(is_alone=node.peer.handshakes.is_alone)
+                await self._bootstrap(is_alone=node.network.is_alone)
                 links.close_ended(self.has_live_record)
             except (HiveError, OSError) as error:
                 hint = getattr(error, "hint", "")

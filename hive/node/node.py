@@ -26,15 +26,6 @@ from hive.errors import DAMAGED_HINT, StoreDamaged
 from hive.node import clocks
 from hive.node.config import NodeConfig, cache_folder, ssh_agent
 from hive.node.embedding import Embedding, require_models
-from hive.node.facades.approvals import Approvals
-from hive.node.facades.governance import Governance
-from hive.node.facades.history import History
-from hive.node.facades.network import Network
-from hive.node.facades.privacy import PrivacyBudgets
-from hive.node.facades.records import Records
-from hive.node.facades.rendering import Renderer
-from hive.node.facades.retention import Retention
-from hive.node.facades.writes import Writes
 from hive.node.held_review import HeldReview
 from hive.node.home import NODE, Home
 from hive.node.identity.addresses import AdvertisedAddresses
@@ -182,15 +173,11 @@ class Node:
             issuers_changed=self.listener.issuers_changed,
             evaluate=lambda job: self.questions.serve(job),
         )
-        self.approvals = Approvals(self.peer)
-        self.budgets = PrivacyBudgets(self.peer)
-        self.governance = Governance(self.driver)
-        self.history = History(self.peer)
-        self.network = Network(self.peer)
-        self.records = Records(core)
-        self.render = Renderer(core)
-        self.retention = Retention(self.peer)
-        self.writes = Writes(self.peer)
+        facades = self.facades = self.driver.facades
+        self.approvals, self.budgets = facades.approvals, facades.budgets
+        self.governance, self.history = facades.governance, facades.history
+        self.network, self.records, self.render = facades.network, facades.records, facades.render
+        self.retention, self.writes = facades.retention, facades.writes
         calibration = None if store.is_read_only else home.path / "calibration"
         self.embedding = Embedding(
             settings, home.path, calibration, core.own.org, core.access.rules.regions
@@ -203,7 +190,7 @@ class Node:
             self.driver, lambda: self.address is not None, self.peer_cache
         )
         self.copy_watch = CopyWatch(
-            self.peer, self.issuer_service, self.admit, log, self.head_collector
+            facades, self.issuer_service, self.admit, log, self.head_collector
         )
         self.scrubber: Scrubber = Scrubber(store, self.driver)
         self.devices = DeviceMonitor(self.signers, self.driver, log, self.renewer.renew_what_is_due)
@@ -365,7 +352,7 @@ class Node:
         addresses = list(dict.fromkeys((*self.departure.addresses(), *self.org_peer_addresses())))
         own = format_address(self.tls_address) if self.tls_address else ""
         others = [each for each in addresses if each != own]
-        return await secure_copy(self.peer, revocation, others, self.settings.outbound_proxy)
+        return await secure_copy(self.facades, revocation, others, self.settings.outbound_proxy)
 
     async def admits(self, envelopes: Sequence[bytes]) -> bool:
         """Submits a chain of records. True if the last one was admitted."""
@@ -434,8 +421,7 @@ async def running(
 
 def _require_own_chain(node: Node) -> None:
     """Raises if the node's own trust chain is damaged: it could not connect to repair it."""
-    core = node.peer.core
-    if core.trust.signed(core.own.record) is None and damaged_records(node.store, core.federation):
+    if node.trust.signed(node.own.record) is None and damaged_records(node.store, node.federation):
         raise StoreDamaged("this node's own trust records are damaged", hint=DAMAGED_HINT)
 
 

@@ -51,7 +51,7 @@ async def request_approval(
 
     `requested_at_ms` is when the client's call began, before any relative time was resolved.
     """
-    core, service = node.peer.core, node.peer.policy
+    facades, approvals = node.driver.facades, node.driver.facades.approvals
     now_ms = clocks.read().wall_us // 1_000
     requested_at_ms = requested_at_ms or now_ms
     held = tuple(HeldDraft(int(d.kind), d.body.to_body(), d.parents) for d in drafts)
@@ -60,16 +60,16 @@ async def request_approval(
             f"writes to {namespace} need approval, and this one is too large to review",
             hint=f"send at most {WRITE_COUNT_MAX} items and {CONTENT_BYTES_MAX // 1024} KiB",
         )
-    for id, entry in service.held_writes.held.items():
+    for id, entry in approvals.drafts.held.items():
         if durability not in ("", entry.write.durability):
             continue
-        action, earlier = service.approvals.actions.get(id), entry.write.proposal
+        action, earlier = approvals.action(id), entry.write.proposal
         is_same_log = (earlier.author, earlier.namespace) == (agent.identity, namespace)
         is_open = is_same_log and action is not None and action.is_open(now_ms)
         if is_open and _is_repeat(entry.write, drafts, requested_at_ms, now_ms):
             return id
     proposal = Proposal(
-        node=core.own.inception,
+        node=facades.own.inception,
         proposer=Party(agent.org, agent.org_name, agent.name),
         record=agent.leaf,
         at_ms=now_ms,
@@ -78,15 +78,15 @@ async def request_approval(
         author=agent.identity,
         writes=tuple(each.ref for each in held),
     )
-    service.approvals.check_proposal(proposal, now_ms)
+    approvals.check_proposal(proposal)
     hint = "see `hive governance status` and `hive policy pending`, then repeat the write"
-    if core.access.gate.is_unavailable:
+    if facades.access.gate.is_unavailable:
         raise QuorumNotMet(
             "the write needs approval, but the voters are unreachable; "
             f"{node.governance.describe_voters()}",
             hint=hint,
         )
-    head = node.store.head(chain_digest(agent.identity, core.own.inception, namespace))
+    head = node.store.head(chain_digest(agent.identity, facades.own.inception, namespace))
     rules = tuple(int(each.on_conflict) for each in drafts)
     stored = await node.driver.ask(
         HeldWriteV2(
@@ -99,7 +99,7 @@ async def request_approval(
     answer = await node.driver.ask(Propose(PROPOSE, proposal.to_body()))
     assert isinstance(answer, Decided)
     if not answer.outcome.ok:
-        if proposal.id not in service.approvals.actions:  # no other node could find the drafts
+        if approvals.action(proposal.id) is None:  # no other node could find the drafts
             await node.driver.ask(DropWrite(proposal.id, "its request failed"))
         error = QuorumNotMet if answer.outcome.is_unavailable else StateError
         raise error(f"the write needs approval, but {answer.outcome.refusal}", hint=hint)

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from hive.memory.log import Held, State
 from hive.memory.ranking import Candidate
-from hive.node import clocks, views
+from hive.node import views
 from hive.node.memory_cache import DecodedMemory
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.indexer import Indexer
@@ -33,7 +33,7 @@ class Recaller:
         self, agent: Chain, prefix: str, now_ms: int, count_max: int | None = None
     ) -> tuple[str, ...]:
         """The stored namespaces at or below a prefix that the agent may read, sorted."""
-        return recall.readable_namespaces(self._driver.peer.core, agent, prefix, now_ms, count_max)
+        return self._driver.facades.records.readable_namespaces(agent, prefix, now_ms, count_max)
 
     async def recall(self, asked: Recall, namespaces: tuple[str, ...]) -> Recalled:
         """The best hits in `namespaces`. The node also starts to replicate the prefix asked for."""
@@ -88,15 +88,13 @@ class Recaller:
         candidates, is_exact, found = await self._indexer.read(read, drops_erased=True, query=query)
         if erasure_count != self._indexer.erasure_count:  # a hit may have been forgotten meanwhile
             found = [each for each in found if self._is_unchanged(each.held)]
-        core, expiry = driver.peer.core, driver.peer.write_queue.expiry
-        expiry.set_time(clocks.read())
-        namespaces = frozenset(query.namespaces)
+        is_recallable = driver.facades.retention.recall_check(frozenset(query.namespaces))
         for held in damaged:
-            if recall.is_recallable(core, expiry, held, namespaces):
+            if is_recallable(held):
                 driver.report(recall.damage_report(held))
         memories: dict[bytes, Held] = {}
         for each in found:
-            if recall.is_recallable(core, expiry, each.held, namespaces):
+            if is_recallable(each.held):
                 cached.put(each)
                 memories[each.held.delta.id] = each.held
         return candidates, is_exact, memories

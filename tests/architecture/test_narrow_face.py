@@ -1,4 +1,4 @@
-"""Operations and servers reach the peer only through the node's facades."""
+"""Operations, servers and the node's services reach the peer only through the node's facades."""
 
 import ast
 from pathlib import Path
@@ -31,6 +31,40 @@ def test_the_package_never_touches_the_peer(package):
         for line in reaches_into_the_peer(path.read_text())
     ]
     assert not found, "use a facade in hive/node/facades: " + ", ".join(found)
+
+
+WIRING = ("node/facades/", "node/node.py", "node/runtime/driver.py", "node/orgs/")
+"""The code that builds, drives and wraps the peer."""
+
+
+def uses_a_peer(source):
+    """The lines that take the peer from a node or a driver, or use one of its components.
+
+    A service may be given `Core` when it is built, as the protocol's components are.
+    """
+    assembly = ast.parse((HIVE / "protocol" / "assembly.py").read_text())
+    assigned = (x for x in ast.walk(assembly) if isinstance(x, ast.Attribute))
+    components = {x.attr for x in assigned if isinstance(x.ctx, ast.Store)}
+    found = set()
+    for each in ast.walk(ast.parse(source)):
+        if isinstance(each, ast.Attribute):
+            owner = ast.unparse(each.value).rpartition(".")[2].lstrip("_")
+            is_taken = each.attr == "peer" and owner in ("node", "driver")
+            if is_taken or (owner == "peer" and each.attr in components):
+                found.add(each.lineno)
+    return sorted(found)
+
+
+def test_the_services_of_a_node_never_touch_the_peer():
+    found = [
+        f"{path.relative_to(HIVE)}:{line}"
+        for path in sorted((HIVE / "node").rglob("*.py"))
+        if not str(path.relative_to(HIVE)).startswith(WIRING) and "peer" in path.read_text()
+        for line in uses_a_peer(path.read_text())
+    ]
+    assert not found, "use a facade in hive/node/facades: " + ", ".join(found)
+    sample = ["node.peer", "self._peer.core", "peer.handshakes", "peer.hex(), own.peer"]
+    assert uses_a_peer("\n".join(sample)) == [1, 2, 3]
 
 
 def test_the_scan_finds_each_way_in_and_ignores_peer_ids():

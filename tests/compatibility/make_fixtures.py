@@ -95,7 +95,7 @@ def fill_upgraded_home():
     hive("agent issue leaver --allow org/sealed=remember --home upgraded")
     for name in ("a", "b", "c"):
         hive(f"remember 'Sealed {name}' --agent leaver -n org/sealed/{name} --home upgraded")
-    with patch("hive.node.issuer.seals.SEAL_ENTRY_COUNT_MAX", 2):  # instead of 4,097 logs
+    with patch("hive.node.seals.SEAL_ENTRY_COUNT_MAX", 2):  # instead of 4,097 logs
         hive("revoke leaver --reason retired --yes --home upgraded")
     hive("export --namespace org/sealed/a -o sealed.bundle --home upgraded")
     assert b"seal-page" in Path("sealed.bundle").read_bytes()

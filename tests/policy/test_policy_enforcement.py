@@ -5,8 +5,8 @@ from unittest import mock
 import pytest
 
 from hive.memory.log import State
-from hive.node.issuer.seals import heads_signed_by, seal_of
-from hive.node.monitoring.policy import handovers
+from hive.node.facades.diagnostics.policy import handovers
+from hive.node.seals import heads_signed_by, seal_of
 from hive.policy.actions import VOTE
 from hive.policy.rules import CapabilityRules
 from hive.protocol.commands import AdmitRecords

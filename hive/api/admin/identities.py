@@ -28,9 +28,9 @@ from hive.node.identity.rotation import (
     signed_by_issuer,
 )
 from hive.node.issuer.cosigning import end_of
-from hive.node.issuer.seals import NOT_COLLECTED, heads_signed_by, require_room
 from hive.node.node import Node
 from hive.node.placement import CELL, ZONE, require_place, require_region
+from hive.node.seals import NOT_COLLECTED, heads_signed_by, require_room
 from hive.node.views import View
 from hive.protocol.recovery.head_collection import CollectedHeads
 from hive.trust.armour import armour, unarmour

@@ -18,16 +18,16 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.log import Head
 from hive.node import clocks, signing
 from hive.node.issuer.head_collector import WAIT_S
-from hive.node.issuer.seals import (
+from hive.node.issuer.standby import STANDBY_META
+from hive.node.labels import NodeLabels
+from hive.node.node import Node
+from hive.node.seals import (
     NOT_COLLECTED,
     all_heads,
     heads_signed_by,
     seal_of,
     sized,
 )
-from hive.node.issuer.standby import STANDBY_META
-from hive.node.labels import NodeLabels
-from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol.recovery.head_collection import CollectedHeads
 from hive.trust.copies import Source, descends, keeping, sources_of

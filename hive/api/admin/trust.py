@@ -188,7 +188,7 @@ async def admit_records(call: Call, records: Sequence[Encoded]) -> View:
 @operation()
 async def issuer_schedule(call: Call, records: Sequence[str]) -> View:
     """Replace the post-dated issuer records that this node admits when they are due."""
-    write = call.node.records.check_issuer_schedule(
+    write = call.node.renewal.check_issuer_schedule(
         [_decoded(record, "a record") for record in records]
     )
     await trio.to_thread.run_sync(call.node.store.apply, [write])
@@ -207,7 +207,7 @@ async def issuer_standby(call: Call, key: str, custody: Custody = "", label: str
         public = PublicKey(ED25519 if len(octets) == SEED_BYTES else P256, octets)
         material = DeviceKey(custody, check_label(label), public)
     async with changing_keys(call, custody):
-        public = call.node.records.check_issuer_key(material)
+        public = call.node.renewal.check_issuer_key(material)
         if isinstance(material, DeviceKey):
             await signing.in_thread(DeviceSigner(material, node.home.keys).check)
         node.renewal.follow_rotations()

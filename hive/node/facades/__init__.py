@@ -1,4 +1,5 @@
-"""What `hive.api` may know about the peer: queries and snapshots, one facade for each topic.
+"""What the API and the node's services may know about the peer, with one facade for each topic.
 
-The facades only read. A change is a command, which `node.driver.ask` queues for the peer.
+The facades answer queries and return snapshots. A change is a command, which `driver.ask` queues
+for the peer. The exceptions only schedule background work that the peer does on its next tick.
 """

@@ -7,6 +7,7 @@ from hive.policy.actions import Action, Proposal, Vote
 from hive.protocol.consensus.members import Member
 from hive.protocol.peer import Peer
 from hive.protocol.policy.held_outcomes import HeldOutcome
+from hive.protocol.policy.held_writes import HeldWrites
 from hive.protocol.policy.proposals import policy_proposal
 
 
@@ -17,6 +18,14 @@ class Approvals:
     def actions(self) -> list[Action]:
         """The open actions, every approved policy and the recent other actions."""
         return list(self._service.approvals.actions.values())
+
+    def action(self, id: bytes) -> Action | None:
+        return self._service.approvals.actions.get(id)
+
+    @property
+    def drafts(self) -> HeldWrites:
+        """This node's held writes, for queries only."""
+        return self._service.held_writes
 
     def held_writes(self) -> list[tuple[bytes, str, list[bytes]]]:
         """The action id, namespace and bodies of each write of this node that awaits approval."""

@@ -10,8 +10,9 @@ import trio
 from hive.errors import StateError
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
+from hive.node.facades.driving import Driving
 from hive.node.labels import listed_names
-from hive.node.runtime.driver import Driver
+from hive.protocol.consensus.archive import next_page
 from hive.protocol.consensus.entries import Certified, Voter
 from hive.protocol.consensus.finality import Past
 from hive.protocol.consensus.history.checkpoint import TrustedCheckpoint
@@ -55,7 +56,7 @@ class LogStatus:
 
 
 class Governance:
-    def __init__(self, driver: Driver) -> None:
+    def __init__(self, driver: Driving) -> None:
         self._driver, self._core = driver, driver.peer.core
         self._log, self._anchoring = driver.peer.governance.log, driver.peer.governance.anchoring
 
@@ -67,6 +68,10 @@ class Governance:
     def is_upgraded(self) -> bool:
         """Whether the formats of protocol 7 are switched on, with or without a log."""
         return self._core.formats.is_upgraded
+
+    @property
+    def is_leader(self) -> bool:
+        return self._log.is_leader
 
     def describe_voters(self) -> str:
         """Names the voters that are not connected to this node, or all voters if all are."""
@@ -194,6 +199,10 @@ class Governance:
     def page(self, indexes: Iterable[int]) -> tuple[Certified, ...]:
         """The first of these entries, as many as fit into one frame."""
         return self._log.sync.page(indexes)
+
+    def archive_page(self, charter: bytes, last: int) -> list[tuple[int, bytes]] | None:
+        """The entries that an archive needs next; None while this node's log is incomplete."""
+        return next_page(self._log, charter, last)
 
     def past(self, prefix: str, as_of_ms: int, may_read: Callable[[str], bool]) -> Past:
         """Whether the history up to a time is final, and the deltas that it excludes."""

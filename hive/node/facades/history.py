@@ -14,6 +14,7 @@ from hive.protocol.ingress.batches import forgets_in
 from hive.protocol.peer import Peer
 from hive.protocol.persistence import cut_off
 from hive.protocol.ports import CutOff, Forget, PutForget, all_cut_offs
+from hive.trust.chain import Chain
 from hive.trust.verdicts import Sealed
 from hive.wire.ids import DeltaId, RecordId
 
@@ -44,6 +45,16 @@ class History:
 
     def healed_forks(self) -> list[ForkProof]:
         return [each.proof for each in self._core.quarantine.withdrawn.by_id.values()]
+
+    def is_quarantined(self, agent: Chain) -> bool:
+        """True if a fork excludes the writes of the agent's current key."""
+        return self._core.quarantine.has_author(agent.identity, agent.generation)
+
+    def held_by_policies(self) -> list[CutOff]:
+        """This organisation's deltas beyond a policy's cut that have not been restored."""
+        reader = self._core.reader
+        kept = (reader.cut_off(id) for id in self._cut_review.held if not reader.copies_of(id))
+        return [each for each in kept if each and each.delta.body]
 
     def is_restorable(self, kept: CutOff) -> bool:
         """True if a cut-off delta has its body and no erasure of it is due."""

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from hive.node import clocks
+from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.core import Core
+from hive.protocol.membership.hierarchy import Hierarchy
 from hive.protocol.peer import Peer
 from hive.protocol.state.freshness import NEVER_US
 from hive.wire.ids import PeerId
+from hive.wire.version import Versions
 
 
 def freshness_age_ms(core: Core) -> int | None:
@@ -18,6 +21,55 @@ def freshness_age_ms(core: Core) -> int | None:
 class Network:
     def __init__(self, peer: Peer) -> None:
         self._core, self._handshakes = peer.core, peer.handshakes
+        self._peer = peer
+
+    @property
+    def is_alone(self) -> bool:
+        """True if none of the known peers answers."""
+        return self._handshakes.is_alone
+
+    @property
+    def has_joined(self) -> bool:
+        """True once this node has a link and has finished its first search for peers."""
+        return bool(self._core.connected) and not self._peer.discovery.is_joining()
+
+    @property
+    def versions(self) -> Versions:
+        """The wire protocols that this node accepts."""
+        return self._core.formats.versions
+
+    @property
+    def interest(self) -> list[str]:
+        """The prefixes that this node replicates."""
+        return list(self._peer.replication.disseminator.interest)
+
+    @property
+    def topology(self) -> Hierarchy:
+        """The cells, clusters and super-peers, for queries only."""
+        return self._peer.hierarchy
+
+    def contacts(self) -> list[KnownPeer]:
+        """The peers that have proved their identity, including those that are now dead."""
+        return [each for _, each in self._handshakes.known.items()]
+
+    def org_contacts(self) -> list[KnownPeer]:
+        """The contacts that belong to this node's organisation."""
+        return [each for each in self.contacts() if self.is_of_own_org(each)]
+
+    def is_of_own_org(self, contact: KnownPeer) -> bool:
+        return contact.chain.org == self._core.own.org
+
+    def contact(self, peer: PeerId) -> KnownPeer | None:
+        return self._handshakes.known.get(peer)
+
+    def former_addresses(self) -> list[tuple[str, int]]:
+        """The addresses of peers that have been dropped from the contacts."""
+        return [(each.host, each.port) for each in self._peer.bootstrap.former]
+
+    def provided_by(self, peer: PeerId) -> list[str]:
+        """The namespaces for which a lookup found this peer."""
+        providers = self._peer.directories.providers
+        return sorted({name for each in providers for name in each.names_of(peer)})
 
     @property
     def connected_count(self) -> int:
@@ -39,3 +91,22 @@ class Network:
 
     def freshness_age_ms(self) -> int | None:
         return freshness_age_ms(self._core)
+
+    def describe_freshness(self) -> str:
+        return self._core.freshness.described(clocks.read())
+
+    def is_clock_ahead(self) -> bool:
+        """True if the issuers' freshness statements show that this node's clock is ahead."""
+        return self._core.freshness.is_clock_ahead(clocks.read())
+
+    def silent_issuers(self) -> list[bytes]:
+        """The issuers whose freshness statements are missing."""
+        return list(self._core.freshness.silent_issuers(clocks.read()))
+
+    @property
+    def is_signing_freshness(self) -> bool:
+        return self._peer.freshness_gossip.is_signing
+
+    def retry_freshness(self) -> None:
+        """Makes the next tick sign a freshness statement, after a key has become available."""
+        self._peer.freshness_gossip.retry()

@@ -2,27 +2,41 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping
 
-from hive.custody.keyfile import Material
 from hive.memory.log import Head
 from hive.node import clocks
-from hive.node.issuer.schedule import verified_schedule
-from hive.node.issuer.standby import require_own_issuer_key
-from hive.protocol.core import Core
-from hive.protocol.ports import PutMeta
-from hive.protocol.recall import reading_chain
+from hive.protocol.peer import Peer
+from hive.protocol.recall import readable_namespaces, reading_chain
 from hive.protocol.recovery.head_collection import rests_on
 from hive.protocol.refusals import Refusal
 from hive.trust.chain import Chain
-from hive.trust.keys import PublicKey
+from hive.trust.records import NodeRecord, RevocationRecord
 from hive.wire.clock import Now
 from hive.wire.ids import Inception, RecordId
 
 
 class Records:
-    def __init__(self, core: Core) -> None:
-        self._core = core
+    def __init__(self, peer: Peer) -> None:
+        self._core, self._sync = peer.core, peer.record_sync
+
+    @property
+    def local_agents(self) -> Mapping[Inception, RecordId]:
+        """The newest record of each agent that this node has loaded."""
+        return self._sync.agents
+
+    def has_session(self, agent: Inception) -> bool:
+        return agent in self._sync.sessions
+
+    def copies_to_revoke(self) -> list[tuple[NodeRecord, RevocationRecord]]:
+        """This organisation's other nodes cloned from a revoked node, with that revocation."""
+        return self._sync.copies_to_revoke()
+
+    def readable_namespaces(
+        self, agent: Chain, prefix: str, now_ms: int, count_max: int | None
+    ) -> tuple[str, ...]:
+        """The stored namespaces at or below a prefix that the agent may read, sorted."""
+        return readable_namespaces(self._core, agent, prefix, now_ms, count_max)
 
     def live_chain(self, record: RecordId, now: Now | None = None) -> Chain | None:
         """The trust chain of a record that is valid and not revoked."""
@@ -43,11 +57,3 @@ class Records:
     def rests_on(self, head: Head, authority: Inception) -> bool:
         """True if this log's author or writer is, or may be, under that issuer or organisation."""
         return rests_on(self._core, head, authority)
-
-    def check_issuer_key(self, material: Material) -> PublicKey:
-        """Raises `NotPermitted` unless this is the current key of this node's issuer."""
-        return require_own_issuer_key(self._core, material)
-
-    def check_issuer_schedule(self, envelopes: Sequence[bytes]) -> PutMeta:
-        """Verifies post-dated issuer records, and returns the write that stores them."""
-        return verified_schedule(self._core, envelopes)

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from hive.memory.delta import Header
 from hive.memory.log import Held
-from hive.node import views
+from hive.node import clocks, views
 from hive.protocol.peer import Peer
 from hive.protocol.persistence.deadlines import may_expire
+from hive.protocol.recall import is_recallable
 from hive.trust.chain import Chain
 
 
@@ -17,6 +20,11 @@ class Retention:
     def has_ended(self, header: Header) -> bool:
         """True if the delta's own expiry or its namespace's retention period has passed."""
         return views.has_ended(self._expiry, header)
+
+    def recall_check(self, namespaces: frozenset[str]) -> Callable[[Held], bool]:
+        """The test of whether a recall in these namespaces may return a delta now."""
+        self._expiry.set_time(clocks.read())
+        return lambda held: is_recallable(self._core, self._expiry, held, namespaces)
 
     def as_of_now(self, held: Held) -> Held:
         """Returns `held` itself, or a copy without the body if the delta has expired."""

@@ -2,24 +2,59 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 import trio
 
 from hive.memory.authoring import Draft, Unsigned
 from hive.memory.log import Head
 from hive.node import clocks
 from hive.protocol.commands import Author
+from hive.protocol.durability.commands import CheckWrite
 from hive.protocol.durability.placement import lag_bound_s, required_classes
 from hive.protocol.peer import Peer
 from hive.protocol.recovery.healing import STEP_US
 from hive.protocol.refusals import Refusal
 from hive.wire.clock import SECOND_US
-from hive.wire.ids import Inception
+from hive.wire.ids import Inception, PeerId
+
+
+class Holder(NamedTuple):
+    peer: PeerId
+    node: Inception
+    region: str
+    is_reachable: bool
 
 
 class Writes:
     def __init__(self, peer: Peer) -> None:
         self._core, self._authoring, self._lag = peer.core, peer.authoring, peer.lag
-        self._healing = peer.healing
+        self._healing, self._placement = peer.healing, peer.receipts.placement
+
+    def refusal(self, agent: Inception, namespace: str) -> Refusal | None:
+        """Why the peer would refuse a short write now. Nothing is signed or stored."""
+        now = clocks.read()
+        refusal = self._authoring.dry_run(agent, namespace, now)
+        return refusal or self._lag.refusal(CheckWrite(namespace, ""), now)
+
+    def own_heads(self) -> dict[str, list[Head]]:
+        """The ends of the logs that this node writes, by namespace."""
+        return self._lag.own_heads()
+
+    def holders(self, namespace: str) -> list[Holder]:
+        """The known nodes that store a namespace."""
+        return [
+            Holder(peer, Inception(each.node), each.region, self._placement.is_reachable(peer))
+            for peer, each in self._placement.holders(namespace, clocks.read()).items()
+        ]
+
+    def backlog(self, heads: list[Head]) -> tuple[int, int]:
+        """How many deltas of these logs are at risk, and the replication lag in milliseconds."""
+        return self._lag.backlog(heads, clocks.read())
+
+    def lag_bound_s(self, namespace: str) -> int:
+        """The replication lag above which the policy refuses writes; 0 without a bound."""
+        return lag_bound_s(self._core, namespace)
 
     async def wait_for_log(self, author: Inception, namespace: str) -> None:
         """Waits as long as a write would, while the agent's log is fetched after a revert.

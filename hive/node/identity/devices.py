@@ -52,14 +52,14 @@ class DeviceMonitor:
     async def statement_signed(self) -> None:
         """Waits for this node's freshness statement, which the next write may need."""
         with trio.move_on_after(STATEMENT_WAIT_S):
-            while self._signers.in_devices and self._driver.peer.freshness_gossip.is_signing:  # noqa: ASYNC110
+            while self._signers.in_devices and self._driver.facades.network.is_signing_freshness:  # noqa: ASYNC110
                 await trio.sleep(0.005)
 
     async def resume(self) -> None:
         """Retries the renewals and the freshness statement that needed an unavailable key."""
         self._signers.refresh()
         await self._renew()
-        self._driver.peer.freshness_gossip.retry()
+        self._driver.facades.network.retry_freshness()
         self._driver.post(Ticked())
         await self.statement_signed()
 

@@ -9,12 +9,13 @@ so a key backup stays usable, and the switch is completed later if a crash inter
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final, TypeVar, cast
 
 from hive.custody.file import FileKeyring
+from hive.custody.keyfile import Material
 from hive.custody.signer import CustodyUnavailable, MissingKey, Signer
 from hive.federation.file import issuers_of, newest, orgs_of
 from hive.federation.renewal import ending
@@ -30,9 +31,11 @@ from hive.node.identity.records import (
     node_renewal,
 )
 from hive.node.issuer.messages import RenewalLetter
-from hive.node.issuer.schedule import due_renewal
+from hive.node.issuer.schedule import due_renewal, verified_schedule
+from hive.node.issuer.standby import require_own_issuer_key
 from hive.node.signers import Signers
 from hive.protocol.core import Core
+from hive.protocol.ports import PutMeta
 from hive.trust.checks import has_begun
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.issuing import renew_issuer
@@ -214,6 +217,14 @@ class RecordRenewal:
         self._keyring = keyring
         self._solo_renewal = SoloRenewal(core, keyring)
         self._warned_on = 0
+
+    def check_issuer_key(self, material: Material) -> PublicKey:
+        """Raises `NotPermitted` unless this is the current key of this node's issuer."""
+        return require_own_issuer_key(self._core, material)
+
+    def check_issuer_schedule(self, envelopes: Sequence[bytes]) -> PutMeta:
+        """Verifies post-dated issuer records, and returns the write that stores them."""
+        return verified_schedule(self._core, envelopes)
 
     async def due_letters(self, *, is_leaf_missing: bool = False) -> list[RenewalLetter]:
         """Renewal requests for the records that are due, this node's first.

@@ -162,7 +162,7 @@ class Renewer:
         This happens when a clock that ran ahead made the peer prefer future-dated records.
         """
         node, own = self._node, self._node.own
-        used = {own.record, *node.peer.record_sync.agents.values()}
+        used = {own.record, *node.records.local_agents.values()}
         newest = node.issuer_service.newest_of(own.key, own.org) or own.record
         current = (newest, *(each.id for each in node.renewal.agents().values()))
         found = (node.trust.signed(each) for each in current if each not in used)

@@ -50,7 +50,7 @@ async def take_new_identity(node: Copy, *, is_online: bool) -> bool:
     if not await _holds_its_record(node, is_online=is_online):
         return False
     fresh = FreshKeys.draw()
-    letter = new_identity_request(node.keyring, node.peer.core.own.record, fresh)
+    letter = new_identity_request(node.keyring, node.own.record, fresh)
     reply = await _granted(node, letter, is_online=is_online)
     if reply is None or not reply.records:
         return False
@@ -59,14 +59,14 @@ async def take_new_identity(node: Copy, *, is_online: bool) -> bool:
     if getattr(made.record, "key", None) != fresh.node.public:
         node.log.write("warning", "rebirth_refused", reason="the response is for a different key")
         return False
-    if node.peer.core.trust.signed(made.id) is None:
+    if node.trust.signed(made.id) is None:
         node.log.write("warning", "rebirth_refused", reason="the new record does not verify")
         return False
     fresh.replace_those_of(node.keyring)
     if reply.leaf:
         write_private(node.home.leaf, reply.leaf)
     node.store.apply([*clear_copy_mark(node.home), NO_INVITES, NO_REQUESTS, NOTHING_BEGUN])
-    own = node.peer.core.own
+    own = node.own
     node.log.write(
         "warning",
         "new_identity",
@@ -99,7 +99,7 @@ async def _holds_its_record(node: Copy, *, is_online: bool) -> bool:
         node.log.write("warning", "rebirth_unanswered", reason=str(error))
         return False
     await node.admit(reply.records)
-    return node.peer.core.own.key == held.public
+    return node.own.key == held.public
 
 
 async def _granted(node: Copy, letter: RenewalLetter, *, is_online: bool) -> RenewalReply | None:

@@ -19,6 +19,7 @@ from hive.errors import HiveError, NotPermitted, StateError, TransportError
 from hive.federation.file import issuers_of, newest
 from hive.node import clocks, signing
 from hive.node.config import NodeConfig
+from hive.node.facades.records import Records
 from hive.node.home import AGENT_PREFIX, NODE
 from hive.node.identity.agents import Agents
 from hive.node.identity.sessions import Sessions
@@ -26,11 +27,12 @@ from hive.node.issuer.client import ask_for_renewal, not_granted_error
 from hive.node.issuer.cosigning import end_of
 from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.messages import RenewalReply, RotationLetter
-from hive.node.issuer.seals import fitted, seal_in_slices, sized
 from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
 from hive.node.runtime.driver import Driver
+from hive.node.seals import sized
 from hive.node.signers import Signers
+from hive.protocol.core import OwnNode
 from hive.protocol.peer import Peer
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.protocol.recovery.head_collection import CollectedHeads
@@ -40,6 +42,7 @@ from hive.trust.head_tree import HeadPage
 from hive.trust.records import AgentRecord, NodeRecord, RevocationRecord
 from hive.trust.revocation import ROTATED
 from hive.trust.rotation import end_of_former
+from hive.trust.state import TrustState
 from hive.wire.ids import Inception, RecordId
 
 ROTATED_META: Final = "rotated"
@@ -56,6 +59,9 @@ class Rotating(Protocol):
 
     settings: NodeConfig
     peer: Peer
+    own: OwnNode
+    trust: TrustState
+    records: Records
     store: LmdbStore
     issuer_service: IssuerService
     driver: Driver
@@ -119,7 +125,7 @@ async def _admits(node: Rotating, ended: Member | None, envelopes: Sequence[byte
     Without the second check, an impostor could answer with an unrelated revocation.
     """
     is_good = await node.admits(envelopes)
-    return is_good and (ended is None or end_of(node.peer.core.trust, ended) is not None)
+    return is_good and (ended is None or end_of(node.trust, ended) is not None)
 
 
 def _letter(record: Member | RevocationRecord, key: Signer) -> RotationLetter:
@@ -129,9 +135,9 @@ def _letter(record: Member | RevocationRecord, key: Signer) -> RotationLetter:
 
 def _valid_issuers(node: Rotating) -> list[RecordId]:
     """The newest records of this organisation's issuers that are valid now."""
-    core, now = node.peer.core, clocks.read()
-    found = [each for each in newest(issuers_of(core.trust)) if each.record.org == core.own.org]
-    return [each.id for each in found if core.live_chain(each.id, now) is not None]
+    now = clocks.read()
+    found = [each for each in newest(issuers_of(node.trust)) if each.record.org == node.own.org]
+    return [each.id for each in found if node.records.live_chain(each.id, now) is not None]
 
 
 def member(node: Rotating, key_name: str) -> Signed[Member] | None:
@@ -139,7 +145,7 @@ def member(node: Rotating, key_name: str) -> Signed[Member] | None:
     if key_name != NODE:
         found = node.agents.signed(key_name.removeprefix(AGENT_PREFIX))
         return cast("Signed[Member] | None", found)
-    own = node.peer.core.trust.signed(node.peer.core.own.record)
+    own = node.trust.signed(node.own.record)
     return cast("Signed[Member] | None", own)
 
 
@@ -204,7 +210,7 @@ async def end_former_generations(
 async def _is_ended(
     node: Rotating, name: str, generation: int, collected: dict[str, CollectedHeads]
 ) -> bool:
-    new, trust = member(node, name), node.peer.core.trust
+    new, trust = member(node, name), node.trust
     if new is None or new.record.generation < generation:
         return False  # the rotation is in progress or was refused
     if end_of(trust, new.record) is not None:
@@ -218,18 +224,18 @@ async def _is_ended(
 
 async def _end_former(node: Rotating, name: str, new: Signed[Member]) -> CollectedHeads:
     """Revokes the previous generation, with a seal that keeps all its writes."""
-    if Inception(new.record.inception) in node.peer.record_sync.sessions:
+    if node.records.has_session(Inception(new.record.inception)):
         agent = cast("Signed[AgentRecord]", new)
         await node.sessions.open(name.removeprefix(AGENT_PREFIX), agent)
     if name == NODE:
         await node.agents.follow_node_rotation()
     collected = await node.head_collector.collect(new.record, ROTATED)
     await node.driver.wait_for_writes()
-    core = node.peer.core
-    seal = await seal_in_slices(core, new.record, collected)
+    seals = node.driver.facades.seals
+    seal = await seals.make(new.record, collected)
     now_ms = clocks.read().wall_us // 1_000
     draft, pages = await sized(
-        len(seal), lambda: fitted(core, end_of_former(RecordId(b""), new.record, seal, now_ms))
+        len(seal), lambda: seals.fitted(end_of_former(RecordId(b""), new.record, seal, now_ms))
     )
 
     def make(signer: RecordId) -> RevocationRecord:

@@ -15,12 +15,12 @@ import trio
 
 from hive.errors import HiveError, StateError
 from hive.node import signing
+from hive.node.facades.all import Facades
 from hive.node.issuer.head_collector import HeadCollector
-from hive.node.issuer.seals import fitted, seal_in_slices, sized
 from hive.node.issuer.service import IssuerService
 from hive.node.labels import full_label
 from hive.node.logs import Log
-from hive.protocol.peer import Peer
+from hive.node.seals import sized
 from hive.trust.copies import copies_in, keeping, kept_by, sources_of
 from hive.trust.envelope import page_envelopes, sign_record
 from hive.trust.records import NodeRecord, RevocationRecord
@@ -36,16 +36,15 @@ class CopyWatch:
 
     def __init__(
         self,
-        peer: Peer,
+        facades: Facades,
         service: IssuerService,
         admit: Callable[[Sequence[bytes]], Awaitable[tuple[str, ...]]],
         log: Log,
         heads: HeadCollector,
     ) -> None:
-        core, self._records = peer.core, peer.record_sync
-        self._core, self._issuer_service, self._admit, self._log = core, service, admit, log
+        self._facades, self._issuer_service, self._admit, self._log = facades, service, admit, log
         self._heads = heads
-        self._logged = {copy.inception for copy in copies_in(core.trust, core.own.org)}
+        self._logged = {copy.inception for copy in copies_in(facades.trust, facades.own.org)}
         self._changed = trio.Event()
         self.lock = trio.Lock()
         """Held while copies are revoked, so that none is revoked twice."""
@@ -71,7 +70,7 @@ class CopyWatch:
 
     def log_new(self) -> list[NodeRecord]:
         """Logs the copies that were not logged yet, and returns all that are not revoked."""
-        copies = copies_in(self._core.trust, self._core.own.org)
+        copies = copies_in(self._facades.trust, self._facades.own.org)
         if new := [copy for copy in copies if copy.inception not in self._logged]:
             self._log.write(
                 "warning",
@@ -85,19 +84,19 @@ class CopyWatch:
 
     async def _check(self) -> None:
         self.log_new()
-        for copy, cause in self._records.copies_to_revoke():
+        for copy, cause in self._facades.records.copies_to_revoke():
             await self._revoke(copy, cause)
 
     async def _revoke(self, copy: NodeRecord, cause: RevocationRecord) -> None:
         if (issuer := self._issuer_service.issuer()) is None:
             return
-        core, (signer, key) = self._core, issuer
+        facades, (signer, key) = self._facades, issuer
         collected = await self._heads.collect(copy, cause.reason, kept=tuple(kept_by(cause)))
-        seal = await seal_in_slices(core, copy, collected)
+        seal = await facades.seals.make(copy, collected)
         draft = partial(
             make_revocation,
-            federation=core.federation,
-            org=core.own.org,
+            federation=facades.federation,
+            org=facades.own.org,
             signer_record=signer.id,
             subject=Inception(copy.inception),
             generation=copy.generation,
@@ -105,7 +104,7 @@ class CopyWatch:
             at_ms=signing.now_ms(),
             seal=[*seal, *keeping(kept_by(cause))],
         )
-        revocation, pages = await sized(len(seal), lambda: fitted(core, draft()))
+        revocation, pages = await sized(len(seal), lambda: facades.seals.fitted(draft()))
         signed = await signing.run(sign_record, revocation, key)
         carried = await sized(len(seal), lambda: page_envelopes(signed.id, pages))
         if (outcomes := (await self._admit([signed.to_bytes(), *carried]))[:1]) != ("admitted",):

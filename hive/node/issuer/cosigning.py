@@ -15,8 +15,8 @@ from hive.custody.file import StoredKey
 from hive.errors import NotPermitted, StateError
 from hive.node import clocks
 from hive.node.issuer.messages import RenewalReply, RotationLetter
-from hive.node.issuer.seals import NOT_COLLECTED, heads_signed_by, require_room, seal_of
 from hive.node.issuer.service import REVIVAL_HINT, IssuerService
+from hive.node.seals import NOT_COLLECTED, heads_signed_by, require_room, seal_of
 from hive.protocol.recovery.head_collection import CollectedHeads
 from hive.trust.checks import has_begun
 from hive.trust.envelope import Signature, Signed, countersign, parse_body_untrusted, sign_record

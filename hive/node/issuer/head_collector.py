@@ -8,7 +8,6 @@ from typing import Final
 import trio
 
 from hive.errors import StateError
-from hive.node.issuer import seals
 from hive.node.labels import NodeLabels
 from hive.node.network.peer_cache import PeerCache
 from hive.node.runtime.driver import Driver
@@ -80,31 +79,31 @@ class HeadCollector:
         collected: CollectedHeads,
     ) -> list[SealEntry]:
         """The seal of the subject's logs, from this node's heads and the collected ones."""
-        return await seals.seal_in_slices(self._driver.peer.core, subject, collected)
+        return await self._driver.facades.seals.make(subject, collected)
 
     def fitted(self, draft: RevocationRecord) -> tuple[RevocationRecord, tuple[HeadPage, ...]]:
         """The revocation to sign, and its pages if the seal is too large for the record."""
-        return seals.fitted(self._driver.peer.core, draft)
+        return self._driver.facades.seals.fitted(draft)
 
     async def await_peers(self, wait_s: float) -> None:
         """Gives a node that has just started, and so knows few others, time to find them."""
-        if self._is_online() and not self._has_joined() and self._peers.greeted:
+        if (
+            self._is_online()
+            and not self._driver.facades.network.has_joined
+            and self._peers.greeted
+        ):
             with trio.move_on_after(wait_s):
                 await self._until_joined()
 
     async def _until_joined(self) -> None:
         while True:
             await trio.sleep(POLL_S)
-            if self._has_joined():
+            if self._driver.facades.network.has_joined:
                 return
-
-    def _has_joined(self) -> bool:
-        peer = self._driver.peer
-        return bool(peer.core.connected) and not peer.discovery.is_joining()
 
     def report(self, collected: CollectedHeads) -> View:
         """The result fields that every operation that makes a seal returns."""
-        labels = NodeLabels(self._driver.peer.core.trust)
+        labels = NodeLabels(self._driver.facades.trust)
         return {
             "holders_answered": len(collected.answered),
             "holders_unanswered": [
@@ -117,7 +116,7 @@ class HeadCollector:
 
     def warnings(self, collected: CollectedHeads) -> list[str]:
         """Warnings for the operator about writes that the seal may be missing."""
-        found, labels = list[str](), NodeLabels(self._driver.peer.core.trust)
+        found, labels = list[str](), NodeLabels(self._driver.facades.trust)
         if missing := collected.unanswered:
             names = [
                 "{name} of {org_name} ({0})".format(state, **self._described(member, labels))
@@ -141,7 +140,7 @@ class HeadCollector:
         return found
 
     def _described(self, member: Member, labels: NodeLabels) -> View:
-        trust = self._driver.peer.core.trust
+        trust = self._driver.facades.trust
         chains = (trust.chain_of(each.id) for each in trust.records_of(OrgRecord))
         org_name = next((each.org_name for each in chains if each and each.org == member.org), "")
         return {

@@ -13,8 +13,8 @@ import trio
 
 from hive.errors import HiveError
 from hive.federation.file import what_rests_under
+from hive.node.facades.all import Facades
 from hive.node.issuer.client import upload_pages
-from hive.protocol.peer import Peer
 from hive.transport.proxy import Proxy
 from hive.trust.head_tree import HeadPage
 from hive.wire.ids import RecordId
@@ -26,16 +26,16 @@ TRIED_COUNT_MAX: Final = 8
 
 
 async def secure_copy(
-    peer: Peer, revocation: RecordId, addresses: Sequence[str], proxy: Proxy | None
+    facades: Facades, revocation: RecordId, addresses: Sequence[str], proxy: Proxy | None
 ) -> list[str]:
     """Waits until another node has a paged seal. Returns a warning if none confirms it."""
-    core, trust = peer.core, peer.core.trust
+    trust = facades.trust
     root, signed = trust.seal_pages.roots.get(revocation), trust.signed(revocation)
     if root is None or signed is None or trust.seal_pages.missing(revocation) or not addresses:
         return []
-    if core.connected and not core.is_known_revoked(core.own.record):
+    if facades.network.connected_count and not facades.records.is_revoked(facades.own.record):
         with trio.move_on_after(WAIT_S + PAGE_WAIT_S * root.page_count):
-            while not peer.seal_sync.is_copied(root):  # noqa: ASYNC110
+            while not facades.seals.is_copied(revocation):  # noqa: ASYNC110
                 await trio.sleep(POLL_S)
             return []
     pages: list[HeadPage] = []

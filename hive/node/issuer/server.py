@@ -8,6 +8,7 @@ from typing import Final
 from hive.errors import MalformedFrame
 from hive.node import signing
 from hive.node.committing import commit_in_order
+from hive.node.facades.all import Facades
 from hive.node.issuer.cosigning import countersigned, extend_seal, member_to_seal, revocation_in
 from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.messages import (
@@ -20,10 +21,9 @@ from hive.node.issuer.messages import (
     RenewalWithChain,
     RotationLetter,
 )
-from hive.node.issuer.seals import fitted, seal_in_slices, sized
 from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
-from hive.protocol.core import Core
+from hive.node.seals import sized
 from hive.protocol.limits.bounded import BoundedMap
 from hive.store.lmdb.store import LmdbStore
 from hive.transport.frames import FrameStream
@@ -52,9 +52,9 @@ class IssuerServer:
         log: Log,
         answer_other: Callable[[bytes], Awaitable[bytes]] | None = None,
         heads: HeadCollector | None = None,
-        core: Core | None = None,
+        facades: Facades | None = None,
     ) -> None:
-        self._core = core
+        self._facades = facades
         self._uploads: BoundedMap[bytes, PagedHeads] = BoundedMap(UPLOAD_COUNT_MAX)
         """The pages received for the rotations in progress, by the rotating identity."""
         self._heads = heads
@@ -109,11 +109,11 @@ class IssuerServer:
         For a revocation it first collects log heads itself, because a requester with a stolen
         keyring could send an incomplete seal.
         """
-        service, core = self._issuer_service, self._core
+        service, facades = self._issuer_service, self._facades
         subject = member_to_seal(service, letter)
         if self._heads is None or subject is None:
             return *await signing.run(countersigned, service, letter), ()
-        if core is None or not core.formats.is_upgraded:
+        if facades is None or not facades.governance.is_upgraded:
             collected = await self._heads.collect(subject, ROTATED, COLLECT_S)
             return *await signing.run(countersigned, service, letter, collected), ()
         asked = revocation_in(letter)
@@ -126,10 +126,10 @@ class IssuerServer:
             self._uploads.pop(subject.inception)
             seal = upload.entries()
         collected = await self._heads.collect(subject, ROTATED, COLLECT_S, wait_s_max=COLLECT_S_MAX)
-        own = await seal_in_slices(core, subject, collected)
+        own = await facades.seals.make(subject, collected)
         count = len(seal) + len(own)
         extended, pages = await sized(
-            count, lambda: fitted(core, extend_seal(asked, subject, seal, own))
+            count, lambda: facades.seals.fitted(extend_seal(asked, subject, seal, own))
         )
         reply, made = await signing.run(countersigned, service, letter, collected, extended)
         if not made:
@@ -154,7 +154,8 @@ class IssuerServer:
             return False
         await self._admit([page_envelopes(id, [page])[0] for id in revocations[-4:]])
         # A node that the revocation ends could not pass the pages on.
-        return self._core is not None and not self._core.is_known_revoked(self._core.own.record)
+        facades = self._facades
+        return facades is not None and not facades.records.is_revoked(facades.own.record)
 
     async def _admit_chain(self, untrusted: Sequence[bytes]) -> None:
         """Admits records up to the first invalid one, to bound the work a stranger can cause."""

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from hive.node.labels import full_label
+from hive.node.node import Node
 from hive.node.views import View
-from hive.protocol.core import Core
 from hive.trust.copies import copies_in, sources_of
 from hive.trust.records import RevocationRecord
 from hive.trust.revocation import ROTATED
@@ -12,22 +12,22 @@ from hive.wire.clock import iso_time
 from hive.wire.ids import Inception
 
 
-def findings(core: Core) -> list[View]:
+def findings(node: Node) -> list[View]:
     """One finding for each copied node in this organisation, until it or its original is
     revoked."""
     found = []
-    for copy in copies_in(core.trust, core.own.org):
+    for copy in copies_in(node.trust, node.own.org):
         inception = Inception(sources_of(copy)[-1].inception)
-        if _is_revoked(core, inception):
+        if _is_revoked(node, inception):
             continue
         new, old = full_label(copy.name, copy.inception), full_label(copy.name, inception)
         first = (
-            core.trust.stored.first_of_node(Inception(copy.inception))
-            if core.trust.stored
+            node.trust.stored.first_of_node(Inception(copy.inception))
+            if node.trust.stored
             else None
         )
         since_ms = getattr(first.record if first else copy, "not_before_ms", 0)
-        is_own = copy.inception == core.own.inception
+        is_own = copy.inception == node.own.inception
         found.append(
             {
                 "code": "enrolled_from_copy",
@@ -44,16 +44,16 @@ def findings(core: Core) -> list[View]:
     return found
 
 
-def _is_revoked(core: Core, source: Inception) -> bool:
+def _is_revoked(node: Node, source: Inception) -> bool:
     """True if the node is revoked, even if its trust chain no longer verifies.
 
     The chain breaks when a root record is replaced, as after a clock error.
     """
-    if (chain := core.trust.node_chain(source)) is not None:
-        return core.trust.is_revoked(chain)
-    records = (signed.record for signed in core.trust.records_of(RevocationRecord))
+    if (chain := node.trust.node_chain(source)) is not None:
+        return node.trust.is_revoked(chain)
+    records = (signed.record for signed in node.trust.records_of(RevocationRecord))
     return any(
-        (each.org, each.subject) == (core.own.org, source) and each.reason != ROTATED
+        (each.org, each.subject) == (node.own.org, source) and each.reason != ROTATED
         for each in records
         if isinstance(each, RevocationRecord)
     )

@@ -61,7 +61,7 @@ def findings(node: Node) -> list[View]:
     ]
     found += _expiring_tokens(node)
     held = node.issuer_service.issuer()
-    for each in newest(issuers_of(node.peer.core.trust)) if held else ():
+    for each in newest(issuers_of(node.trust)) if held else ():
         record = each.record
         if held and record.inception == held[0].record.inception and record.key != held[1].public:
             cause = "The issuer key was rotated, but this node still signs with an older one."

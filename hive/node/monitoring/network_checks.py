@@ -42,8 +42,7 @@ def paths(node: Node) -> dict[str, int]:
 
 def _live_paths(node: Node) -> list[tuple[str, str]]:
     """The name and path of each live peer."""
-    known = node.peer.handshakes.known.items()
-    live = [each for _, each in known if each.is_reached and not each.is_dead]
+    live = [each for each in node.network.contacts() if each.is_reached and not each.is_dead]
     return [(each.chain.name, node.listener.path_of(each.peer)) for each in live]
 
 
@@ -86,10 +85,9 @@ def _proxy_failed(node: Node) -> list[View]:
 
 def _alone(node: Node) -> list[View]:
     """Reports a node that reaches none of its peers, unless an invalid own record explains it."""
-    core = node.peer.core
-    counts = core.live_chain(core.own.record, clocks.read()) is not None
+    counts = node.records.live_chain(node.own.record, clocks.read()) is not None
     is_online = node.driver.datagrams is not None
-    if not (counts and is_online and node.peer.handshakes.is_alone):
+    if not (counts and is_online and node.network.is_alone):
         return []
     greeted = node.peer_cache.greeted
     if not greeted and not _knows_others(node):
@@ -122,9 +120,9 @@ def _alone(node: Node) -> list[View]:
 
 def _knows_others(node: Node) -> bool:
     """Whether the federation has other nodes with valid records."""
-    core, now = node.peer.core, clocks.read()
-    nodes = [core.live_chain(each.id, now) for each in core.trust.records_of(NodeRecord)]
-    return any(chain is not None and chain.identity != core.own.inception for chain in nodes)
+    now = clocks.read()
+    nodes = [node.records.live_chain(each.id, now) for each in node.trust.records_of(NodeRecord)]
+    return any(chain is not None and chain.identity != node.own.inception for chain in nodes)
 
 
 def _unresolved(node: Node) -> list[View]:
@@ -161,7 +159,7 @@ def _apart(node: Node) -> list[View]:
 
 
 def _crowded(node: Node) -> list[View]:
-    cell = node.peer.hierarchy.cell
+    cell = node.network.topology.cell
     if not cell.is_full:
         return []
     return [
@@ -179,7 +177,7 @@ def _crowded(node: Node) -> list[View]:
 
 
 def _beyond_interest(node: Node) -> list[View]:
-    interest = node.peer.replication.disseminator.interest
+    interest = node.network.interest
     extra = list(filter(node.settings.is_outside_strict_interest, interest))
     if not extra:
         return []
@@ -223,8 +221,7 @@ def _small_buffer(node: Node) -> list[View]:
 def _exposed(node: Node) -> list[View]:
     if node.settings.network != "lan":
         return []
-    known = list(node.peer.handshakes.known.items())
-    hosts = {each.endpoint.host for _, each in known if each.is_reached}
+    hosts = {each.endpoint.host for each in node.network.contacts() if each.is_reached}
     public = sorted(host for host in hosts if is_numeric(host) and ip_address(host).is_global)
     if not public:
         return []

@@ -4,17 +4,14 @@ from __future__ import annotations
 
 from collections import Counter
 
+from hive.node.node import Node
 from hive.node.views import View
 from hive.policy import dead_rules
-from hive.protocol.core import Core
-from hive.protocol.peer import Peer
 
 
-def held_findings(peer: Peer) -> list[View]:
+def held_findings(node: Node) -> list[View]:
     """A warning while writes or forgets of this organisation are held beyond a policy's cut."""
-    reader = peer.core.reader
-    kept = (reader.cut_off(id) for id in peer.cut_review.held if not reader.copies_of(id))
-    names = Counter(each.delta.header.namespace for each in kept if each and each.delta.body)
+    names = Counter(each.delta.header.namespace for each in node.history.held_by_policies())
     if not names:
         return []
     return [
@@ -36,9 +33,9 @@ def held_findings(peer: Peer) -> list[View]:
     ]
 
 
-def findings(core: Core) -> list[View]:
+def findings(node: Node) -> list[View]:
     """A warning for each faulty rule that an earlier release accepted."""
-    newest = {each.policy.namespace: each.policy for each in core.policies.versions}
+    newest = {each.policy.namespace: each.policy for each in node.facades.policies.versions}
     return [
         {
             "code": "dead_rule",

@@ -6,9 +6,7 @@ from fixed sets, never from peers.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import asdict
 from typing import Final
 
 from hive.federation.renewal import ends_of
@@ -18,10 +16,8 @@ from hive.node.monitoring import custody, partners
 from hive.node.monitoring.writes import default_writes
 from hive.node.node import Node
 from hive.protocol import events as ev
-from hive.protocol.membership.cell import Tally
 from hive.protocol.membership.place import Level
 from hive.protocol.refusals import REASONS, Fault
-from hive.protocol.state.freshness import NEVER_US
 from hive.transport.events import Drop
 from hive.transport.streams import StreamEnd
 
@@ -90,7 +86,7 @@ def exposition(node: Node) -> str:
 
 def is_ready(node: Node) -> bool:
     """Whether the node can accept writes now."""
-    is_blocked = not node.peer.core.freshness.is_fresh(clocks.read())
+    is_blocked = not node.network.is_fresh()
     for refusal in default_writes(node, 1).values():
         # A fault of the default agent alone does not stop the other agents.
         is_blocked = refusal is not None and (is_blocked or refusal.reason.fault is Fault.OURSELVES)
@@ -120,34 +116,34 @@ def _ingress(node: Node) -> Iterator[MetricFamily]:
     yield by(
         "hive_ingress_admitted_total", "counter", "Deltas admitted, by origin.", "origin", admitted
     )
-    forks = len(node.peer.core.quarantine.proofs())
+    forks = len(node.history.forks())
     yield one("hive_ingress_forks", "gauge", "Fork proofs stored.", forks)
 
 
 def _waiting(node: Node) -> Iterator[MetricFamily]:
     shed_count = node.metrics.counts["http_calls_shed"]
     yield one("hive_http_shed_total", "counter", "HTTP calls refused for load.", shed_count)
-    waiting = len(node.peer.ingress.waiting)
+    waiting, orphans, drafts = node.facades.statistics.queues()
     yield one(
         "hive_waiting_arrivals",
         "gauge",
         "Received deltas waiting for a missing dependency.",
         waiting,
     )
-    orphans = node.peer.record_sync.orphan_count
     yield one(
         "hive_recordkeeping_orphans", "gauge", "Records waiting for their parent record.", orphans
     )
-    drafts = node.peer.authoring.queued_count
     yield one("hive_authorship_drafts", "gauge", "Local writes queued for ingress.", drafts)
 
 
 def _governance(node: Node) -> Iterator[MetricFamily]:
-    log = node.peer.governance.log
+    log = node.governance
     yield one(
         "hive_governance_enabled", "gauge", "1 if governance is enabled.", int(log.is_enabled)
     )
-    yield one("hive_governance_index", "gauge", "Last certified entry of the log.", log.index)
+    yield one(
+        "hive_governance_index", "gauge", "Last certified entry of the log.", log.status().index
+    )
 
 
 def _custody(node: Node) -> Iterator[MetricFamily]:
@@ -161,21 +157,21 @@ def _custody(node: Node) -> Iterator[MetricFamily]:
 
 
 def _costs(node: Node) -> Iterator[MetricFamily]:
-    core, now_us = node.peer.core, clocks.read().monotonic_us
-    known = [peer for peer, _ in node.peer.handshakes.known.items()]
+    statistics = node.facades.statistics
+    budgets = [statistics.budget_of(each.peer) for each in node.network.contacts()]
     yield by(
         "hive_budget_accounts",
         "gauge",
         "Rate-limit accounts for peers, organisations and subnets.",
         "of",
-        core.budgets.account_counts,
+        statistics.budget_accounts(),
     )
-    shunned = sum(core.budgets.is_shunned(peer, now_us) for peer in known)
+    shunned = sum(each.is_blocked for each in budgets)
     yield one("hive_budget_shunned", "gauge", "Contacts that are temporarily blocked.", shunned)
-    left = min((core.budgets.left_permille(peer, now_us) for peer in known), default=1_000)
+    left = min((each.left_permille for each in budgets), default=1_000)
     yield one("hive_budget_left_permille", "gauge", "Lowest remaining budget of any contact.", left)
-    totals = [count.bytes_count for _, count in core.quotas.totals()]
-    shares = {"guaranteed": core.quotas.guaranteed_bytes, "largest": max(totals, default=0)}
+    totals = [each.bytes_count for each in statistics.store_shares()]
+    shares = {"guaranteed": statistics.guaranteed_bytes, "largest": max(totals, default=0)}
     yield by(
         "hive_quota_bytes",
         "gauge",
@@ -187,13 +183,9 @@ def _costs(node: Node) -> Iterator[MetricFamily]:
 
 
 def _membership(node: Node) -> Iterator[MetricFamily]:
-    hierarchy, news = node.peer.hierarchy, node.metrics.counts
-    states = ("alive", "suspect", "dead", "left", "introduced")
-    swims = {level.name.lower(): hierarchy.group(level) for level in _GROUPS}
-    members = {name: Counter(dict.fromkeys(states, 0)) for name in swims}
-    for name, swim in swims.items():
-        view = swim.view if swim else ()
-        members[name].update(member.standing.name.lower() for member in view)
+    news = node.metrics.counts
+    groups = {level.name.lower(): node.facades.statistics.group(level) for level in _GROUPS}
+    members = {name: group.states for name, group in groups.items()}
     labels = ("level", "state")
     yield by_both("hive_membership_members", "gauge", "Members, by group.", labels, members)
     told = {
@@ -205,16 +197,16 @@ def _membership(node: Node) -> Iterator[MetricFamily]:
         "counter",
         "Membership messages dropped, by reason; a ring's counts reset when this node joins it.",
         ("level", "reason"),
-        {name: (swim.tally if swim else Tally()).as_dict() for name, swim in swims.items()},
+        {name: group.dropped for name, group in groups.items()},
     )
-    health = {name: swim.health_score if swim else 0 for name, swim in swims.items()}
+    health = {name: group.health_score for name, group in groups.items()}
     yield by(
         "hive_membership_health", "gauge", "Local health score; 0 is healthy.", "level", health
     )
 
 
 def _hierarchy(node: Node) -> Iterator[MetricFamily]:
-    hierarchy = node.peer.hierarchy
+    hierarchy = node.network.topology
     speaks = {"cell": int(hierarchy.is_super_peer), "cluster": int(hierarchy.is_region_peer)}
     yield by(
         "hive_hierarchy_speaks", "gauge", "1 if this node represents the group.", "for", speaks
@@ -224,7 +216,7 @@ def _hierarchy(node: Node) -> Iterator[MetricFamily]:
 
 
 def _introduction(node: Node) -> Iterator[MetricFamily]:
-    known = [each for _, each in node.peer.handshakes.known.items()]
+    known = node.network.contacts()
     states = {
         "known": len(known),
         "reached": sum(each.is_reached and not each.is_dead for each in known),
@@ -234,19 +226,19 @@ def _introduction(node: Node) -> Iterator[MetricFamily]:
 
 
 def _discovery(node: Node) -> Iterator[MetricFamily]:
-    discovery = node.peer.discovery
+    discovery = node.facades.statistics.discovery()
     yield one(
-        "hive_discovery_contacts", "gauge", "Contacts in the routing table.", len(discovery.table)
+        "hive_discovery_contacts",
+        "gauge",
+        "Contacts in the routing table.",
+        discovery.contact_count,
     )
     yield by(
         "hive_discovery_directory_contacts",
         "gauge",
         "Contacts in the DHT of each residency region set that includes this node.",
         "regions",
-        {
-            "+".join(each.scope.regions) or "*": len(each.discovery.table)
-            for each in node.peer.directories.by_tag.values()
-        },
+        discovery.contacts_by_regions,
     )
     finished = discovery.finished_count
     yield one(
@@ -257,15 +249,13 @@ def _discovery(node: Node) -> Iterator[MetricFamily]:
         "counter",
         "Discovery failures and retries.",
         "event",
-        asdict(discovery.counts),
+        discovery.events,
     )
 
 
 def _providers(node: Node) -> Iterator[MetricFamily]:
-    names, counts = Counter[str](), Counter[str]()
-    for each in node.peer.directories.providers:
-        names.update(provided=len(each.provided), sought=len(each.sought))
-        counts.update(asdict(each.counts))
+    providers = node.facades.statistics.providers()
+    names, counts = providers.name_counts, providers.events
     yield by("hive_providers_names", "gauge", "Names provided and names looked up.", "what", names)
     yield by(
         "hive_providers_events_total",
@@ -277,36 +267,27 @@ def _providers(node: Node) -> Iterator[MetricFamily]:
 
 
 def _replication(node: Node) -> Iterator[MetricFamily]:
-    replication = node.peer.replication
-    disseminator = replication.disseminator
-    views = {"cell": disseminator.cell, "ring": disseminator.ring}
+    replication = node.facades.statistics.replication()
     yield by_both(
         "hive_dissemination_neighbours",
         "gauge",
         "Peers in the partial views.",
         ("view", "part"),
-        {
-            name: {
-                "active": len(view.active),
-                "passive": len(view.passive),
-                "outlook": len(view.outlooks),
-            }
-            for name, view in views.items()
-        },
+        replication.neighbours,
     )
     yield by(
         "hive_dissemination_events_total",
         "counter",
         "Broadcast tree deliveries, prunes, grafts and drops.",
         "event",
-        replication.push_counts,
+        replication.push_events,
     )
     yield by(
         "hive_reconciliation_events_total",
         "counter",
         "Refusals, drops and timeouts.",
         "event",
-        replication.reconciler.counters,
+        replication.reconciliation_events,
     )
     received = node.metrics.counts["deltas_reconciled"]
     yield one(
@@ -318,24 +299,24 @@ def _replication(node: Node) -> Iterator[MetricFamily]:
 
 
 def _trust(node: Node) -> Iterator[MetricFamily]:
-    core, counts = node.peer.core, node.metrics.counts
+    counts = node.metrics.counts
     outcomes = {name: counts[f"records_{name}"] for name in ("admitted", "refused")}
     yield by("hive_trust_records_total", "counter", "Trust records received.", "outcome", outcomes)
     asked = {name: counts[f"renewals_{name}"] for name in ("granted", "refused")}
     yield by(
         "hive_trust_renewals_total", "counter", "Requests to the issuer service.", "outcome", asked
     )
-    known = core.trust.revocation_index
+    known = node.trust.revocation_index
     yield one("hive_trust_revocations", "gauge", "Revocations known.", known)
     now = clocks.read()
     left = {
         record.LABEL: (end_ms * 1_000 - now.wall_us) // 1_000_000
-        for record, end_ms in ends_of(core.trust, core.own.record, now.wall_us // 1_000)
+        for record, end_ms in ends_of(node.trust, node.own.record, now.wall_us // 1_000)
     }
-    agents = tuple(node.peer.record_sync.agents.values())
-    for label, records in (("node", (core.own.record,)), ("agent", agents)):
-        chains = filter(None, map(core.trust.chain_of, records))
-        if ends := [each.not_after_ms for each in chains if not core.trust.is_revoked(each)]:
+    agents = tuple(node.records.local_agents.values())
+    for label, records in (("node", (node.own.record,)), ("agent", agents)):
+        chains = filter(None, map(node.trust.chain_of, records))
+        if ends := [each.not_after_ms for each in chains if not node.trust.is_revoked(each)]:
             left[label] = (min(ends) * 1_000 - now.wall_us) // 1_000_000
     yield by(
         "hive_trust_left_seconds", "gauge", "Time until the trust record expires.", "record", left
@@ -346,8 +327,8 @@ def _trust(node: Node) -> Iterator[MetricFamily]:
         "On a root holder, the other organisations that need `hive org extend` within 30 days.",
         len(partners.expiring(node, now.wall_us // 1_000)),
     )
-    age_us = core.freshness.age_us(now)
-    age_s = -1.0 if age_us >= NEVER_US or node.driver.datagrams is None else age_us / 1e6
+    age_ms = node.network.freshness_age_ms()
+    age_s = -1.0 if age_ms is None or node.driver.datagrams is None else age_ms / 1e3
     yield one(
         "hive_freshness_age_seconds",
         "gauge",
@@ -429,9 +410,9 @@ def _store(node: Node) -> Iterator[MetricFamily]:
     usage = node.store.usage()
     bytes_by = {"used": usage.bytes_used, "max": usage.bytes_max}
     yield by("hive_store_bytes", "gauge", "Store file size and limit.", "what", bytes_by)
-    ended = node.peer.write_queue.expiry.dropped_count
+    ended = node.facades.storage.status().expired_body_count
     yield one("hive_expiry_bodies_total", "counter", "Memory bodies that expired.", ended)
-    collected = node.peer.collector.dropped_count
+    collected = node.facades.storage.status().collected_record_count
     yield one("hive_collection_records_total", "counter", "Trust records collected.", collected)
     yield one("hive_store_rows_total", "counter", "Total rows written.", node.store.last_row())
     spaces: Iterable[str] = node.store.namespaces()

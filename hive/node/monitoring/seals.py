@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
+from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol import refusals
-from hive.protocol.peer import Peer
 
 SHOWN_COUNT_MAX = 8
 
 
-def findings(peer: Peer) -> list[View]:
+def findings(node: Node) -> list[View]:
     """One finding for each of the first few seals of which pages are missing."""
-    reason, roots = refusals.SEAL_UNKNOWN, peer.core.trust.seal_pages.roots
+    reason, roots = refusals.SEAL_UNKNOWN, node.trust.seal_pages.roots
     return [
         {
             "code": reason.code,
@@ -22,5 +22,5 @@ def findings(peer: Peer) -> list[View]:
             "or load the revocation's file here with `hive org admit`.",
             "detail": f"revocation {id.hex()[:12]}: {count} of {roots[id].page_count} are missing",
         }
-        for id, count in list(peer.seal_sync.missing_counts().items())[:SHOWN_COUNT_MAX]
+        for id, count in list(node.facades.seals.missing_counts().items())[:SHOWN_COUNT_MAX]
     ]

@@ -2,22 +2,19 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, replace
+from dataclasses import replace
 from typing import Any, Final
 
 from hive.errors import StoreError
 from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, ending, revoked_issuers
 from hive.memory.delta import DELTA_BYTES_MAX
 from hive.node import clocks
-from hive.node.facades.network import freshness_age_ms
 from hive.node.labels import NodeLabels
 from hive.node.monitoring import (
     copies,
     custody,
     erasure,
-    holder_checks,
     membership,
     network_checks,
     partners,
@@ -27,13 +24,11 @@ from hive.node.monitoring import (
     writes,
 )
 from hive.node.monitoring.embedder import embedder_status
-from hive.node.monitoring.policy import policy_status
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol import refusals
 from hive.protocol.authoring import log_ahead
-from hive.protocol.core import Core
 from hive.protocol.persistence.damage import damaged_records
 from hive.protocol.ports import PutMeta
 from hive.protocol.reconciliation.digests import replica_digest
@@ -45,7 +40,7 @@ from hive.transport.addresses import format_address
 from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord, OrgRecord, RootRecord
 from hive.trust.revocation import ROTATED
 from hive.wire.clock import HLC_AHEAD_MS_MAX, iso_time
-from hive.wire.ids import Digest, PeerId, RecordId
+from hive.wire.ids import Digest, RecordId
 
 DAY_MS: Final = 86_400_000
 SHARES_SHOWN_MAX: Final = 64
@@ -61,30 +56,30 @@ def held(node: Node) -> Digest:
 
 def shared(node: Node, held: Digest) -> Digest:
     """The digest of the namespaces that every node may hold: comparable across organisations."""
-    core, stored = node.peer.core, node.store.namespaces()
+    stored = node.store.namespaces()
     names = tuple(
         name
         for name in stored
-        if core.access.holders.is_shared(name) and core.access.is_unrestricted(name)
+        if node.access.holders.is_shared(name) and node.access.is_unrestricted(name)
     )
     return held if names == stored else replica_digest(node.store, names)
 
 
 def status(node: Node, held: Digest) -> View:
     """The report of `hive status`."""
-    core, now = node.peer.core, clocks.read()
-    usage, root = node.store.usage(), core.trust.root
-    own = core.trust.signed(core.own.record)
+    providers = node.facades.statistics.providers()
+    usage, root = node.store.usage(), node.trust.root
+    own = node.trust.signed(node.own.record)
     record = own.record if own is not None else None
     return {
         "node": {
-            "name": core.own.name,
-            "label": NodeLabels(core.trust).label(core.own.org, core.own.name, core.own.inception),
-            "peer": core.own.peer.hex(),
-            "region": core.own.region,
+            "name": node.own.name,
+            "label": NodeLabels(node.trust).label(node.own.org, node.own.name, node.own.inception),
+            "peer": node.own.peer.hex(),
+            "region": node.own.region,
             "zone": record.zone if isinstance(record, NodeRecord) else "",
-            "cell": core.own.cell,
-            "org": _org_name(core),
+            "cell": node.own.cell,
+            "org": _org_name(node),
             "custody_class": node.keyring.custody_class,
             "record_ends_ms": record.not_after_ms if isinstance(record, NodeRecord) else 0,
             "address": format_address(node.address) if node.address else "",
@@ -93,36 +88,24 @@ def status(node: Node, held: Digest) -> View:
         },
         **membership.status(node),
         "federation": {
-            "id": core.federation.hex(),
+            "id": node.federation.hex(),
             "root": root.record.number if root else None,
-            "revocations": core.trust.revocation_index,
+            "revocations": node.trust.revocation_index,
         },
         "freshness": {
-            "age_ms": freshness_age_ms(core),
-            "is_fresh": core.freshness.is_fresh(now),
-            "is_clock_ahead": core.freshness.is_clock_ahead(now),
+            "age_ms": node.network.freshness_age_ms(),
+            "is_fresh": node.network.is_fresh(),
+            "is_clock_ahead": node.network.is_clock_ahead(),
         },
         "writes": writes.writes_status(node),
-        "implementations": {
-            "step 7 (epochs and lease)": "policy epochs and leases"
-            if core.policies.versions
-            else node.peer.view.epochs.name,
-            "step 8 (freshness)": (
-                "statements from the issuers listed in the root, no governance log"
-            ),
-            "step 12 (law)": "policies"
-            if core.policies.versions
-            else core.access.rules.settings.name,
-            "step 13 (durability)": node.peer.view.durability.name,
-            "time": "attested by admitting node",
-        },
+        "implementations": node.facades.diagnostics.implementations(),
         "store": {
             "bytes_used": usage.bytes_used,
             "bytes_max": usage.bytes_max,
             "is_warning": usage.is_warning,
             "last_row": node.store.last_row(),
             "namespaces": list(node.store.namespaces()),
-            "interest": list(node.peer.replication.disseminator.interest),
+            "interest": node.network.interest,
             "residency": {
                 prefix: list(regions)
                 for prefix, regions in sorted(node.settings.residencies.items())
@@ -131,66 +114,50 @@ def status(node: Node, held: Digest) -> View:
                 prefix: ms // DAY_MS for prefix, ms in sorted(node.settings.lives_ms.items())
             },
             "damaged_entries": node.store.damaged_count,
-            "bodies_ended": node.peer.write_queue.expiry.dropped_count,
-            "guaranteed_bytes": core.quotas.guaranteed_bytes,
-            "shares": _shares(core),
+            "bodies_ended": node.facades.storage.status().expired_body_count,
+            "guaranteed_bytes": node.facades.statistics.guaranteed_bytes,
+            "shares": _shares(node),
         },
         **({"custody": devices} if (devices := custody.status(node)) else {}),
         "erasure": erasure.status(node),
         **({"postgres": postgres.status(node)} if node.postgres else {}),
-        "policy": policy_status(node.peer, now),
+        "policy": node.facades.diagnostics.policy_status(),
         "recall": {"row": node.indexer.followed_row, **embedder_status(node)},
-        "peers": {"connected": len(core.connected), "known": len(node.peer.handshakes.known)},
-        "providers": _provided_and_sought(node),
-        "forks": len(core.quarantine.proofs()),
-        "healed_forks": len(core.quarantine.withdrawn.by_id),
+        "peers": {"connected": node.network.connected_count, "known": len(node.network.contacts())},
+        "providers": {"provided": providers.stored_by, "sought": providers.sought},
+        "forks": len(node.history.forks()),
+        "healed_forks": len(node.history.healed_forks()),
         "replica_digest": held.hex(),
     }
 
 
-def _provided_and_sought(node: Node) -> View:
-    """How many peers store each provider record of this node, and the namespaces being sought."""
-    provided: Counter[str] = Counter()
-    for each in node.peer.directories.providers:
-        provided.update(each.provided)
-    sought = {name for each in node.peer.directories.providers for name in each.sought}
-    return {"provided": dict(provided), "sought": sorted(sought)}
-
-
-def _provided_by(node: Node, peer: PeerId) -> list[str]:
-    return sorted(
-        {name for each in node.peer.directories.providers for name in each.names_of(peer)}
-    )
-
-
-def _shares(core: Core) -> list[View]:
+def _shares(node: Node) -> list[View]:
     """Each organisation's storage use, largest first."""
     names = {}
-    for signed in core.trust.records_of(OrgRecord):
+    for signed in node.trust.records_of(OrgRecord):
         assert isinstance(signed.record, OrgRecord)
         names[signed.record.inception] = signed.record.name
-    largest = sorted(core.quotas.totals(), key=lambda share: -share[1].bytes_count)
     return [
         {
-            "org_name": names.get(org, ""),
-            "bytes": count.bytes_count,
-            "logs": count.logs,
-            "entities": count.entities,
+            "org_name": names.get(share.org, ""),
+            "bytes": share.bytes_count,
+            "logs": share.log_count,
+            "entities": share.entity_count,
         }
-        for org, count in largest[:SHARES_SHOWN_MAX]
+        for share in node.facades.statistics.store_shares()[:SHARES_SHOWN_MAX]
     ]
 
 
-def _org_name(core: Core) -> str:
-    chain = core.trust.chain_of(core.own.record)
+def _org_name(node: Node) -> str:
+    chain = node.trust.chain_of(node.own.record)
     return chain.org_name if chain else ""
 
 
 def peers(node: Node) -> list[View]:
     """Every contact with its state."""
-    budgets, now_us = node.peer.core.budgets, clocks.read().monotonic_us
-    listed, labels = [], NodeLabels(node.peer.core.trust)
-    for peer, known in node.peer.handshakes.known.items():
+    listed, labels = [], NodeLabels(node.trust)
+    for known in node.network.contacts():
+        peer, budget = known.peer, node.facades.statistics.budget_of(known.peer)
         listed.append(
             {
                 "peer": peer.hex(),
@@ -203,10 +170,10 @@ def peers(node: Node) -> list[View]:
                 "address": format_address((known.endpoint.host, known.endpoint.port)),
                 "path": node.listener.path_of(peer),
                 "version": known.version,
-                "stream": peer in node.peer.core.connected,
-                "health_permille": budgets.health(peer),
-                "provides": _provided_by(node, peer),
-                "is_shunned": budgets.is_shunned(peer, now_us),
+                "stream": node.network.is_connected(peer),
+                "health_permille": budget.health_permille,
+                "provides": node.network.provided_by(peer),
+                "is_shunned": budget.is_blocked,
             }
         )
     return listed
@@ -215,13 +182,12 @@ def peers(node: Node) -> list[View]:
 def metrics(node: Node) -> View:
     """The counters of all components."""
     found: dict[str, Any] = node.metrics.snapshot()
-    found["reconciliation"] = dict(node.peer.replication.reconciler.counters)
-    found["waiting"] = len(node.peer.ingress.waiting)
+    statistics = node.facades.statistics
+    discovery = statistics.discovery()
+    found["reconciliation"] = statistics.replication().reconciliation_events
+    found["waiting"] = statistics.queues().delta_count
     found["inbox"] = {"events": len(node.driver.inbox), "drops": node.driver.inbox.dropped_count}
-    found["discovery"] = {
-        "errands_finished": node.peer.discovery.finished_count,
-        **asdict(node.peer.discovery.counts),
-    }
+    found["discovery"] = {"errands_finished": discovery.finished_count, **discovery.events}
     if node.driver.links is not None:
         found["stream_drops"] = dict(node.driver.links.drops)
     if node.driver.datagrams is not None:
@@ -237,18 +203,18 @@ def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
     """Every finding, worst first. A caller in a worker thread must first run `write_findings` on
     the event loop, and pass the result as `on_writes`."""
     findings = [
-        *ending_findings(node.peer.core, clocks.read().wall_us // 1_000),
+        *ending_findings(node, clocks.read().wall_us // 1_000),
         *(write_findings(node) if on_writes is None else on_writes),
         *partners.findings(node),
         *_store_findings(node),
         *erasure.findings(node),
         *postgres.findings(node),
         *custody.findings(node),
-        *policy_checks.findings(node.peer.core),
-        *policy_checks.held_findings(node.peer),
-        *holder_checks.findings(node.peer),
-        *copies.findings(node.peer.core),
-        *seals.findings(node.peer),
+        *policy_checks.findings(node),
+        *policy_checks.held_findings(node),
+        *node.facades.diagnostics.holder_findings(),
+        *copies.findings(node),
+        *seals.findings(node),
         *_other_findings(node),
     ]
     findings = membership.with_findings(node, findings)
@@ -277,32 +243,32 @@ def write_findings(node: Node) -> list[View]:
     A finding is an error if the default agent cannot write to the default namespace, and a warning
     if only other writes are refused.
     """
-    core, now = node.peer.core, clocks.read()
-    found = _clock_findings(core, now.wall_us // 1_000)
+    now = clocks.read()
+    found = _clock_findings(node, now.wall_us // 1_000)
     if found:
         return found  # the other findings would be its consequences
-    if core.freshness.is_clock_ahead(now):
+    if node.network.is_clock_ahead():
         found.append(_finding("error", refusals.CLOCK_AHEAD, ""))
     outcomes = writes.default_writes(node)
-    if not core.freshness.is_fresh(now):
-        stale = Refusal(refusals.NOT_FRESH, core.freshness.described(now))
+    if not node.network.is_fresh():
+        stale = Refusal(refusals.NOT_FRESH, node.network.describe_freshness())
         detail = writes.with_nodes(node, stale).detail
         if working := [name for name, refusal in outcomes.items() if refusal is None]:
             detail += f"; writes still work in {', '.join(working)}"
         severity = "warning" if node.settings.namespace in working else "error"
         found.append(_finding(severity, stale.reason, detail))
-    if core.live_chain(core.own.record, now) is None:
-        reason = _ended_by(core, core.own.record, refusals.WRITER_NOT_VALID)
-        found.append(_finding("error", reason, f"the node {core.own.name}"))
-    for inception, record in node.peer.record_sync.agents.items():
-        signed, chain = core.trust.signed(record), core.live_chain(record, now)
+    if node.records.live_chain(node.own.record, now) is None:
+        reason = _ended_by(node, node.own.record, refusals.WRITER_NOT_VALID)
+        found.append(_finding("error", reason, f"the node {node.own.name}"))
+    for inception, record in node.records.local_agents.items():
+        signed, chain = node.trust.signed(record), node.records.live_chain(record, now)
         name = signed.record.name if signed and isinstance(signed.record, AgentRecord) else ""
         is_default = node.settings.agent in (name, inception.hex())
         severity = "error" if is_default else "warning"
         if chain is None:
-            reason = _ended_by(core, record, refusals.LEAF_NOT_VALID)
+            reason = _ended_by(node, record, refusals.LEAF_NOT_VALID)
             found.append(_finding(severity, reason, f"the agent {name}"))
-        elif core.quarantine.has_author(inception, chain.generation):
+        elif node.history.is_quarantined(chain):
             found.append(_finding(severity, refusals.QUARANTINED, f"the agent {name}"))
     found += _agent_findings(node)
     if node.is_copy and not node.store.is_read_only:
@@ -327,9 +293,9 @@ def _namespace_findings(
     return [_finding(severity, each.reason, each.detail) for each, severity in severities.items()]
 
 
-def _clock_findings(core: Core, now_ms: int) -> list[View]:
+def _clock_findings(node: Node, now_ms: int) -> list[View]:
     """Reports a clock that is behind the start of the node's own records."""
-    chain = core.trust.chain_of(core.own.record)
+    chain = node.trust.chain_of(node.own.record)
     ahead_ms = chain.not_before_ms - now_ms if chain else 0
     if ahead_ms <= HLC_AHEAD_MS_MAX:
         return []
@@ -353,7 +319,7 @@ def _clock_findings(core: Core, now_ms: int) -> list[View]:
 def _agent_findings(node: Node) -> list[View]:
     """Reports that the node has no agent, or lacks the one that its settings name."""
     wanted = node.settings.agent
-    if node.agents.find(wanted) if wanted else node.peer.record_sync.agents:
+    if node.agents.find(wanted) if wanted else node.records.local_agents:
         return []
     remedy = agent_remedy(node)
     cause = NO_AGENT
@@ -383,15 +349,15 @@ def agent_remedy(node: Node) -> str:
     )
 
 
-def _ended_by(core: Core, record: RecordId, otherwise: Reason) -> Reason:
+def _ended_by(node: Node, record: RecordId, otherwise: Reason) -> Reason:
     """Why a record is invalid: a revocation, which renewal cannot fix, or else `otherwise`."""
-    chain = core.trust.chain_of(record)
-    if chain is None or not core.trust.is_revoked(chain):
+    chain = node.trust.chain_of(record)
+    if chain is None or not node.trust.is_revoked(chain):
         return otherwise
-    if chain.issuer in revoked_issuers(core.trust):
+    if chain.issuer in revoked_issuers(node.trust):
         remedy = f"Its issuer or organisation was revoked, and {ENROL_ANEW}."
         return replace(refusals.REVOKED, remedy=remedy)
-    ended = core.trust.ended_by(chain)
+    ended = node.trust.ended_by(chain)
     if ended is not None and ended.reason == ROTATED:
         return replace(refusals.REVOKED, remedy=f"{ROTATED_AWAY[0].upper()}{ROTATED_AWAY[1:]}.")
     return refusals.REVOKED
@@ -414,10 +380,10 @@ REMEDIES: Final[Mapping[str, str]] = {
 }
 
 
-def ending_findings(core: Core, now_ms: int) -> list[View]:
+def ending_findings(node: Node, now_ms: int) -> list[View]:
     """Reports the records in this node's trust chain that are in the last quarter of their life."""
     found = []
-    for record, end_ms in ending(core.trust, core.own.record, now_ms):
+    for record, end_ms in ending(node.trust, node.own.record, now_ms):
         remedy = REMEDIES[record.LABEL].replace("NAME", getattr(record, "name", ""))
         days = (end_ms - now_ms) // DAY_MS
         has_ended = days < 0
@@ -446,7 +412,7 @@ def _store_findings(node: Node) -> list[View]:
     found += _replaced_store_findings(node)
     try:
         disagreeing = check(node.store)
-        records = damaged_records(node.store, node.peer.core.federation)
+        records = damaged_records(node.store, node.federation)
     except UNREADABLE as error:
         disagreeing, records = (Finding("index", f"it does not decode: {error}"),), {}
     if disagreeing or records:
@@ -486,8 +452,7 @@ def _damage_findings(faults: Sequence[str]) -> list[View]:
 
 def _residency_findings(node: Node) -> list[View]:
     """Reports stored namespaces that a later residency rule forbids on this node."""
-    core = node.peer.core
-    outside = [n for n in node.store.namespaces() if not core.access.may_reside(core.own.peer, n)]
+    outside = [n for n in node.store.namespaces() if not node.access.may_reside(node.own.peer, n)]
     if not outside:
         return []
     return [

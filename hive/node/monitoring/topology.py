@@ -13,8 +13,8 @@ from hive.wire.ids import PeerId
 
 def tree(node: Node) -> View:
     """All known cells by region and cluster, with their members and super-peers."""
-    hierarchy = node.peer.hierarchy
-    labels = NodeLabels(node.peer.core.trust)
+    hierarchy = node.network.topology
+    labels = NodeLabels(node.trust)
     regions: dict[str, dict[str, list[Place]]] = {}
     for place in hierarchy.places():
         regions.setdefault(place.region, {}).setdefault(place.cluster, []).append(place)
@@ -36,7 +36,7 @@ def tree(node: Node) -> View:
 
 
 def _cluster(node: Node, name: str, cells: list[Place], labels: NodeLabels) -> View:
-    hierarchy = node.peer.hierarchy
+    hierarchy = node.network.topology
     told = hierarchy.outlines.of(Level.REGION, cells[0])
     return {
         "cluster": name,
@@ -48,7 +48,7 @@ def _cluster(node: Node, name: str, cells: list[Place], labels: NodeLabels) -> V
 
 
 def _cell(node: Node, place: Place, labels: NodeLabels) -> View:
-    hierarchy = node.peer.hierarchy
+    hierarchy = node.network.topology
     is_own, speakers = place == hierarchy.place, hierarchy.super_peers(place)
     told = hierarchy.outlines.of(Level.CLUSTER, place)
     live = hierarchy.cell.view.live_count if is_own else None
@@ -65,7 +65,7 @@ def _cell(node: Node, place: Place, labels: NodeLabels) -> View:
 
 def state_of(node: Node, peer: PeerId) -> str:
     """The peer's membership state, or `contact` if it is in none of this node's groups."""
-    standing = node.peer.hierarchy.standing(peer)
+    standing = node.network.topology.standing(peer)
     if standing is None or standing == Standing.INTRODUCED:
         return "contact"
     return standing.name.lower()
@@ -73,26 +73,25 @@ def state_of(node: Node, peer: PeerId) -> str:
 
 def _members(node: Node, hierarchy: Hierarchy, place: Place) -> list[PeerId]:
     """The known members of a cell, dead ones included, with super-peers first."""
-    known = [peer for peer, _ in node.peer.handshakes.known.items()]
+    known = [each.peer for each in node.network.contacts()]
     seen = dict.fromkeys((*hierarchy.super_peers(place), *hierarchy.cell_peers(place)))
     if place == hierarchy.place:
-        seen[node.peer.core.own.peer] = None
+        seen[node.own.peer] = None
     seen |= {peer: None for peer in sorted(known) if hierarchy.place_of(peer) == place}
     return list(seen)
 
 
 def _member(node: Node, peer: PeerId, is_super_peer: bool, labels: NodeLabels) -> View:
-    core = node.peer.core
-    known = node.peer.handshakes.known.get(peer)
-    is_own = peer == core.own.peer
-    chain = core.trust.chain_of(core.own.record) if is_own else known.chain if known else None
+    known = node.network.contact(peer)
+    is_own = peer == node.own.peer
+    chain = node.trust.chain_of(node.own.record) if is_own else known.chain if known else None
     return {
         "peer": peer.hex(),
         "label": labels.of(chain) if chain else "",
-        "name": core.own.name if is_own else known.chain.name if known else "",
+        "name": node.own.name if is_own else known.chain.name if known else "",
         "org_name": known.chain.org_name if known else "",
         "is_own": is_own,
         "is_super_peer": is_super_peer,
         "state": state_of(node, peer),
-        "stream": peer in core.connected,
+        "stream": not is_own and node.network.is_connected(peer),
     }

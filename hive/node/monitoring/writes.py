@@ -20,7 +20,6 @@ from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol import refusals
 from hive.protocol.authoring import PARKED_US_MAX
-from hive.protocol.durability.commands import CheckWrite
 from hive.protocol.refusals import Fault, Reason, Refusal
 from hive.trust.capability import REMEMBER
 from hive.trust.records import IssuerRecord, NodeRecord
@@ -57,9 +56,7 @@ def write_refusal(node: Node, agent: Inception, namespace: str) -> Refusal | Non
     """Why a short `remember` would be refused now. Call it on the event loop."""
     if node.is_copy:
         return Refusal(COPIED_STORE)
-    now = clocks.read()
-    refusal = node.peer.authoring.dry_run(agent, namespace, now)
-    refusal = refusal or node.peer.lag.refusal(CheckWrite(namespace, ""), now)
+    refusal = node.writes.refusal(agent, namespace)
     if refusal is None and (usage := node.store.usage()).is_full:
         return Refusal(refusals.STORE_FULL, f"{usage.bytes_used} bytes used")
     return refusal and with_nodes(node, refusal, namespace)
@@ -67,14 +64,14 @@ def write_refusal(node: Node, agent: Inception, namespace: str) -> Refusal | Non
 
 def default_writes(node: Node, count_max: int = NAMESPACE_COUNT_MAX) -> dict[str, Refusal | None]:
     """The default agent's outcome by namespace, the default one first; empty without an agent."""
-    core, now_ms = node.peer.core, clocks.read().wall_us // 1_000
+    now_ms = clocks.read().wall_us // 1_000
     agent = node.agents.find(node.settings.agent)
     record = node.agents.record_of(agent) if agent else None
-    chain = core.trust.chain_of(record) if record else None
+    chain = node.trust.chain_of(record) if record else None
     if agent is None or chain is None:
         return {}
-    others = (*(each.prefix for each in chain.capabilities), *core.policies.prefixes)
-    allowed = (each for each in others if chain.allows(REMEMBER, each, core.own.region, now_ms))
+    others = (*(each.prefix for each in chain.capabilities), *node.facades.policies.prefixes)
+    allowed = (each for each in others if chain.allows(REMEMBER, each, node.own.region, now_ms))
     names = list(filter(is_namespace, dict.fromkeys((node.settings.namespace, *allowed))))
     return {name: write_refusal(node, agent, name) for name in names[:count_max]}
 
@@ -94,13 +91,13 @@ def writes_status(node: Node) -> View:
 
 async def await_first_lease(node: Node) -> None:
     """Waits for the first lease, as a write would, if this node is offline and the only voter."""
-    core, voters = node.peer.core, node.peer.governance.log.ledger.voters
-    if node.address or node.is_copy or voters.configuration.electorate != (core.own.peer,):
+    voters = node.governance.status().configuration.electorate
+    if node.address or node.is_copy or voters != (node.own.peer,):
         return
     with trio.move_on_after(PARKED_US_MAX / SECOND_US):
-        for name in (node.settings.namespace, *core.policies.prefixes):
+        for name in (node.settings.namespace, *node.facades.policies.prefixes):
             while not (  # noqa: ASYNC110
-                core.access.gate.has_lease(name, clocks.read()) or core.access.gate.is_unavailable
+                node.access.gate.has_lease(name, clocks.read()) or node.access.gate.is_unavailable
             ):
                 await trio.sleep(POLL_S)
 
@@ -110,13 +107,12 @@ def logs_ahead(node: Node) -> list[Head]:
     wall_us = clocks.read().wall_us
     if not is_too_far_ahead(node.store.newest_hlc(), wall_us):
         return []
-    own = node.peer.lag.own_heads().values()
+    own = node.writes.own_heads().values()
     return [head for heads in own for head in heads if is_too_far_ahead(head.hlc, wall_us)]
 
 
 def with_nodes(node: Node, refusal: Refusal, namespace: str = "") -> Refusal:
     """Adds to a refusal the names of this node and of the nodes that it is waiting for."""
-    core = node.peer.core
     match refusal.reason:
         case refusals.NOT_FRESH:
             nodes = _silent_issuers(node)
@@ -127,7 +123,7 @@ def with_nodes(node: Node, refusal: Refusal, namespace: str = "") -> Refusal:
         case refusals.REPLICATION_LAG | refusals.DURABILITY_NOT_MET:
             nodes = describe_holders(node, namespace)
         case refusals.CLOCK_AHEAD:
-            nodes = f"check the clock of node {core.own.name}"
+            nodes = f"check the clock of node {node.own.name}"
         case _:
             return refusal
     return replace(refusal, detail="; ".join(filter(None, (refusal.detail, nodes))))
@@ -139,16 +135,13 @@ def describe_voters(node: Node) -> str:
 
 def describe_holders(node: Node, namespace: str) -> str:
     """The other holders of a namespace, unreachable ones first."""
-    core, placement = node.peer.core, node.peer.receipts.placement
-    holders, names = placement.holders(namespace, clocks.read()), []
-    labels = NodeLabels(core.trust)
-    for peer in sorted(
-        holders.keys() - {core.own.peer}, key=lambda p: (placement.is_reachable(p), p)
-    ):
-        chain = core.trust.node_chain(Inception(holders[peer].node))
-        name = labels.of(chain) if chain else peer.hex()[:12]
-        names.append(name if placement.is_reachable(peer) else f"{name} [unreachable]")
-    return f"holders besides node {core.own.name}: {listed_names(names)}"
+    others = [each for each in node.writes.holders(namespace) if each.peer != node.own.peer]
+    labels, names = NodeLabels(node.trust), []
+    for holder in sorted(others, key=lambda each: (each.is_reachable, each.peer)):
+        chain = node.trust.node_chain(holder.node)
+        name = labels.of(chain) if chain else holder.peer.hex()[:12]
+        names.append(name if holder.is_reachable else f"{name} [unreachable]")
+    return f"holders besides node {node.own.name}: {listed_names(names)}"
 
 
 def _silent_issuers(node: Node) -> str:
@@ -156,15 +149,15 @@ def _silent_issuers(node: Node) -> str:
 
     No record says which node holds an issuer's key, so all their known nodes are listed.
     """
-    core, trust = node.peer.core, node.peer.core.trust
-    silent = core.freshness.silent_issuers(clocks.read())
+    trust = node.trust
+    silent = node.network.silent_issuers()
     issuers = [*filter(None, (trust.chain_of(each.id) for each in trust.records_of(IssuerRecord)))]
     known = {chain.identity for chain in issuers}
     orgs = {chain.org: chain.org_name for chain in issuers if chain.identity in silent}
     names: dict[bytes, list[str]] = {}
     for each in trust.records_of(NodeRecord):
         assert isinstance(each.record, NodeRecord)
-        if each.record.inception != core.own.inception:
+        if each.record.inception != node.own.inception:
             names.setdefault(each.record.org, []).append(each.record.name)
     who = [
         name + (f" [{listed_names(names[org])}]" if org in names else "")
@@ -173,7 +166,7 @@ def _silent_issuers(node: Node) -> str:
     if not known.issuperset(silent) and trust.root:  # a new node lacks other issuers' records
         holders = listed_names(each.holder for each in trust.root.record.keys)
         who.append(f"an organisation that the root names (its holders: {holders})")
-    text = f"node {core.own.name} has not heard from the issuer node of {listed_names(who)}"
+    text = f"node {node.own.name} has not heard from the issuer node of {listed_names(who)}"
     # Other nodes' records are not stored until those nodes write, so the names may be incomplete.
     addresses = node.peer_cache.greeted
     return f"{text}; peer addresses: {listed_names(addresses)}" if addresses else text

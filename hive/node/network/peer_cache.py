@@ -16,6 +16,7 @@ from typing import Final
 import trio
 
 from hive.errors import ConfigError
+from hive.node.facades.network import Network
 from hive.node.home import Home
 from hive.node.logs import Log
 from hive.protocol.connections.handshake import KnownPeer
@@ -146,7 +147,7 @@ class OrgPeers:
     """Tracks the addresses of this organisation's other nodes."""
 
     def __init__(self, peer: Peer, reader: StoreReader, peer_cache: PeerCache) -> None:
-        self._peer = peer
+        self._network = Network(peer)
         self._reader = reader
         self._peer_cache = peer_cache
 
@@ -162,11 +163,7 @@ class OrgPeers:
         replies are verified, and guesses are never stored.
         """
         ports = [port for _, port in parsed(self._lines(KIN_META))]
-        endpoints = [
-            each.endpoint
-            for _, each in self._peer.handshakes.known.items()
-            if each.record is None and each.chain.org == self._peer.core.own.org
-        ]
+        endpoints = [each.endpoint for each in self._network.org_contacts() if each.record is None]
         guesses = [(at.host, at.port) for at in endpoints]
         guesses += [(at.host, port) for port in ports for at in endpoints]
         return [format_address(each) for each in dict.fromkeys(guesses)][:GUESS_COUNT_MAX]
@@ -180,23 +177,21 @@ class OrgPeers:
     def remembered(self, own: tuple[str, int] | None) -> list[Write]:
         """Saves all contacts' addresses in the `peers` file. Returns the store write that saves the
         addresses of this organisation's nodes."""
-        met = (each.endpoint for each in self._contacts())
-        former = self._peer.bootstrap.former
-        self._peer_cache.remember((at.host, at.port) for at in (*met, *former))
+        met = [(each.endpoint.host, each.endpoint.port) for each in self._contacts()]
+        self._peer_cache.remember(met + self._network.former_addresses())
         found = list(dict.fromkeys((*self._known(), *self._confirmed(own))))
         return [PutMeta(KIN_META, "\n".join(found[:ADDRESS_COUNT_MAX]).encode())]
 
     def _known(self) -> list[str]:
-        own = self._peer.core.own
         return [
             format_address((each.endpoint.host, each.record.addresses[0].tls_port))
             for each in self._contacts()
-            if each.record is not None and each.chain.org == own.org
+            if each.record is not None and self._network.is_of_own_org(each)
         ]
 
     def _contacts(self) -> list[KnownPeer]:
         """Contacts with a record, live ones first, interleaved by organisation."""
-        known = [each for _, each in self._peer.handshakes.known.items() if each.record]
+        known = [each for each in self._network.contacts() if each.record]
         live = [each for each in known if each.is_reached and not each.is_dead]
         gone = [each for each in known if each.is_dead or not each.is_reached]
         return [each for part in (live, gone) for each in in_turn(part, lambda of: of.chain.org)]

@@ -51,7 +51,7 @@ class Aggregator(StoreFollower):
 
     def __init__(self, driver: Driver) -> None:
         super().__init__(driver.store)
-        self._driver, self._peer = driver, driver.peer
+        self._driver, self._facades = driver, driver.facades
         self._tables: dict[tuple[str, str], _Followed] = {}
         self._changed.set()
 
@@ -73,7 +73,7 @@ class Aggregator(StoreFollower):
             from hive.privacy.bounding import Bounds, bounded_counts
             from hive.privacy.noise import add_noise
 
-            bounds, expiry = Bounds.of(job.grant, job.query), self._peer.write_queue.expiry
+            bounds, expiry = Bounds.of(job.grant, job.query), self._facades.retention
             expired_ms = {name: expiry.expired_up_to_ms(name) for name in job.namespaces}
 
             def draw() -> Figures:
@@ -96,8 +96,8 @@ class Aggregator(StoreFollower):
         return followed.table
 
     def _granted(self) -> list[tuple[str, str]]:
-        holder = self._peer.aggregates
-        return [(name, g.unit) for _, name, g in holder.budgets.grants() if holder.keeps(name)]
+        budgets = self._facades.budgets
+        return [(name, g.unit) for _, name, g in budgets.grants() if budgets.is_held_here(name)]
 
     # Following the store. `row` is that of the table that is furthest behind.
 
@@ -121,7 +121,7 @@ class Aggregator(StoreFollower):
             await self.catch_up()
 
     async def _add(self) -> None:
-        last, org_of = self._reader.last_row(), self._peer.core.trust.org_of
+        last, org_of = self._reader.last_row(), self._facades.trust.org_of
         after = min((each.last_row for each in self._tables.values()), default=last)
         batch = await trio.to_thread.run_sync(self._reader.rows_after, Row(after), READ_COUNT)
         self.row = batch[-1].row if batch else last

@@ -13,13 +13,14 @@ from __future__ import annotations
 import sys
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import partial
+from functools import cached_property, partial
 from typing import Final, NamedTuple, Protocol
 
 import trio
 
 from hive.errors import HiveError, StoreDamaged
 from hive.node import clocks, signing
+from hive.node.facades.all import Facades
 from hive.node.logs import Log
 from hive.node.metrics import Metrics
 from hive.node.network.datagrams import Datagrams
@@ -132,6 +133,11 @@ class Driver:
         self._unstored_count = 0
         self._nursery: trio.Nursery | None = None
         self._token: trio.lowlevel.TrioToken | None = None
+
+    @cached_property
+    def facades(self) -> Facades:
+        """The only way for the rest of the node to read the peer's state."""
+        return Facades(self)
 
     # Events.
 

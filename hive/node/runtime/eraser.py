@@ -19,16 +19,17 @@ from hive.errors import HiveError, StoreError
 from hive.graph.lives import ALL, LifeReader
 from hive.memory.log import Held
 from hive.node import clocks
+from hive.node.facades.storage import until
 from hive.node.home import PLACE_META, Home
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.follower import Followers
 from hive.node.runtime.graph_indexer import GraphIndexer
-from hive.protocol.machine import Ticked, Token
+from hive.protocol.machine import Token
 from hive.protocol.persistence.collection import CollectRecords, RecordsCollected
 from hive.protocol.persistence.erasure import EditsChecked, Progress, erasable
 from hive.protocol.policy.held_outcomes import Drops
 from hive.protocol.policy.retirement import PURGED, SCRUBBED, tombstone, tombstones
-from hive.protocol.ports import DropBody, PutMeta, Write
+from hive.protocol.ports import PutMeta, Write
 from hive.store.errors import fault_of
 from hive.store.lmdb.rewrite import is_scrubbed, rewrite, unscrubbed_count
 from hive.store.lmdb.store import LmdbStore
@@ -67,7 +68,7 @@ class Eraser:
         drop_drafts: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint,
     ) -> None:
         self._postgres, self._graph, self._drop_drafts = postgres, graph, drop_drafts
-        self._held_writes = driver.peer.policy.held_writes
+        self._held_writes, self._storage = driver.facades.approvals.drafts, driver.facades.storage
         self._home, self._store, self._driver, self._followers = home, store, driver, followers
         self._poll_s = min(POLL_S_MAX, within_s / 10)
         self._delay_us = within_s * SECOND_US // 2  # the other half is for the pass and retries
@@ -158,7 +159,7 @@ class Eraser:
 
     def _has_garbage(self) -> bool:
         """Whether a pass is worthwhile although no body was erased."""
-        count = self._driver.peer.collector.dropped_count - self._collected_count
+        count = self._storage.status().collected_record_count - self._collected_count
         is_much = count * COLLECTED_BYTES * FREED_DIVISOR > self._store.usage().bytes_used
         return is_much or bool(self._purged() or self._held_writes.unscrubbed_count)
 
@@ -172,10 +173,9 @@ class Eraser:
         return RecordsCollected(0, "it takes longer, and continues in the background")
 
     async def _finish_purge(self) -> None:
-        retirement = self._driver.peer.retirement
-        if retirement.is_purging and not self._store.is_read_only:
+        if self._storage.status().is_purging and not self._store.is_read_only:
             with trio.move_on_after(SWEEP_S_MAX):
-                await _until(lambda: not retirement.is_purging)
+                await until(lambda: not self._storage.status().is_purging)
 
     def erase_soon(self) -> None:
         """Makes the next scheduled pass due at once."""
@@ -198,15 +198,10 @@ class Eraser:
 
     async def sweep_cut_off(self) -> None:
         """Applies the erasures that are due to cut-off deltas and restored copies."""
-        keeper = self._driver.peer.write_queue.cut_off
         if not (self._store.cut_off_ids(b"", 1) or self._store.restored_pairs(1)):
             return
-        keeper.request_sweep()
         with trio.move_on_after(SWEEP_S_MAX):
-            while keeper.is_sweeping:
-                keeper.hurry()
-                self._driver.post(Ticked())
-                await trio.sleep(0.005)
+            await self._storage.sweep_cut_off()
         await trio.to_thread.run_sync(self._store.apply, [])  # waits for all earlier writes
 
     async def _erase_pending(self, *, sweeps: bool = False) -> None:
@@ -228,8 +223,7 @@ class Eraser:
     def drop_bodies(self, ids: Sequence[DeltaId]) -> None:
         """Has the peer erase these bodies, so that quotas and followers learn of it."""
         if not self._store.is_read_only:
-            self._driver.peer.write_queue.retry_later(map(DropBody, ids))
-            self._driver.post(Ticked())
+            self._storage.drop_bodies(ids)
 
     async def _drop_forgotten_edits(self) -> None:
         """Erases the edits that repeat a forgotten text. The forget could not name them."""
@@ -245,7 +239,7 @@ class Eraser:
     async def _erase(self) -> tuple[int, int]:
         began_us = clocks.read().monotonic_us
         await self._drop_forgotten_edits()
-        collected_count, purged = self._driver.peer.collector.dropped_count, self._purged()
+        collected_count, purged = self._storage.status().collected_record_count, self._purged()
         if purged and self._postgres:
             await self._postgres.mark_stale()  # deltas without a body are not listed as erased
         if self._held_writes.unscrubbed_count:
@@ -298,41 +292,26 @@ class Eraser:
         They expire only once a freshness statement confirms the clock, so this waits briefly for
         one.
         """
-        oldest, peer = self._store.cut_offs(1), self._driver.peer
-        if (
-            oldest
-            and peer.write_queue.cut_off.kept_until_ms(oldest[0]) <= clocks.read().wall_us // 1_000
-        ):
+        oldest, facades = self._store.cut_offs(1), self._driver.facades
+        if oldest and facades.history.kept_until_ms(oldest[0]) <= clocks.read().wall_us // 1_000:
             with trio.move_on_after(FRESHNESS_WAIT_S):
-                await _until(lambda: peer.core.freshness.is_fresh(clocks.read()))
+                await until(facades.network.is_fresh)
             await self.sweep_cut_off()
-        elif peer.write_queue.cut_off.is_sweeping:
+        elif self._storage.status().is_sweeping_cut_off:
             await self.sweep_cut_off()
 
     async def _sweep_expired(self) -> None:
         """Applies retention, because a short command ends before the peer's periodic sweep."""
-        peer, now_us = self._driver.peer, clocks.read().wall_us
+        facades, now_us = self._driver.facades, clocks.read().wall_us
         swept_us = int.from_bytes(self._store.meta(SWEPT_META) or b"")
         is_recent = 0 <= now_us - swept_us < self._delay_us
         has_retention = not is_recent and any(
-            map(peer.core.access.rules.retention_ms, self._store.namespaces())
+            map(facades.access.rules.retention_ms, self._store.namespaces())
         )
-        if not (has_retention or peer.write_queue.expiry.deadlines.has_work(now_us // 1_000)):
+        if not (has_retention or self._storage.has_due_expiries(now_us // 1_000)):
             return
         with trio.move_on_after(FRESHNESS_WAIT_S):
-            await _until(lambda: peer.core.freshness.is_fresh(clocks.read()))
-        expiry, has_backlog = peer.write_queue.expiry, True
-        while has_backlog:
-            expiry.request_sweep()
-            self._driver.post(Ticked())
-            await _until(lambda: not expiry.is_sweep_requested)
-            has_backlog = expiry.has_backlog
+            await until(facades.network.is_fresh)
+        await self._storage.sweep_expired()
         # The writer works in order, so this also waits for the sweep's writes.
         await trio.to_thread.run_sync(self._store.apply, [PutMeta(SWEPT_META, now_us.to_bytes(8))])
-
-
-async def _until(condition: Callable[[], bool]) -> None:
-    while True:
-        await trio.sleep(0.005)
-        if condition():
-            return

@@ -18,7 +18,6 @@ from hive.node.home import Home
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.follower import StoreFollower
 from hive.node.runtime.indexer import is_made_from
-from hive.protocol.consensus.archive import next_page
 from hive.protocol.durability.commands import BackendCommitted
 from hive.protocol.ports import PutMeta
 from hive.search.backend import SearchBackend
@@ -66,7 +65,7 @@ class PostgresFollower(StoreFollower):
         on_stale: Callable[[], None] = lambda: None,
     ) -> None:
         super().__init__(store, is_local=False)
-        own = driver.peer.core.own
+        own = driver.facades.own
         # A copy still has the identity of its original, whose database it must not touch.
         self.database = Database(settings.postgres_url, own.org, b"" if is_copy else own.inception)
         self.mirror = Mirror(self.database, store, self._governance_page)
@@ -264,7 +263,9 @@ class PostgresFollower(StoreFollower):
 
         The store may not have them yet: a delta can be stored before the entry that allowed it.
         """
-        return trio.from_thread.run_sync(next_page, self._driver.peer.governance.log, charter, last)
+        return trio.from_thread.run_sync(
+            self._driver.facades.governance.archive_page, charter, last
+        )
 
     async def _check_server(self, loss_count: int) -> None:
         file = await trio.to_thread.run_sync(self.mirror.file)

@@ -49,7 +49,7 @@ class Questions:
         self, driver: Driver, graph: GraphIndexer, vectoriser: Vectoriser | None = None
     ) -> None:
         self._vectoriser = vectoriser
-        self._driver, self._graph, self._peer = driver, graph, driver.peer
+        self._driver, self._graph, self._facades = driver, graph, driver.facades
         self.aggregator = Aggregator(driver)
         self._limiters: dict[bytes, trio.CapacityLimiter] = {}
         self.evaluators: dict[str, Callable[[Evaluate], Awaitable[Findings]]] = {
@@ -104,7 +104,7 @@ class Questions:
         asked = GraphQuestion.from_body_untrusted(job.untrusted_payload)
         if not job.namespaces:
             return Findings(payload=ANSWERED)
-        expiry, as_of_ms = self._peer.write_queue.expiry, unpack_time(asked.as_of)
+        expiry, as_of_ms = self._facades.retention, unpack_time(asked.as_of)
         scope = Scope(
             tuple((name, expiry.expired_up_to_ms(name)) for name in job.namespaces),
             as_of_ms,
@@ -137,8 +137,8 @@ class Questions:
         return await trio.to_thread.run_sync(self._load, ids, is_truncated)
 
     def _hidden(self, namespaces: Sequence[str], as_of_ms: int | None) -> frozenset[bytes]:
-        finality = self._peer.governance.anchoring.finality
-        return finality.past("", as_of_ms or 0, set(namespaces).__contains__).hidden
+        governance = self._facades.governance
+        return governance.past("", as_of_ms or 0, set(namespaces).__contains__).hidden
 
     def _load_versions(self, with_body: dict[bytes, bool]) -> Findings:
         ids = list(with_body)[:DELTA_COUNT_MAX]

@@ -7,10 +7,8 @@ from typing import Any, Final
 import trio
 
 from hive.memory.copies import LOCAL
-from hive.node import clocks
 from hive.node.runtime.driver import Driver
 from hive.protocol.durability.commands import MeasureLag
-from hive.protocol.durability.placement import lag_bound_s, required_classes
 
 SAMPLE_INTERVAL_S: Final = 5
 ROWS_PER_TURN: Final = 32
@@ -20,29 +18,28 @@ async def sample_lag(driver: Driver) -> None:
     """Measures the lag periodically, because holders cannot be asked once an outage has begun."""
     while True:
         await trio.sleep(SAMPLE_INTERVAL_S)
-        if driver.peer.core.connected:
+        if driver.facades.network.connected_count:
             await driver.ask(MeasureLag())
 
 
 async def replication_status(driver: Driver) -> list[dict[str, Any]]:
     """Measures now, and returns one row for each stored namespace."""
     await driver.ask(MeasureLag(may_connect=True))
-    core, lag, placement = driver.peer.core, driver.peer.lag, driver.peer.receipts.placement
-    heads, rows = lag.own_heads(), []
-    for name in core.reader.namespaces():
-        now = clocks.read()
-        holders = placement.holders(name, now)
-        reachable = [copy for peer, copy in holders.items() if placement.is_reachable(peer)]
-        at_risk, lag_ms = lag.backlog(heads.get(name, []), now)
+    writes = driver.facades.writes
+    heads, rows = writes.own_heads(), []
+    for name in driver.store.namespaces():
+        holders = writes.holders(name)
+        reachable = [each for each in holders if each.is_reachable]
+        at_risk, lag_ms = writes.backlog(heads.get(name, []))
         rows.append(
             {
                 "namespace": name,
-                "durability": list(required_classes(core, name) or (LOCAL,)),
+                "durability": list(writes.durability_classes(name) or (LOCAL,)),
                 "holders": len(holders),
                 "reachable": len(reachable),
                 "reachable_regions": sorted({each.region for each in reachable}),
                 "lag_ms": lag_ms,
-                "max_lag_seconds": lag_bound_s(core, name) or None,
+                "max_lag_seconds": writes.lag_bound_s(name) or None,
                 "at_risk": at_risk,
             }
         )

@@ -61,11 +61,12 @@ class Scrubber:
 
     async def run(self) -> None:
         """Scans when it is due, until cancelled."""
-        repairs, log = self._driver.peer.repairs, self._driver.log
+        log = self._driver.log
         due, unread_count, repaired_count = 0.0, 0, 0
         while True:
             await trio.sleep(POLL_S)
-            if repairs.repaired_count > repaired_count and not repairs.pending_count:
+            repairs = self._driver.facades.storage.status()
+            if repairs.repaired_count > repaired_count and not repairs.pending_repair_count:
                 log.write("info", "damage_repaired", count=repairs.repaired_count - repaired_count)
                 repaired_count = repairs.repaired_count
                 self._is_requested = True  # a repaired delta may name another that is lost
@@ -123,7 +124,7 @@ class Scrubber:
 
     def damaged_ids(self) -> list[DeltaId]:
         """The deltas for which a good copy is wanted."""
-        return [id for id, _ in self._driver.peer.core.pending.damaged.items()]
+        return self._driver.facades.storage.damaged_ids()
 
     async def progress(self) -> RepairProgress:
         """What is still being fetched."""
@@ -132,7 +133,7 @@ class Scrubber:
         return answer
 
     def _scan(self, is_background: bool, is_dry_run: bool) -> Scan:
-        store, federation, pause = self._store, self._driver.peer.core.federation, self._pacer()
+        store, federation, pause = self._store, self._driver.facades.federation, self._pacer()
         store.clear_damaged()
         awaited = set(store.missing_bodies(DAMAGE_COUNT_MAX) if is_background else ())
 

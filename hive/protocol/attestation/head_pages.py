@@ -15,6 +15,8 @@ from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
+from hive.protocol.limits.backoff import Delays
+from hive.protocol.limits.requests import Fetch
 from hive.protocol.machine import Token
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import DropMeta, PutMeta
@@ -32,8 +34,7 @@ BATCH_PAGE_COUNT: Final = 4
 WANTED_PAGE_COUNT: Final = 256
 CHECKS_PER_PAGE: Final = 25
 REQUESTS_PER_TICK: Final = 16
-RETRY_US_MIN: Final = SECOND_US // 2
-RETRY_US_MAX: Final = 30 * SECOND_US
+DELAYS: Final = Delays(SECOND_US // 2, 30 * SECOND_US)
 
 
 @record("want-head-pages", 1, bytes_max=2_048)
@@ -66,14 +67,6 @@ class PageStore(Protocol):
         """Stores a verified page that was missing."""
 
 
-@dataclass(slots=True)
-class _Fetch:
-    due_us: int = 0
-    failure_count: int = 0
-    source: PeerId | None = None
-    """The peer to ask next, because it is known to have pages."""
-
-
 class HeadPages(Component):
     """Exchanges pages. Roots passed to `publish` or `want` are kept in the store's metadata."""
 
@@ -86,7 +79,7 @@ class HeadPages(Component):
         self._trees: dict[HeadRoot, PagedHeads] = {}
         self._stores: list[PageStore] = [self]
         self._subscribers: list[Callable[[HeadRoot, Now], Effects]] = []
-        self._fetches: dict[HeadRoot, _Fetch] = {}
+        self._fetches: dict[HeadRoot, Fetch] = {}
         self._due_us: int | None = None
         self._storing: dict[Token, Sequence[HeadPage]] = {}
 
@@ -139,7 +132,7 @@ class HeadPages(Component):
     def fetch(self, root: HeadRoot, source: PeerId | None = None) -> None:
         """Fetches the pages of a root that any store lacks."""
         if source is not None or root not in self._fetches:
-            self._fetches[root], self._due_us = _Fetch(source=source), 0
+            self._fetches[root], self._due_us = Fetch(DELAYS, source), 0
 
     # The `PageStore` of the roots passed to `publish` and `want`.
 
@@ -220,13 +213,13 @@ class HeadPages(Component):
             return []
         speaks = self.core.contacts.speaks
         peers = [peer for peer in self.core.connected if speaks(peer, self.version)]
-        due = (root for root, fetch in self._fetches.items() if fetch.due_us <= now.monotonic_us)
+        due = (root for root, fetch in self._fetches.items() if fetch.is_due(now.monotonic_us))
         effects: Effects = []
         for root in list(islice(due, REQUESTS_PER_TICK)):
             effects += self._request(root, peers, now)
         self._due_us = min((fetch.due_us for fetch in self._fetches.values()), default=None)
         if self._due_us is not None:
-            self._due_us = max(self._due_us, now.monotonic_us + RETRY_US_MIN // 4)
+            self._due_us = max(self._due_us, now.monotonic_us + DELAYS.first_us // 4)
         return effects
 
     def _request(self, root: HeadRoot, peers: Sequence[PeerId], now: Now) -> Effects:
@@ -239,13 +232,11 @@ class HeadPages(Component):
         drafted = (self._read(root, number) for number in missing[:BATCH_PAGE_COUNT])
         if pages := [page for page in drafted if page and page.root == root and page.is_valid()]:
             return self._take(pages, self.core.own.peer, now)  # stored before the root was signed
-        rounds, turn = divmod(fetch.failure_count, max(1, len(peers)))
-        fetch.due_us = now.monotonic_us + min(RETRY_US_MAX, RETRY_US_MIN << min(rounds, 8))
-        fetch.failure_count += 1
-        if not peers:
+        peer, round_length = fetch.next_peer(peers), max(1, len(peers))
+        rounds = fetch.attempt_count // round_length
+        fetch.attempted(now.monotonic_us, round_length)
+        if peer is None:
             return []
-        peer = fetch.source if fetch.source is not None and fetch.source in peers else peers[turn]
-        fetch.source = None
         first = rounds * WANTED_PAGE_COUNT % len(missing)  # withheld pages must not hide others
         numbers = (missing[first:] + missing[:first])[:WANTED_PAGE_COUNT]
         return self.send(peer, WantHeadPages(root, tuple(numbers)))

@@ -1,7 +1,7 @@
 """Exponential backoff for retries.
 
-Fixed retry intervals keep an overloaded peer overloaded. Each delay doubles up to a maximum, with
-up to 25% jitter.
+Fixed retry intervals keep an overloaded peer overloaded. Each delay doubles up to a maximum.
+`Retry` schedules one task. `Backoff` is a bounded table of delays by name, with up to 25% jitter.
 """
 
 from __future__ import annotations
@@ -17,6 +17,38 @@ K = TypeVar("K", bound=Hashable)
 FORGIVEN_MULTIPLE: Final = 4
 """The delay resets to the shortest if no attempt is made for this multiple of the last delay."""
 _JITTER_DIVISOR: Final = 4
+
+
+class Delays(NamedTuple):
+    """The first and the longest delay between attempts."""
+
+    first_us: int
+    longest_us: int
+
+    def after(self, doubling_count: int) -> int:
+        return min(self.first_us << min(doubling_count, 32), self.longest_us)
+
+
+class Retry:
+    """When one task should be tried next. A new one is due at once."""
+
+    __slots__ = ("_delays", "attempt_count", "due_us")
+
+    def __init__(self, delays: Delays) -> None:
+        self._delays = delays
+        self.attempt_count = self.due_us = 0
+
+    def is_due(self, now_us: int) -> bool:
+        return self.due_us <= now_us
+
+    def attempted(self, now_us: int, round_length: int = 1) -> None:
+        """Starts the next delay. It doubles after every `round_length` attempts."""
+        self.due_us = now_us + self._delays.after(self.attempt_count // round_length)
+        self.attempt_count += 1
+
+    def reset(self) -> None:
+        """Makes the task due at once, and its next delay the shortest."""
+        self.attempt_count = self.due_us = 0
 
 
 class _Pause(NamedTuple):

@@ -6,9 +6,9 @@ name a delta, so both pass `AccessPolicy.may_hold` (P7, P15).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from enum import IntEnum
-from typing import Annotated, Final, Protocol
+from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
 from hive.memory.log import Held, State
@@ -16,18 +16,21 @@ from hive.protocol.commands import Answer, Command, Done
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId
+from hive.protocol.limits.backoff import Delays
 from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.limits.requests import Pins, RequestTracker
 from hive.protocol.machine import Check, Sign, Token, earliest
 from hive.protocol.ports import StoreReader, is_dropped
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.chain import Chain
 from hive.trust.keys import SIGNATURE_BYTES
-from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
+from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, PeerId
 from hive.wire.schema import Record, record
 from hive.wire.version import EXTENSIONS
 
+DELAYS: Final = Delays(2 * SECOND_US, 16 * SECOND_US)
 IN_FLIGHT_MAX: Final = 1_024
 NOT_A_HOLDER: Final = "not_a_holder"
 _Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
@@ -123,13 +126,6 @@ def erasable(reader: StoreReader, id: DeltaId) -> Held | None:
     return Held(kept.row or reader.last_row() + 1, kept.delta, State.FORGOTTEN)
 
 
-class Pins(Protocol):
-    """Opens streams to peers that are not gossip neighbours."""
-
-    def keep(self, owner: object, peers: Iterable[PeerId]) -> None:
-        """Replaces the peers that `owner` needs streams to."""
-
-
 class ErasureReceipts(Component):
     """Requests erasure receipts from other holders, and signs this node's own."""
 
@@ -149,7 +145,7 @@ class ErasureReceipts(Component):
     ) -> None:
         super().__init__(core)
         self.on_disk = on_disk
-        self._pins, self._of_drafts = pins, of_drafts
+        self._requests, self._of_drafts = RequestTracker[RequestId](pins, DELAYS), of_drafts
         self._check_edits, self._wants, self._has_remnants = check_edits, wants, has_remnants
         self._checking: dict[Token, tuple[PeerId, bytes]] = {}
         self._asking: dict[RequestId, tuple[AskHolder, int]] = {}
@@ -192,11 +188,15 @@ class ErasureReceipts(Component):
         if len(self._asking) >= IN_FLIGHT_MAX:
             return [Reply(request, HolderAnswer("no_answer"))]
         self._asking[request] = command, now.monotonic_us + command.timeout_us
-        self._pin()
-        return self._query(command, now)
+        self._track()
+        return self._send_due(now)
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
-        asks = [ask for ask, _ in self._asking.values() if ask.peer == peer]
+        self._requests.reset(peer)
+        return self._send_due(now)
+
+    def _send_due(self, now: Now) -> Effects:
+        asks = [self._asking[id][0] for id, _ in self._requests.take_due(now.monotonic_us)]
         return [effect for ask in asks for effect in self._query(ask, now)]
 
     def _query(self, ask: AskHolder, now: Now) -> Effects:
@@ -230,22 +230,27 @@ class ErasureReceipts(Component):
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        return earliest(*[at_us for _, at_us in self._asking.values()]) if self._asking else None
+        if not self._asking:
+            return None
+        return earliest(self._requests.deadline, *(at_us for _, at_us in self._asking.values()))
 
     def ticked(self, now: Now) -> Effects:
+        if not self._asking:
+            return []
         late = [
             request for request, (_, at_us) in self._asking.items() if at_us <= now.monotonic_us
         ]
-        return [effect for each in late for effect in self._finish(each, HolderAnswer("no_answer"))]
+        replies = [x for each in late for x in self._finish(each, HolderAnswer("no_answer"))]
+        return [*replies, *self._send_due(now)]
 
     def _finish(self, request: RequestId, answer: HolderAnswer) -> Effects:
         del self._asking[request]
         self._verifying.pop(request, None)
-        self._pin()
+        self._track()
         return [Reply(request, answer)]
 
-    def _pin(self) -> None:
-        self._pins.keep(self, [ask.peer for ask, _ in self._asking.values()])
+    def _track(self) -> None:
+        self._requests.expect([(id, ask.peer) for id, (ask, _) in self._asking.items()])
 
     # Answering.
 

@@ -43,9 +43,10 @@ from hive.protocol.component import Component, Cost
 from hive.protocol.consensus.members import Member, Members
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, SendFrame
+from hive.protocol.limits.backoff import Delays
+from hive.protocol.limits.requests import Pins, RequestTracker
 from hive.protocol.machine import earliest
 from hive.protocol.messages import WantRecords
-from hive.protocol.persistence.erasure import Pins
 from hive.trust.copies import sources_of
 from hive.trust.head_tree import ABOVE_ALL
 from hive.trust.records import SEAL_ENTRY_COUNT_MAX, IssuerRecord, NodeRecord, OrgRecord
@@ -71,7 +72,7 @@ COLLECTION_COUNT_MAX: Final = 16
 PAGE_HEADER_COUNT: Final = 1_024
 PAGE_LOG_COUNT: Final = 128
 PAGE_BYTES_MAX: Final = 1 << 20
-RETRY_US: Final = SECOND_US // 2
+DELAYS: Final = Delays(SECOND_US // 2, SECOND_US)
 SCAN_CHECKS: Final = 200
 """What a request costs its sender, in signature checks: the holder reads the heads of all logs."""
 SLICE_LOG_COUNT: Final = 1_024
@@ -249,7 +250,6 @@ class _Holder:
     member: Member
     state: str = ""
     nonce: int = 0
-    retry_at_us: int = 0
     has_replied: bool = False
     has_invalid: bool = False
     is_partial: bool = False
@@ -283,7 +283,8 @@ class _Collection:
     def is_late(self, holder: _Holder, now_us: int) -> bool:
         """Whether the holder's time is up. One that keeps answering gets more for each log."""
         timeout_us = self.command.timeout_us
-        if self.order is None or now_us - holder.replied_at_us > max(timeout_us, 4 * RETRY_US):
+        is_silent = now_us - holder.replied_at_us > max(timeout_us, 2 * DELAYS.longest_us)
+        if self.order is None or is_silent:
             return now_us >= self.ends_at_us
         extra_us = 2 * timeout_us + LOG_WAIT_US * (len(self.longest) + self.read_count // 8)
         is_extended = bool(holder.low) and holder.has_replied
@@ -302,7 +303,7 @@ class HeadCollection(Component):
 
     def __init__(self, core: Core, members: Members, pins: Pins) -> None:
         super().__init__(core)
-        self._members, self._pins = members, pins
+        self._members, self._requests = members, RequestTracker[RequestId](pins, DELAYS)
         self._collections: dict[RequestId, _Collection] = {}
 
     def cost(self, message: Record) -> Cost:
@@ -430,8 +431,9 @@ class HeadCollection(Component):
             collection.order.append(head.chain)
         collection.read_count += SLICE_LOG_COUNT
         collection.ends_at_us = now.monotonic_us + command.timeout_us
-        for _, holder in collection.waiting():
-            holder.retry_at_us = now.monotonic_us + (collection.unread != ABOVE_ALL)
+        if collection.unread == ABOVE_ALL:
+            for peer, _ in collection.waiting():
+                self._requests.reset(peer)
 
     def _holders(self, command: CollectHeads) -> list[Member]:
         """The nodes to ask: any node may hold one of the logs, but the subject is not trusted."""
@@ -459,16 +461,17 @@ class HeadCollection(Component):
 
     @property
     def deadline(self) -> MonotonicUs | None:
+        if not self._collections:
+            return None
         now_us = self.core.now.monotonic_us if self.core.now else 0
         times = [each.ends_at_us for each in self._collections.values() if each.ends_at_us > now_us]
-        times += [h.retry_at_us for each in self._collections.values() for _, h in each.waiting()]
-        return earliest(*times) if times else None
+        times += [now_us + 1 for each in self._collections.values() if each.unread != ABOVE_ALL]
+        return earliest(self._requests.deadline, *times)
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
+        self._requests.reset(peer)
         for collection in self._collections.values():
-            if holder := collection.holders.get(peer):
-                holder.retry_at_us = 0
-            elif len(collection.holders) < HOLDER_COUNT_MAX:  # a node that was not known before
+            if peer not in collection.holders and len(collection.holders) < HOLDER_COUNT_MAX:
                 members = self._holders(collection.command)
                 found = (each for each in members if peer_id(each.node, each.org) == peer)
                 collection.holders.update((peer, _Holder(each)) for each in found)
@@ -484,24 +487,29 @@ class HeadCollection(Component):
                 if collection.unread != ABOVE_ALL:
                     continue
             for peer, holder in collection.waiting():
-                effects += self._advance(collection, peer, holder, now)
+                self._end_if_old_or_late(collection, peer, holder, now)
             if not any(collection.waiting()):
                 del self._collections[request]
                 effects.append(Reply(request, self._result(collection)))
-        waiting = (peer for each in self._collections.values() for peer, _ in each.waiting())
-        self._pins.keep(self, dict.fromkeys(waiting))
+        collections = self._collections
+        self._requests.expect([(id, p) for id in collections for p, _ in collections[id].waiting()])
+        for request, peer in self._requests.take_due(now.monotonic_us):
+            if collections[request].unread == ABOVE_ALL:
+                effects += self._request(collections[request], peer)
         return effects
 
-    def _advance(self, collection: _Collection, peer: PeerId, holder: _Holder, now: Now) -> Effects:
-        """Sends the request if it is due. A retry reuses the nonce, so a slow reply counts."""
+    def _end_if_old_or_late(
+        self, collection: _Collection, peer: PeerId, holder: _Holder, now: Now
+    ) -> None:
         contact = self.core.contacts.get(peer)
         if contact is not None and 0 < contact.version < self.version:
             holder.state = "old_protocol"
         elif collection.is_late(holder, now.monotonic_us):
             holder.state = "incomplete" if holder.has_replied else "no_answer"
-        if holder.state or now.monotonic_us < holder.retry_at_us:
-            return []
-        holder.retry_at_us = now.monotonic_us + RETRY_US
+
+    def _request(self, collection: _Collection, peer: PeerId) -> Effects:
+        """A retry reuses the nonce, so a slow reply counts."""
+        holder = collection.holders[peer]
         if peer not in self.core.connected or not self.core.contacts.speaks(peer, self.version):
             return []
         if not holder.nonce:
@@ -549,7 +557,8 @@ class HeadCollection(Component):
                 holder.withheld = dict(page.withheld)
             elif len(holder.withheld) < WITHHELD_COUNT_MAX:
                 holder.withheld.update(page.withheld)
-        holder.nonce = holder.retry_at_us = 0
+        holder.nonce = 0
+        self._requests.reset(peer)
         if len(holder.rejected) >= SEAL_ENTRY_COUNT_MAX - PAGE_LOG_COUNT:
             holder.state = "invalid"
         elif following is not None and collection.order is not None:

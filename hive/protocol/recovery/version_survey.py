@@ -18,6 +18,8 @@ from hive.protocol.connections.pins import StreamPins
 from hive.protocol.consensus.members import EXPIRED_KEPT_MS, Member, Members
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId
+from hive.protocol.limits.backoff import Delays
+from hive.protocol.limits.requests import RequestTracker
 from hive.protocol.machine import earliest
 from hive.protocol.recovery.head_collection import known_nodes
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
@@ -29,7 +31,7 @@ from hive.wire.version import NEW_FORMATS
 NODE_COUNT_MAX: Final = 8_192
 """Nodes in one answer, and nodes that one survey takes from answers."""
 PARALLEL_COUNT: Final = 128
-RETRY_US: Final = SECOND_US
+DELAYS: Final = Delays(SECOND_US, 4 * SECOND_US)
 LIST_CHECKS: Final = 50
 """What a request costs its sender, in signature checks."""
 
@@ -81,9 +83,9 @@ class VersionSurvey(Component):
 
     def __init__(self, core: Core, members: Members, pins: StreamPins) -> None:
         super().__init__(core)
-        self._members, self._pins = members, pins
+        self._members = members
         self._surveys: dict[RequestId, _Survey] = {}
-        self._retry_at_us = 0
+        self._requests = RequestTracker[RequestId](pins, DELAYS)
 
     def nodes(self, now: Now) -> list[Member]:
         """The known nodes that may still take part in the federation."""
@@ -120,7 +122,7 @@ class VersionSurvey(Component):
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         assert isinstance(command, SurveyVersions)
         survey = self._surveys[request] = _Survey(now.monotonic_us + command.timeout_us)
-        nodes, self._retry_at_us = self.nodes(now), 0
+        nodes = self.nodes(now)
         self._add(survey, nodes, len(nodes))
         return self.ticked(now)
 
@@ -128,11 +130,13 @@ class VersionSurvey(Component):
     def deadline(self) -> MonotonicUs | None:
         if not self._surveys:
             return None
-        return earliest(self._retry_at_us, *(each.ends_at_us for each in self._surveys.values()))
+        return earliest(
+            self._requests.deadline, *(each.ends_at_us for each in self._surveys.values())
+        )
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
-        is_awaited = any(peer in each.waiting for each in self._surveys.values())
-        return self.send(peer, WantKnownNodes()) if is_awaited else []
+        self._requests.reset(peer)
+        return self.ticked(now)
 
     def ticked(self, now: Now) -> Effects:
         if not self._surveys:
@@ -150,12 +154,10 @@ class VersionSurvey(Component):
                 states, members = survey.states, survey.members.items()
                 found = tuple((each, states.get(peer, "no_answer")) for peer, each in members)
                 effects.append(Reply(request, Surveyed(found)))
-        waiting = {peer: None for each in self._surveys.values() for peer in each.waiting}
-        asked = list(islice(waiting, PARALLEL_COUNT))
-        self._pins.keep(self, asked)
-        if now.monotonic_us >= self._retry_at_us:
-            self._retry_at_us = now.monotonic_us + RETRY_US
-            effects += [effect for peer in asked for effect in self.send(peer, WantKnownNodes())]
+        waiting = ((id, peer) for id, each in self._surveys.items() for peer in each.waiting)
+        self._requests.expect(list(islice(waiting, PARALLEL_COUNT)))
+        for _, peer in self._requests.take_due(now.monotonic_us):
+            effects += self.send(peer, WantKnownNodes())
         return effects
 
     def _is_old(self, peer: PeerId) -> bool:

@@ -18,6 +18,7 @@ from hive.protocol.attestation.fork_proofs import ForkProofs
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import ForkHealed
+from hive.protocol.limits.backoff import Delays
 from hive.protocol.limits.bounded import SharedMap
 from hive.protocol.machine import Check, Token, earliest
 from hive.protocol.messages import IDS_PER_CHECK, WantRecords
@@ -33,8 +34,7 @@ from hive.wire.version import RECOVERY
 OFFERED_COUNT_MAX: Final = 256
 WANTED_COUNT_MAX: Final = 32
 CHECKS_MAX: Final = 1_024
-RETRY_US: Final = SECOND_US
-RETRY_US_MAX: Final = 60 * SECOND_US
+DELAYS: Final = Delays(SECOND_US, 60 * SECOND_US)
 REVIEW_US: Final = 10 * SECOND_US
 """How often a node checks whether a peer has become a holder of more namespaces."""
 
@@ -68,7 +68,7 @@ class _Offer:
     page: tuple[Digest, ...] = ()
     wanted: tuple[Digest, ...] = ()
     retry_at_us: int | None = 0
-    pause_us: int = RETRY_US
+    attempt_count: int = 0
 
 
 class Withdrawals(Component):
@@ -112,7 +112,7 @@ class Withdrawals(Component):
         self._stored_count += 1
         store = self._write_queue.store(self.core.tokens.fresh(), (entry, *self._cut(withdrawn)))
         for offer in self._offers.values():
-            offer.retry_at_us, offer.pause_us = 0, RETRY_US
+            offer.retry_at_us, offer.attempt_count = 0, 0
         header = withdrawn.header
         news = ForkHealed(Inception(header.author), header.namespace, header.sequence)
         return [store, *self.ticked(now), *self._applied(withdrawn, now), news]
@@ -206,8 +206,8 @@ class Withdrawals(Component):
             if id not in offer.confirmed and may_hold(each.header.namespace, each.header.residency)
         ]
         offer.number, offer.page = offer.number + 1, tuple(ids[:OFFERED_COUNT_MAX])
-        offer.retry_at_us = now.monotonic_us + offer.pause_us if ids else None
-        offer.pause_us = min(2 * offer.pause_us, RETRY_US_MAX) if ids else RETRY_US
+        offer.retry_at_us = now.monotonic_us + DELAYS.after(offer.attempt_count) if ids else None
+        offer.attempt_count = offer.attempt_count + 1 if ids else 0
         return self.send(peer, WithdrawalIds(offer.number, offer.page)) if ids else []
 
     def cost(self, message: Record) -> Cost:
@@ -229,9 +229,9 @@ class Withdrawals(Component):
         page, offer.page = offer.page, ()
         if not message.ids:
             offer.confirmed |= dict.fromkeys(page)
-            offer.pause_us = RETRY_US
+            offer.attempt_count = 0
             return self._offer(sender, now) if page else []
         if message.ids != offer.wanted:  # the peer makes progress
-            offer.wanted, offer.pause_us = message.ids, RETRY_US
+            offer.wanted, offer.attempt_count = message.ids, 0
         found = [self._table.by_id[id] for id in dict.fromkeys(message.ids) if id in page]
         return [effect for each in found for effect in self.send(sender, each.signed)]

@@ -3,7 +3,7 @@
 import pytest
 from consensus_world import Governed
 
-from hive.node.monitoring.holder_checks import findings
+from hive.node.facades.diagnostics.holders import findings
 from hive.protocol.consensus.charter import RESET
 from hive.protocol.consensus.service import RequestClose
 

@@ -10,7 +10,7 @@ import pytest
 from hive.memory.authority import has_authority
 from hive.memory.evidence import judge_deltas
 from hive.memory.log import State
-from hive.node.monitoring.holder_checks import findings
+from hive.node.facades.diagnostics.holders import findings
 from hive.protocol import events as ev
 from hive.protocol.ingress import batches
 from hive.protocol.messages import Deltas, Records

@@ -9,7 +9,7 @@ from hive.memory.bodies import MemoryBody
 from hive.memory.delta import Kind
 from hive.memory.fork import fork_proof
 from hive.memory.receipt import parse_receipt_untrusted
-from hive.node.issuer.seals import all_heads, seal_of
+from hive.node.seals import all_heads, seal_of
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords, Author
 from hive.protocol.connections.pins import Pin

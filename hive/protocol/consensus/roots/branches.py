@@ -11,6 +11,8 @@ from hive.protocol.consensus.entries import Number
 from hive.protocol.consensus.roots.table import BRANCH_HEAD_COUNT_MAX, Branch
 from hive.protocol.consensus.storage import Storage
 from hive.protocol.core import Core
+from hive.protocol.limits.backoff import Delays
+from hive.protocol.limits.requests import Fetch
 from hive.trust.head_tree import HeadRoot, build_tree
 from hive.trust.records import SealEntry
 from hive.wire.clock import MILLISECOND_US, SECOND_US
@@ -20,8 +22,7 @@ from hive.wire.ids import PeerId, digest, peer_id
 from hive.wire.schema import Many, Record, record
 
 WANTED_COUNT_MAX: Final = 64
-FIRST_RETRY_US: Final = 100 * MILLISECOND_US
-RETRY_US_MAX: Final = 10 * SECOND_US
+DELAYS: Final = Delays(100 * MILLISECOND_US, 10 * SECOND_US)
 
 
 @record("gov-want-branches", 1, bytes_max=1_024)
@@ -53,8 +54,7 @@ def root_of(anchors: Iterable[Anchor]) -> HeadRoot:
 @dataclass(slots=True)
 class _Wanted:
     branch: Branch
-    attempts: int = 0
-    ask_at_us: int = 0
+    fetch: Fetch
 
 
 class Branches:
@@ -69,7 +69,7 @@ class Branches:
     @property
     def deadline(self) -> int | None:
         """The next request."""
-        return min((each.ask_at_us for each in self.wanted.values()), default=None)
+        return min((each.fetch.due_us for each in self.wanted.values()), default=None)
 
     def anchors(self, branch: Branch) -> tuple[Anchor, ...] | None:
         """A branch's anchors; None if this node lacks them."""
@@ -97,42 +97,36 @@ class Branches:
     def want(self, branch: Branch) -> None:
         """Fetches a branch until it arrives or is removed from `wanted`."""
         if branch.number not in self.wanted or self.wanted[branch.number].branch != branch:
-            self.wanted[branch.number] = _Wanted(branch)
+            chain = self._core.trust.node_chain(branch.node)
+            reporter = peer_id(chain.identity, chain.org) if chain else None
+            self.wanted[branch.number] = _Wanted(branch, Fetch(DELAYS, reporter, branch.number))
 
     def attempts(self, branch: Branch) -> int:
         """How often a missing branch has been asked for."""
-        return self.wanted[branch.number].attempts if branch.number in self.wanted else 0
+        return self.wanted[branch.number].fetch.attempt_count if branch.number in self.wanted else 0
 
     def advance(self, now_us: int) -> None:
         """Sends the requests that are due, with exponential backoff."""
         requests: dict[PeerId, list[int]] = {}
         holders: dict[str, list[PeerId]] = {}
         for number, wanted in self.wanted.items():
-            if now_us < wanted.ask_at_us:
+            if not wanted.fetch.is_due(now_us):
                 continue
             scope = wanted.branch.scope
             if scope not in holders:
                 holders[scope] = self._holders(scope)
-            wanted.ask_at_us = now_us + FIRST_RETRY_US
-            if peer := self._source(wanted, holders[scope]):
+            wanted.fetch.due_us = now_us + DELAYS.first_us
+            if peer := wanted.fetch.next_peer(holders[scope]):
                 if len(requests.setdefault(peer, [])) == WANTED_COUNT_MAX:
                     continue
                 requests[peer].append(number)
-            wanted.ask_at_us = now_us + min(FIRST_RETRY_US << min(wanted.attempts, 8), RETRY_US_MAX)
-            wanted.attempts += 1
+            wanted.fetch.attempted(now_us)
         for peer, numbers in requests.items():
             self._storage.send(peer, WantBranches(tuple(numbers)))
 
     def _holders(self, scope: str) -> list[PeerId]:
         held = self._core.access.prefixes_for
         return [p for p in self._core.connected if any(overlaps(x, scope) for x in held(p))]
-
-    def _source(self, wanted: _Wanted, holders: list[PeerId]) -> PeerId | None:
-        """The reporter at the first attempt, then each holder in turn."""
-        chain = None if wanted.attempts else self._core.trust.node_chain(wanted.branch.node)
-        if chain and (reporter := peer_id(chain.identity, chain.org)) in holders:
-            return reporter
-        return holders[(wanted.branch.number + wanted.attempts) % len(holders)] if holders else None
 
     def receive(self, sender: PeerId, message: WantBranches | BranchHeads) -> None:
         """Serves a request, or stores a wanted branch if it matches its root."""
