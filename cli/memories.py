@@ -66,6 +66,21 @@ key_options = _combined(
     click.option("--org", help="The key's organisation.  [default: this node's]"),
 )
 cursor_option = click.option("--cursor", help="Continue where an earlier command stopped.")
+must_see_option = click.option(
+    "--must-see",
+    multiple=True,
+    metavar="ID",
+    help="First wait up to 5 s until this node has this write (repeatable).",
+)
+where_options = _combined(
+    click.option(
+        "--where",
+        metavar="JSON",
+        callback=_json_object,
+        help='Only with this metadata, such as {"row": {"$gte": 3}}.',
+    ),
+    click.option("--key-prefix", help="Only memories whose key starts with this."),
+)
 filter_options = _combined(
     prefix_option,
     scope_option,
@@ -74,13 +89,7 @@ filter_options = _combined(
     click.option("-t", "--tag", "tags", multiple=True, help="Require this tag (repeatable)."),
     click.option("--kind", "kinds", multiple=True, help="Only this kind (repeat for any of them)."),
     click.option("--source", help="Only memories from this source."),
-    click.option(
-        "--where",
-        metavar="JSON",
-        callback=_json_object,
-        help='Only with this metadata, such as {"row": {"$gte": 3}}.',
-    ),
-    click.option("--key-prefix", help="Only memories whose key starts with this."),
+    where_options,
     click.option("--since", metavar="TIME", help="Created at or after this ISO 8601 time."),
     click.option("--until", metavar="TIME", help="Created at or before this ISO 8601 time."),
     click.option("--on", metavar="DATE", help="Created on this day, month or year (UTC)."),
@@ -89,6 +98,7 @@ filter_options = _combined(
 history_options = _combined(
     click.option("--as-of", metavar="TIME", help="As hive knew it at this ISO 8601 time."),
     click.option("--include-superseded", is_flag=True, help="Include replaced versions."),
+    must_see_option,
 )
 field_options = _combined(
     click.option("-s", "--source", help="Where the text comes from."),

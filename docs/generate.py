@@ -33,6 +33,12 @@ READS: Final = frozenset(
 {}    )
 )
 """The agent operations that are declared `read_only`, and so are safe to repeat."""
+
+WRITES: Final = frozenset(
+    (
+{}    )
+)
+"""The agent operations whose results name the deltas that they stored."""
 '''
 
 CLI_INTRODUCTION = """\
@@ -43,7 +49,8 @@ use no home have no `--home`."""
 API_INTRODUCTION = """\
 Every interface calls these operations. Unknown arguments and wrong types are errors. Agent
 operations also take `agent`, with which the operator chooses whom to act as: see
-[callers and tokens](access.md)."""
+[callers and tokens](access.md). Those that read memories also take `must_see` and
+`must_see_timeout_s`: see [read your writes](durability.md#read-your-writes)."""
 
 CONFIGURATION_INTRODUCTION = """\
 A node reads `config.toml` in its home when it starts. Environment variables override the file, and
@@ -176,7 +183,8 @@ def api_reference() -> Iterator[str]:
         for each in (each for each in operations().values() if each.agents == for_agents):
             request = each.request_schema
             yield from (f"### {each.name}", each.description)
-            names = [name for name in request["properties"] if not (for_agents and name == "agent")]
+            common = ("agent", "must_see", "must_see_timeout_s") if for_agents else ()
+            names = [name for name in request["properties"] if name not in common]
             if rows := [_argument(name, request) for name in names]:
                 yield _table(("Argument", "Type", "Default", "Meaning"), rows)
             if keys := each.result_schema.get("properties"):
@@ -196,7 +204,9 @@ def pages() -> dict[str, str]:
 def client_table() -> str:
     """The source of `hive.client.operations`. Clients ship without the node's declarations."""
     reads = [name for name, each in operations().items() if each.agents and each.read_only]
-    return CLIENT_TABLE.format("".join(f'        "{name}",\n' for name in reads))
+    writes = [name for name, each in operations().items() if each.agents and each.is_write]
+    tables = ("".join(f'        "{name}",\n' for name in names) for names in (reads, writes))
+    return CLIENT_TABLE.format(*tables)
 
 
 if __name__ == "__main__":

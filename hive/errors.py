@@ -115,6 +115,10 @@ class NotYetDurable(QuorumNotMet):
         self.ids = list(ids)
 
 
+class NotYetReplicated(ResourceError):
+    """The node has not received a write that the call must see; the call was not run."""
+
+
 class LeaseLost(ResourceError):
     """The writer's lease ran out before the acknowledgement."""
 
@@ -138,6 +142,7 @@ FAMILY = (
     CustodyUnavailable,
     QuorumNotMet,
     NotYetDurable,
+    NotYetReplicated,
     LeaseLost,
 )
 """The members that carry a message and a hint and nothing else (`Refused` carries more)."""

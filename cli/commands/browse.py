@@ -18,10 +18,12 @@ from ..memories import (
     given,
     history_options,
     key_options,
+    must_see_option,
     offset_option,
     prefix_option,
     shown,
     viewing_agent,
+    where_options,
 )
 from ..output import line, outline, table, whose
 from ..reach import check_reach, reach_option, reach_options, say_reach
@@ -73,6 +75,7 @@ def _labels(memory: Mapping[str, Any]) -> str:
 @key_options
 @viewing_agent
 @reach_options
+@must_see_option
 def get(session: Session, **options: Any) -> None:
     """Show the current version of a memory, given its key or the id of any version."""
     check_reach(options)
@@ -92,6 +95,7 @@ def get(session: Session, **options: Any) -> None:
 @viewing_agent
 @count_option(100)
 @cursor_option
+@must_see_option
 def history(session: Session, **options: Any) -> None:
     """Show the versions of a memory, the current one first."""
     page = session.call("history", **_named(options))
@@ -119,12 +123,13 @@ def namespaces(session: Session, **options: Any) -> None:
 @click.option("--from-start", is_flag=True, help="Start at the oldest change instead of now.")
 @click.option("--query", help="Only memories, disputes and retractions relevant to this.")
 @reach_option
+@where_options
 def changes(session: Session, **options: Any) -> None:
     """List what reached this node after a cursor, in order of arrival."""
     if options["cursor"]:
         warn_ignored("with --cursor", "--from-start")
     page = session.call("changes", **given(options))
-    if options["query"]:
+    if options["query"] or options["where"] or options["key_prefix"]:
         text = "\n".join(map(event_line, page["changes"]))
     else:
         text = log_table({"entries": page["changes"], "forks": []})

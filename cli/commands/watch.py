@@ -14,7 +14,7 @@ from hive.node import clocks
 
 from ..command import command
 from ..inputs import checked_text
-from ..memories import cursor_option, given, prefix_option, viewing_agent
+from ..memories import cursor_option, given, prefix_option, viewing_agent, where_options
 from ..output import line, unbroken, whose
 from ..reach import reach_option, say_reach
 from ..session import Session
@@ -27,7 +27,7 @@ TEXT_WIDTH: Final = 200
 
 
 @command("watch", example='hive watch "valve nine"')
-@click.argument("query")
+@click.argument("query", required=False)
 @viewing_agent
 @prefix_option
 @click.option("-c", "--count", type=click.IntRange(1), help="Stop after this many events.")
@@ -35,15 +35,20 @@ TEXT_WIDTH: Final = 200
 @click.option("--from-start", is_flag=True, help="Start at the oldest change instead of now.")
 @cursor_option
 @reach_option
+@where_options
 def watch(
-    session: Session, query: str, count: int | None, wait_s: float | None, **options: Any
+    session: Session, query: str | None, count: int | None, wait_s: float | None, **options: Any
 ) -> None:
     """Print relevant memories, disputes and retractions as they arrive.
 
-    It runs until interrupted, and outlasts a restart of the node. With --json it prints one
-    object on each line.
+    Give a QUERY, --where or --key-prefix. It runs until interrupted, and outlasts a restart of the
+    node. With --json it prints one object on each line.
     """
-    asked = given(options) | {"query": checked_text(query, "the query")}
+    asked = given(options)
+    if query is not None:
+        asked["query"] = checked_text(query, "the query")
+    elif not (options["where"] or options["key_prefix"]):
+        raise click.UsageError("give a QUERY, --where or --key-prefix")
     end_s = _seconds() + (float("inf") if wait_s is None else wait_s)
     left, is_started = count or float("inf"), False
     try:
@@ -51,6 +56,7 @@ def watch(
             patience_s = max(0, min(WAIT_S, end_s - _seconds())) if is_started else 0
             page = _poll(session, asked | {"count": min(left, 100)}, patience_s, is_started)
             if page and not is_started:
+                session.warn(page)
                 say_reach(session, page)
                 session.say("Watching; press Ctrl-C to stop.")
             for change in page.get("changes", ()):
@@ -91,9 +97,11 @@ def event_line(change: Mapping[str, Any]) -> str:
     """One relevant change."""
     who = whose(change["author_name"], change["org_name"])
     head = f"{change['id'][:12]}  {change['namespace']}  {moment(change['hlc_ms'])}  {who}"
-    if change["event"] in ("memory", "link"):
-        return f"{unbroken(head)}  {change['event']}: {line(change['text'], TEXT_WIDTH)}"
+    event = change.get("event") or ("memory" if "metadata" in change else change["kind"])
+    if event in ("memory", "link"):
+        key = f" [{line(change['key'], TEXT_WIDTH // 2)}]" if "key" in change else ""
+        return f"{unbroken(head)}  {event}{key}: {line(change['text'], TEXT_WIDTH)}"
     targets = ", ".join(id[:12] for id in change["targets"])
     about = f' "{line(change["about"]["text"], TEXT_WIDTH // 2)}"' if "about" in change else ""
-    reason = change["reason"] and f": {line(change['reason'], TEXT_WIDTH)}"
-    return f"{unbroken(head)}  {change['event']} of {targets}{about}{reason}"
+    reason = change.get("reason", "") and f": {line(change['reason'], TEXT_WIDTH)}"
+    return f"{unbroken(head)}  {event} of {targets}{about}{reason}"

@@ -61,6 +61,14 @@ ScopeId = Annotated[
     str | Annotated[Sequence[str], Range(0, 7)] | None,
     "Any user or session id, or a list of ids; each selects a child of the namespace.",
 ]
+MUST_SEE_TIMEOUT_S: Final = 5
+
+
+class MustSee(TypedDict, total=False):
+    """The arguments of every read that make it wait for earlier writes."""
+
+    must_see: Annotated[Sequence[Id], Range(0, ITEM_COUNT_MAX), "First wait for these writes."]
+    must_see_timeout_s: Annotated[float, Range(0, 60), "How long to wait for them. Default: 5."]
 
 
 class MemoryFields(Attributes, total=False):

@@ -19,6 +19,7 @@ _COARSE: Final = {
     "BudgetSpent": "NotPermitted",
     "CustodyUnavailable": "ResourceError",
     "NotYetDurable": "QuorumNotMet",
+    "NotYetReplicated": "ResourceError",
     "DamagedMetadata": "StoreError",
 }
 """Base classes, sent as `type` for clients of version 0.1, which do not read `code`."""

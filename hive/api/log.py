@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import Annotated, Any, Final, NotRequired, TypedDict, TypeVar, cast
 
 import trio
@@ -10,7 +11,9 @@ from hive.api.arguments import Cursor, Id, Prefix, require_namespace
 from hive.api.call import Call
 from hive.api.cursors import open_cursor, seal_cursor
 from hive.api.drafts import question
+from hive.api.filters import parse_filter
 from hive.api.graph.watching import Event, Watch
+from hive.api.memories.feed_filter import FeedFilter
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.reach.gathering import Reach
@@ -21,6 +24,7 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.bodies import ForgetBody, LinkBody, LinkBodyV2, searchable_text
 from hive.memory.delta import Kind
 from hive.memory.log import Held
+from hive.memory.metadata import parse_metadata
 from hive.node import views
 from hive.node.row_epochs import NO_EPOCH
 from hive.protocol.ports import Row
@@ -150,6 +154,8 @@ async def changes(
     from_start: Annotated[bool, "Without a cursor, start at the oldest delta, not now."] = False,
     query: Annotated[str, "Only memories, disputes and retractions relevant to this."] = "",
     reach: Reach = "local",
+    where: Annotated[Mapping[str, Any] | None, "Only memories with this metadata."] = None,
+    key_prefix: Annotated[str, "Only memories whose key starts with this."] = "",
 ) -> Changes:
     """Long-poll for deltas that reached this node after a cursor, in order of arrival."""
     if prefix:
@@ -171,13 +177,17 @@ async def changes(
             )
         at.row = row
     watch = await Watch.open(call, question(query), prefix, bool(cursor)) if query else None
+    only = None
+    if where or key_prefix:
+        wanted = parse_filter(call, {"where": where, "key_prefix": key_prefix}, is_read=True)
+        only = await FeedFilter.open(call, wanted, prefix, bool(cursor))
     page: Changes = {"changes": [], "cursor": ""}
     ask_at = trio.current_time()
     while True:
         call.authorise()
-        page["changes"], at.row = await _scan(call, at.row, prefix, count, watch)
+        page["changes"], at.row = await _scan(call, at.row, prefix, count, watch, only)
         if watch and reach == "federation" and ask_at <= trio.current_time():
-            await _add_remote(call, watch, at, count, page)
+            await _add_remote(call, watch, only, at, count, page)
             ask_at = trio.current_time() + REMOTE_POLL_S
         if page["changes"] or trio.current_time() >= deadline or call.node.stop.is_set():
             at.epoch = await call.node.row_epochs.epoch_of(at.row)
@@ -208,7 +218,7 @@ class _Position:
 
 
 async def _scan(
-    call: Call, row: int, prefix: str, count: int, watch: Watch | None
+    call: Call, row: int, prefix: str, count: int, watch: Watch | None, only: FeedFilter | None
 ) -> tuple[list[Change], int]:
     """Readable changes after a row, and the last row examined."""
     found: list[Change] = []
@@ -219,8 +229,8 @@ async def _scan(
         names = {name for name in names if covers_namespace(prefix, name) and call.may_read(name)}
         readable = [held for held in page if held.delta.header.namespace in names]
         readable = [held for held in readable if held.delta.header.kind != Kind.READS]
-        events = await watch.relevant(readable) if watch else [Event(x, "") for x in readable]
-        for event in events:
+        events = await watch.relevant(readable) if watch else list(map(_plain_event, readable))
+        for event in await _passing(events, only):
             found.append(_change(call, event))
             if len(found) == count:
                 return found, event.held.row
@@ -229,10 +239,12 @@ async def _scan(
     return found, row
 
 
-async def _add_remote(call: Call, watch: Watch, at: _Position, count: int, page: Changes) -> None:
+async def _add_remote(
+    call: Call, watch: Watch, only: FeedFilter | None, at: _Position, count: int, page: Changes
+) -> None:
     events, page["reach"] = await watch.remote(at.since_ms)
     now_us = max(call.now_ms * 1_000, at.seen_us + 1)
-    seen = {watch.first_seen_us(each, now_us): each for each in events}
+    seen = {watch.first_seen_us(each, now_us): each for each in await _passing(events, only)}
     new = sorted(each for each in seen if each > at.seen_us)
     room = count - len(page["changes"])
     for at.seen_us in new[:room]:
@@ -241,11 +253,22 @@ async def _add_remote(call: Call, watch: Watch, at: _Position, count: int, page:
         at.since_ms = max(at.since_ms, call.now_ms - REMOTE_LAG_MS)
 
 
+async def _passing(events: Sequence[Event], only: FeedFilter | None) -> Sequence[Event]:
+    if only is None:
+        return events
+    verdicts = await paced_map(lambda x: only.passes(x.held, x.targets, x.about), events)
+    return [event for event, passes in zip(events, verdicts, strict=True) if passes]
+
+
 def _change(call: Call, event: Event) -> Change:
-    change = cast("Change", {**entry(call, event.held), "targets": _targets(event.held)})
+    targets = [id.hex() for id in event.targets]
+    change = cast("Change", {**entry(call, event.held), "targets": targets})
+    if content := views.content_in(call.node.retention.as_of_now(event.held).delta):
+        change["metadata"] = parse_metadata(content.metadata)
+        if content.key is not None:
+            change["key"] = content.key
     if event.name:
         change["event"], change["reason"] = event.name, event.reason
-        change["targets"] = [id.hex() for id in event.targets]
     if event.about:
         change["about"] = _with_link_text(entry(call, event.about), event.about)
     return _with_link_text(change, event.held) if event.name == "link" else change
@@ -259,7 +282,7 @@ def _with_link_text(line: E, held: Held) -> E:
     return line
 
 
-def _targets(held: Held) -> list[str]:
+def _plain_event(held: Held) -> Event:
     body = views.body_of(held.delta)
     ids = body.targets if isinstance(body, ForgetBody) else (getattr(body, "target", b""),)
-    return [id.hex() for id in ids if id]
+    return Event(held, "", targets=[id for id in ids if id])

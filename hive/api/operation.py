@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Annotated, Any, Final, TypeVar, get_args, get_type_hints
 
-from hive.api.arguments import ScopeId
+from hive.api.arguments import MustSee, ScopeId
 from hive.api.bounds import TooLarge, require_bounded
 from hive.api.schema import Invalid, JsonType, Schema, compile_type, object_type
 from hive.errors import ConfigError, DeltaTooLarge
@@ -83,8 +83,7 @@ class Operation:
         required = []
         for each in self.parameters:
             if each.kind is each.VAR_KEYWORD:  # **options: Unpack[a TypedDict of optional keys]
-                options = get_type_hints(get_args(hints[each.name])[0], include_extras=True)
-                fields |= {name: compile_type(hint) for name, hint in options.items()}
+                fields |= _fields_of(get_args(hints[each.name])[0])
                 continue
             field = compile_type(hints[each.name])
             if each.default is each.empty:
@@ -98,6 +97,8 @@ class Operation:
             fields["namespace"] = compile_type(Annotated[str | None, "Fail unless `id` is in it."])
         if self.place or self.confines_ids:
             fields["scope_id"] = compile_type(ScopeId)
+        if self.agents and self.is_read:
+            fields |= _fields_of(MustSee)
         return object_type(fields | ({"agent": _AGENT} if self.agents else {}), required)
 
     @cached_property
@@ -130,6 +131,11 @@ class Operation:
             hint = invalid.hint or "docs/api.md lists the arguments of each operation"
             error = DeltaTooLarge if isinstance(invalid, TooLarge) else ConfigError
             raise error(f"{where}: {invalid}", hint=hint) from None
+
+
+def _fields_of(options: type) -> dict[str, JsonType]:
+    hints = get_type_hints(options, include_extras=True)
+    return {name: compile_type(hint) for name, hint in hints.items()}
 
 
 DECLARED: Final[dict[str, Operation]] = {}

@@ -6,9 +6,9 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Annotated, Final, Unpack, cast
+from typing import Annotated, Final, TypedDict, Unpack, cast
 
-from hive.api.arguments import Cursor, HistoryFilters, Offset, Prefix, require_namespace
+from hive.api.arguments import Cursor, HistoryFilters, Namespace, Offset, Prefix, require_namespace
 from hive.api.call import Call
 from hive.api.cursors import open_cursor, seal_cursor
 from hive.api.drafts import question
@@ -273,9 +273,8 @@ async def list_memories(
         position = open_cursor(key, cursor)
         before = int.from_bytes(position[:8]), DeltaId(position[8:])
     ids = await _unexpired(
-        call, namespaces, replace(wanted, hidden=then.hidden), offset + count + 1, before
+        call, namespaces, replace(wanted, hidden=then.hidden), count + 1, before, offset
     )
-    ids = ids[offset:]
     last = next(filter(None, map(call.get, reversed(ids[:count]))), None)
     following = ""
     if last and len(ids) > count:
@@ -292,11 +291,13 @@ async def _unexpired(
     wanted: RecallFilter,
     count: int,
     before: tuple[int, bytes] | None,
+    offset: int,
 ) -> list[DeltaId]:
     """Selects a full page even while the index still has memories that have just expired."""
     select, found = call.node.indexer.select, list[DeltaId]()
     if not call.node.retention.may_hold_expired(call.now_ms):
-        return await select(namespaces, wanted, count, before)
+        return await select(namespaces, wanted, count, before, offset)
+    count += offset
     while len(found) < count:
         ids = await select(namespaces, wanted, count, before)
         page = [held.delta for held in await paced_map(call.get, ids) if held]
@@ -304,7 +305,34 @@ async def _unexpired(
         if len(ids) < count or not page:
             break
         before = page[-1].header.hlc, page[-1].id
-    return found[:count]
+    return found[offset:count]
+
+
+class KeyPrefixes(TypedDict):
+    """Sorted, with `.` and `/` before all other characters."""
+
+    prefixes: list[str]
+
+
+@operation(agents=True, read_only=True, needs=RECALL)
+async def key_prefixes(
+    call: Call,
+    namespace: Namespace = None,
+    delimiter: Annotated[str, Range(1, 16), "Its first occurrence in a key ends the prefix."] = "/",
+    key_prefix: Annotated[str, "Only keys that start with this."] = "",
+    kinds: Annotated[Sequence[str], Range(0, 32), "Only memories of one of these kinds."] = (),
+    start_after: Annotated[str, "Continue after the keys that start with this."] = "",
+    count: Count = 100,
+) -> KeyPrefixes:
+    """List the distinct prefixes of this organisation's keys in a namespace, like directories."""
+    name = call.namespace(namespace)
+    wanted = parse_filter(call, {"key_prefix": key_prefix, "kinds": kinds})
+    if not call.may_read(name):
+        return {"prefixes": []}
+    call.disclose(name)
+    wanted = replace(wanted, orgs=(call.node.own.org,))
+    found = await call.node.indexer.key_prefixes(name, wanted, delimiter, start_after, count)
+    return {"prefixes": found}
 
 
 @operation(agents=True, read_only=True, tool="memory_get_taxonomy", needs=RECALL)

@@ -332,6 +332,8 @@ class Change(Entry):
     """A delta that arrived at this node."""
 
     targets: Annotated[list[str], "The ids that it forgets, supersedes or invalidates."]
+    key: NotRequired[Annotated[str, "Of a memory that has one, until it is erased."]]
+    metadata: NotRequired[Annotated[dict[str, Any], "Of a memory, until it is erased."]]
     event: NotRequired[Annotated[str, "memory, link, dispute, confirmation or retraction."]]
     reason: NotRequired[Annotated[str, "Of a dispute, confirmation or retraction."]]
     about: NotRequired[Annotated[Entry, "Its relevant target, unless that is forgotten."]]

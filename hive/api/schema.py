@@ -75,12 +75,26 @@ class JsonType:
     def check(self, value: object, *path: str | int) -> None:
         """Raises `Invalid`, with `path` in front of the location."""
         if not self.matches(value):
-            raise Invalid(f"is not {self.name}", "", *path)
+            raise Invalid(f"is not {self.name}", _surrogate_hint(value), *path)
         try:
             self.inspect(value)
         except Invalid as invalid:
             invalid.path = (*path, *invalid.path)
             raise
+
+
+def _surrogate_hint(value: object, depth: int = DEPTH_MAX) -> str:
+    """Names a lone surrogate in a refused value, because it is invisible to the caller."""
+    if isinstance(value, str) and not is_text(value):
+        at = next(at for at, each in enumerate(value) if "\ud800" <= each <= "\udfff")
+        return (
+            f"character {at} is the lone surrogate U+{ord(value[at]):04X}, as in text that was cut "
+            "inside an emoji: remove it, or use `toWellFormed()` in JavaScript"
+        )
+    parts = [*value, *value.values()] if isinstance(value, dict) else value
+    if depth and isinstance(parts, list | tuple):
+        return next(filter(None, (_surrogate_hint(each, depth - 1) for each in parts)), "")
+    return ""
 
 
 def _is_number(value: object) -> bool:
@@ -212,7 +226,7 @@ def _mapping(item: JsonType) -> JsonType:
     def inspect(values: Mapping[Any, object]) -> None:
         for name, value in values.items():
             if not is_text(name):
-                raise Invalid("has a key that is not a valid string")
+                raise Invalid("has a key that is not a valid string", _surrogate_hint(name))
             item.check(value, name[:ECHO_MAX])
 
     schema = {"type": "object", "additionalProperties": item.schema or True}

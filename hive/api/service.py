@@ -10,7 +10,7 @@ from weakref import WeakKeyDictionary
 
 import trio
 
-from hive.api.arguments import DURABILITY_TIMEOUT_S
+from hive.api.arguments import DURABILITY_TIMEOUT_S, MUST_SEE_TIMEOUT_S
 from hive.api.audit.recording import record_answer, record_failure
 from hive.api.bounds import is_small
 from hive.api.call import OPERATOR, Call, Caller, SharedState, find_agent
@@ -22,6 +22,7 @@ from hive.api.registry import find_operation, operations
 from hive.api.schema import ECHO_MAX
 from hive.api.strict_interest import interest_notice
 from hive.api.tokens import token_hash
+from hive.api.visibility import await_writes
 from hive.errors import (
     ConfigError,
     DeltaTooLarge,
@@ -159,6 +160,12 @@ class Api:
             await self.prepare(caller, agent)
             if self.node.settings.namespace_aliases:
                 resolve_aliases(self.node.settings, named)
+        timeout_s = named.pop("must_see_timeout_s", MUST_SEE_TIMEOUT_S)
+        if ids := named.pop("must_see", ()):
+            # A call of its own, so that the read is authorised and dated after the wait.
+            waiting = Call(self.node, self._shared, caller, agent, read_only=True)
+            place = named.get("prefix") or named.get("namespace") or ""
+            await await_writes(waiting, ids, waiting.confine(place), timeout_s)
         call = Call(self.node, self._shared, caller, agent, found.read_only)
         began(call)
         is_brief_read = found.is_read and not found.is_feed

@@ -106,7 +106,7 @@ class AsyncClient(AsyncGraphMethods):
 
             options = failover_options(self._home, self._patience_s, self._ca_file)
             self._patience_s = None  # it applies to each node, so that a hung one is left
-            return AsyncFailoverLink([*map(AsyncHttpLink, options)])
+            return AsyncFailoverLink([*map(AsyncHttpLink, options)], self._patience_s)
         if is_url(self._home):
             from hive.client.http import AsyncHttpLink, http_options
 
@@ -235,6 +235,7 @@ class AsyncClient(AsyncGraphMethods):
             if not page["cursor"]:
                 return
             more["cursor"] = page["cursor"]
+            more.pop("offset", None)
 
     async def status(self) -> dict[str, Any]:
         """The node's status; for the operator only."""

@@ -145,6 +145,7 @@ class Client(GraphMethods):
             if not page["cursor"]:
                 return
             more["cursor"] = page["cursor"]
+            more.pop("offset", None)
 
     def status(self) -> dict[str, Any]:
         """The node's status; for the operator only."""
@@ -209,7 +210,9 @@ def _link(
         from hive.client.failover import FailoverLink, failover_options
         from hive.client.http import HttpLink
 
-        return FailoverLink([*map(HttpLink, failover_options(home, patience_s, ca_file))])
+        return FailoverLink(
+            [*map(HttpLink, failover_options(home, patience_s, ca_file))], patience_s
+        )
     if isinstance(home, list | tuple):
         raise ConfigError("each node has its own tokens", hint="pass {URL: TOKEN, ...}, not a list")
     if is_url(home):

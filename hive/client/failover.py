@@ -2,18 +2,34 @@
 
 A call is repeated on the next node only if it was never sent or only reads. Nodes do not share
 idempotency keys, so repeating a write whose response was lost could store it twice.
+
+The client reads its own writes: before it uses another node, it waits until that node has the
+writes that the others acknowledged. If no node receives them in time, one call raises
+`NotYetReplicated`. Later calls go on without them, because they may be lost with their node.
 """
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from itertools import islice
 from pathlib import Path
 from typing import Any, Final, Generic, TypeVar
 
+from hive.api.arguments import ITEM_COUNT_MAX, MUST_SEE_TIMEOUT_S
 from hive.client.http import AsyncHttpLink, HttpLink, NotSent, http_options
-from hive.client.operations import READS
+from hive.client.operations import READS, WRITES
 from hive.client.requests import Token
-from hive.errors import ConfigError, HiveError, Refused, TransportError
+from hive.errors import (
+    ConfigError,
+    HiveError,
+    NotPermitted,
+    NotYetDurable,
+    NotYetReplicated,
+    Refused,
+    TransportError,
+)
 
 CUT_OFF: Final = ("no_lease", "not_fresh", "replication_lag")
 """Refusals by a node that has lost contact with the others."""
@@ -31,28 +47,95 @@ def failover_options(
 
 
 class _Rotation(Generic[L]):
-    def __init__(self, links: Sequence[L]) -> None:
+    def __init__(self, links: Sequence[L], patience_s: float | None = None) -> None:
         self._links: Sequence[L] = links
         self._current = 0
+        self._wait_s = min(MUST_SEE_TIMEOUT_S, patience_s / 2) if patience_s else MUST_SEE_TIMEOUT_S
+        self._unseen: dict[L, dict[str, None]] = {link: {} for link in links}
+        """For each node, the ids of the latest writes through the others, oldest first."""
+        self._lock = threading.Lock()
 
     def _in_turn(self) -> Iterator[L]:
         first = self._current
         return iter((*self._links[first:], *self._links[:first]))
 
-    def _fail_over(self, link: L, verb: str, error: HiveError) -> None:
+    def _barrier(self, link: L, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """The arguments of a `changes` call that waits for unseen writes; empty if none is due."""
+        with self._lock:
+            ids = list(self._unseen[link]) if _depends_on_memories(verb, arguments) else []
+        if not ids:
+            return {}
+        place = arguments.get("prefix") or arguments.get("namespace") or ""
+        return {"must_see": ids, "must_see_timeout_s": self._wait_s, "prefix": place, "count": 1}
+
+    @contextmanager
+    def _catching_up(self, link: L, barrier: Mapping[str, Any]) -> Iterator[None]:
+        """An earlier release or a token that cannot read refuses the barrier. The call goes on."""
+        try:
+            with suppress(ConfigError, NotPermitted):
+                yield
+                with self._lock:
+                    for id in barrier["must_see"]:
+                        self._unseen[link].pop(id, None)
+        except TransportError as error:
+            raise NotSent(str(error), hint=error.hint) from None
+
+    @contextmanager
+    def _attempt(self, link: L, verb: str, errors: dict[L, HiveError]) -> Iterator[None]:
         """Moves on from a failed node. Raises the error unless the call can be repeated."""
-        if isinstance(error, Refused) and error.reason not in CUT_OFF:
-            raise error
-        self._current = (self._links.index(link) + 1) % len(self._links)
-        if isinstance(error, NotSent) or verb in READS:
-            return
-        if isinstance(error, TransportError):
-            error.hint = "the write may have been stored; the next call goes to another node"
-        raise error
+        try:
+            yield
+        except NotYetDurable as error:
+            self._acknowledged(link, verb, {"ids": error.ids})
+            raise
+        except (TransportError, Refused, NotYetReplicated) as error:
+            if isinstance(error, Refused) and error.reason not in CUT_OFF:
+                raise
+            self._current = (self._links.index(link) + 1) % len(self._links)
+            errors[link] = error
+            if isinstance(error, NotSent | NotYetReplicated) or verb in READS:
+                return
+            if isinstance(error, TransportError):
+                error.hint = "the write may have been stored; the next call goes to another node"
+            raise
+
+    def _acknowledged(self, link: L, verb: str, result: dict[str, Any]) -> dict[str, Any]:
+        """Records a result's writes as unseen by the other nodes, and returns the result."""
+        if verb not in WRITES:
+            return result
+        written = [each["id"] for each in (result, *result.get("forgets", ())) if each.get("id")]
+        ids = dict.fromkeys((*written, *result.get("ids", ())))
+        with self._lock:
+            for unseen in (each for other, each in self._unseen.items() if other is not link):
+                unseen.update(ids)
+                for id in list(islice(unseen, max(0, len(unseen) - ITEM_COUNT_MAX))):
+                    del unseen[id]
+        return result
+
+    def _all_failed(self, errors: Mapping[L, HiveError]) -> HiveError:
+        """The error of a call that no node served. It gives up on the writes that it reports."""
+        for link, error in errors.items():
+            if isinstance(error, NotYetReplicated):
+                with self._lock:
+                    if self._unseen[link]:
+                        error.hint = "later calls do not wait for it; write it again if it is lost"
+                    self._unseen[link].clear()
+                self._current = self._links.index(link)
+                return error
+        failures = list(errors.values())
+        causes = "; ".join(map(str, failures))
+        return TransportError(f"no node answered: {causes}", hint=failures[0].hint)
 
 
-def _all_failed(errors: list[HiveError]) -> TransportError:
-    return TransportError(f"no node answered: {'; '.join(map(str, errors))}", hint=errors[0].hint)
+def _depends_on_memories(verb: str, arguments: Mapping[str, Any]) -> bool:
+    """False for a call that a stale node serves just as well, such as a write without a key."""
+    if verb not in ("remember", "remember_many"):
+        return verb not in ("capabilities", "destination")
+    items = arguments.get("items")
+    return any(
+        isinstance(each, Mapping) and (each.get("key") is not None or each.get("parents"))
+        for each in (items if isinstance(items, list | tuple) else [arguments])
+    )
 
 
 class FailoverLink(_Rotation[HttpLink]):
@@ -60,14 +143,14 @@ class FailoverLink(_Rotation[HttpLink]):
 
     def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
-        errors: list[HiveError] = []
+        errors: dict[HttpLink, HiveError] = {}
         for link in self._in_turn():
-            try:
-                return link.call(verb, arguments)
-            except (TransportError, Refused) as error:
-                self._fail_over(link, verb, error)
-                errors.append(error)
-        raise _all_failed(errors)
+            with self._attempt(link, verb, errors):
+                if barrier := self._barrier(link, verb, arguments):
+                    with self._catching_up(link, barrier):
+                        link.call("changes", barrier)
+                return self._acknowledged(link, verb, link.call(verb, arguments))
+        raise self._all_failed(errors)
 
     def close(self) -> None:
         """Closes the connections."""
@@ -80,14 +163,14 @@ class AsyncFailoverLink(_Rotation[AsyncHttpLink]):
 
     async def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
-        errors: list[HiveError] = []
+        errors: dict[AsyncHttpLink, HiveError] = {}
         for link in self._in_turn():
-            try:
-                return await link.call(verb, arguments)
-            except (TransportError, Refused) as error:
-                self._fail_over(link, verb, error)
-                errors.append(error)
-        raise _all_failed(errors)
+            with self._attempt(link, verb, errors):
+                if barrier := self._barrier(link, verb, arguments):
+                    with self._catching_up(link, barrier):
+                        await link.call("changes", barrier)
+                return self._acknowledged(link, verb, await link.call(verb, arguments))
+        raise self._all_failed(errors)
 
     async def aclose(self) -> None:
         """Closes the connections."""

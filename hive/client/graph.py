@@ -82,8 +82,8 @@ class GraphMethods(ABC):
         """Says that a memory of any organisation is right."""
         return cast("Written", self.call("confirm", id=id, because=because, **more))
 
-    def watch(self, query: str, **more: Any) -> Iterator[Change]:
-        """The changes relevant to a query from this call on, without end."""
+    def watch(self, query: str = "", **more: Any) -> Iterator[Change]:
+        """The changes that match a query, `where` and `key_prefix`, from now on without end."""
         more = {"wait_s": WATCH_WAIT_S, **more, "query": query}
         first = self.call("changes", **more | {"wait_s": 0})
 
@@ -149,7 +149,7 @@ class AsyncGraphMethods(ABC):
     async def confirm(self, id: str, because: str = "", **more: Any) -> Written:
         return cast("Written", await self.call("confirm", id=id, because=because, **more))
 
-    async def watch(self, query: str, **more: Any) -> AsyncIterator[Change]:
+    async def watch(self, query: str = "", **more: Any) -> AsyncIterator[Change]:
         """Starts at the first iteration, unless it is given a `cursor`."""
         more = {"wait_s": WATCH_WAIT_S, **more, "query": query}
         while True:

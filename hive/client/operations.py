@@ -14,6 +14,7 @@ READS: Final = frozenset(
         "find_paths",
         "get",
         "history",
+        "key_prefixes",
         "kg_contradictions",
         "kg_links",
         "kg_query",
@@ -39,3 +40,23 @@ READS: Final = frozenset(
     )
 )
 """The agent operations that are declared `read_only`, and so are safe to repeat."""
+
+WRITES: Final = frozenset(
+    (
+        "confirm",
+        "dispute",
+        "entity_merge",
+        "entity_register",
+        "entity_register_many",
+        "entity_split",
+        "forget",
+        "forget_matching",
+        "kg_invalidate",
+        "link",
+        "link_many",
+        "remember",
+        "remember_many",
+        "update",
+    )
+)
+"""The agent operations whose results name the deltas that they stored."""

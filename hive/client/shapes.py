@@ -6,10 +6,10 @@ loading the whole node.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Literal, TypedDict
+from collections.abc import Mapping, Sequence
+from typing import Any, Literal, TypedDict
 
-from hive.api.arguments import Filters, HistoryFilters, MemoryChanges, MemoryFields
+from hive.api.arguments import Filters, HistoryFilters, MemoryChanges, MemoryFields, MustSee
 
 
 class Acting(TypedDict, total=False):
@@ -79,7 +79,7 @@ class UpdateOptions(Place, MemoryChanges, total=False):
     if_current: bool
 
 
-class SearchOptions(Place, HistoryFilters, total=False):
+class SearchOptions(Place, MustSee, HistoryFilters, total=False):
     """Options of `search`."""
 
     prefix: str
@@ -99,7 +99,7 @@ class RecallOptions(SearchOptions, total=False):
     exact: bool
 
 
-class PageOptions(Acting, total=False):
+class PageOptions(Acting, MustSee, total=False):
     """Options of every paged operation."""
 
     count: int
@@ -113,7 +113,7 @@ class KeyOptions(Place, total=False):
     org: str | None
 
 
-class GetOptions(KeyOptions, total=False):
+class GetOptions(KeyOptions, MustSee, total=False):
     """Options of `get`."""
 
     reach: Literal["local", "federation"]
@@ -138,10 +138,12 @@ class ChangesOptions(PageOptions, Place, total=False):
     wait_s: float
     from_start: bool
     query: str
+    where: Mapping[str, Any] | None
+    key_prefix: str
     reach: Literal["local", "federation"]
 
 
-class TaxonomyOptions(Place, total=False):
+class TaxonomyOptions(Place, MustSee, total=False):
     """Options of `taxonomy`."""
 
     prefix: str

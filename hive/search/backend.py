@@ -21,6 +21,7 @@ from hive.memory.where import Field
 
 EXTRA_COUNT_MAX: Final = 256
 """Deltas that may follow the hits in an answer to another node: invalidations and copies."""
+_SEPARATORS_FIRST: Final = bytes.maketrans(b"./" + bytes(range(ord("."))), bytes(range(ord("0"))))
 _NUMBERED_SOURCE: Final = re.compile(r"(.+)[:#]([0-9]{1,18})", re.DOTALL)
 
 
@@ -70,6 +71,16 @@ NO_ATTRIBUTES: Final = Attributes()
 def key_hash(namespace: str, org: bytes, key: str) -> bytes:
     """A fixed-size name for a key, which may be long."""
     return hashlib.sha256(f"{namespace} {org.hex()} {key}".encode()).digest()
+
+
+def key_order(key: str) -> bytes:
+    """A sort key in which `.` and `/` come first, so that paths sort by their segments."""
+    return key.encode().translate(_SEPARATORS_FIRST)
+
+
+def key_order_end(prefix: str) -> bytes:
+    """Sorts just after every key with this prefix. UTF-8 has no byte 0xff."""
+    return key_order(prefix) + b"\xff"
 
 
 def split_source(source: str) -> tuple[str, int | None]:
@@ -166,8 +177,17 @@ class SearchBackend(Protocol):
         filter: RecallFilter,
         count: int,
         before: tuple[int, bytes] | None = None,
+        offset: int = 0,
     ) -> list[bytes]:
         """Ids of matching memories in descending (hlc, id) order, starting below `before`."""
+
+    def key_prefixes(
+        self, namespace: str, filter: RecallFilter, delimiter: str, after: str, count: int
+    ) -> list[str]:
+        """The distinct starts of matching keys up to their first delimiter, in `key_order`.
+
+        It skips the keys that sort before `after` or start with it.
+        """
 
     def counts(self, namespaces: Sequence[str], filter: RecallFilter) -> dict[str, int]:
         """The number of matching memories in each namespace."""

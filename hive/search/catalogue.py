@@ -14,7 +14,7 @@ import hashlib
 import json
 from array import array
 from bisect import bisect_left
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, TypeAlias
 
 import numpy as np
@@ -174,7 +174,9 @@ class Catalogue:
         for condition in filter.where:
             found &= self._fields.matching(condition, self._count)
         if filter.key_prefix:
-            found &= np.isin(np.arange(self._count), self._keys.starting_with(filter.key_prefix))
+            has_prefix = np.zeros(self._count, dtype=np.bool_)
+            has_prefix[self._keys.starting_with(filter.key_prefix)] = True
+            found &= has_prefix
         if filter.since_ms is not None:
             found &= self._column(_CREATED) >= filter.since_ms
         if filter.until_ms is not None:
@@ -193,6 +195,10 @@ class Catalogue:
             is_ending = known & (targets != NONE) & (self._column(_ROLE) == Role.INVALIDATE.value)
             np.minimum.at(times[2], targets[is_ending], times[2][is_ending])
         return times
+
+    def key_prefixes(self, visible: Mask, delimiter: str, after: str) -> Iterator[str]:
+        """See `SearchBackend.key_prefixes`."""
+        return self._keys.prefixes(visible, delimiter, after)
 
     def unindexed(self) -> Mask:
         """The slots that recall and search must not see."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_left, insort
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import reduce
 from itertools import accumulate, pairwise
 from typing import Any, Final
@@ -13,6 +13,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.memory.where import PATH_BYTES, Clause, Condition, Field, Group
+from hive.search.backend import key_order, key_order_end
 
 _ERASED: Final = bytes(PATH_BYTES)
 
@@ -94,12 +95,18 @@ class KeyTable:
     def __init__(self) -> None:
         self._versions: dict[tuple[bytes, str], list[int]] = {}
         self._keys: dict[int, tuple[bytes, str]] = {}
+        self._sorted: array[int] | None = None
+        """The slots by key, from the first search for a prefix on."""
 
     def add(self, slot: int, org: bytes, key: str, order: Callable[[int], Any]) -> None:
         self._keys[slot] = org, key
         insort(self._versions.setdefault((org, key), []), slot, key=order)
+        if self._sorted is not None:
+            insort(self._sorted, slot, key=self._sort_key)
 
     def forget(self, slot: int) -> None:
+        if self._sorted is not None and slot in self._keys:
+            del self._sorted[bisect_left(self._sorted, self._sort_key(slot), key=self._sort_key)]
         if (key := self._keys.pop(slot, None)) is not None:
             self._versions[key].remove(slot)
             if not self._versions[key]:
@@ -109,8 +116,35 @@ class KeyTable:
         """The versions that share a key with this slot; none if it has no key."""
         return self._versions[self._keys[slot]] if slot in self._keys else ()
 
-    def starting_with(self, prefix: str) -> list[int]:
-        return [slot for slot, (_, key) in self._keys.items() if key.startswith(prefix)]
+    def starting_with(self, prefix: str) -> NDArray[np.int64]:
+        """The slots whose keys have this prefix, in `key_order`."""
+        if self._sorted is None:
+            self._sorted = array("q", sorted(self._keys, key=self._sort_key))
+        first = bisect_left(self._sorted, (key_order(prefix), 0), key=self._sort_key)
+        end = bisect_left(self._sorted, (key_order_end(prefix), 0), key=self._sort_key)
+        return np.array(self._sorted[first:end], dtype=np.int64)
+
+    def prefixes(self, visible: NDArray[np.bool_], delimiter: str, after: str) -> Iterator[str]:
+        """See `SearchBackend.key_prefixes`. It skips the other keys of a prefix by bisection."""
+        ordered = self.starting_with("")
+        slots = ordered[visible[ordered]].data
+        at = self._end_of(slots, after, 0) if after else 0
+        while at < len(slots):
+            start, found, _ = self._keys[slots[at]][1].partition(delimiter)
+            at += 1
+            if found:
+                yield start + found
+                at = self._end_of(slots, start + found, at)
+
+    def _end_of(self, slots: Sequence[int], prefix: str, first: int) -> int:
+        """An exponential search for the first position past a prefix, which is often near."""
+        end, step = (key_order_end(prefix), 0), 1
+        while first + step <= len(slots) and self._sort_key(slots[first + step - 1]) < end:
+            first, step = first + step, step * 8
+        return bisect_left(slots, end, first, min(first + step - 1, len(slots)), key=self._sort_key)
+
+    def _sort_key(self, slot: int) -> tuple[bytes, int]:
+        return key_order(self._keys[slot][1]), slot
 
     def compacted(self, moved: Sequence[int]) -> KeyTable:
         """A copy with new slot numbers. Only forgotten rows may be dropped."""

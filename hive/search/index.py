@@ -309,22 +309,37 @@ class SearchIndex:
         filter: RecallFilter,
         count: int,
         before: tuple[int, bytes] | None = None,
+        offset: int = 0,
     ) -> list[bytes]:
-        found: list[tuple[int, bytes]] = []
         with self._lock:
-            for part in self._parts(namespaces, filter):
-                stamps, ids, wanted = part.columns.catalogue.stamps, part.columns.ids, part.visible
-                if before is not None:
-                    wanted &= (stamps < before[0]) | (
-                        (stamps == before[0]) & (ids < np.bytes_(before[1]))
-                    )
-                slots = np.flatnonzero(wanted)
-                if len(slots) > count:
-                    slots = slots[stamps[slots] >= np.partition(stamps[slots], -count)[-count]]
-                found += [
-                    (int(stamps[slot]), part.columns.delta_id(slot)) for slot in slots.tolist()
-                ]
-        return [id for _, id in sorted(found, reverse=True)[:count]]
+            parts = self._parts(namespaces, filter)
+            if before is not None:
+                for part in parts:
+                    stamps, ids = part.columns.catalogue.stamps, part.columns.ids
+                    part.visible[stamps > before[0]] = False
+                    part.visible[(stamps == before[0]) & (ids >= np.bytes_(before[1]))] = False
+            matches = [part.columns.catalogue.stamps[part.visible] for part in parts]
+            if not count or (left := sum(map(len, matches)) - offset) <= 0:
+                return []
+            # Only the rows between the page's oldest and newest timestamps become Python objects.
+            every, ranks = np.concatenate(matches), [max(0, left - count), left - 1]
+            oldest, newest = np.partition(every, ranks)[ranks]
+            offset -= int(np.count_nonzero(every > newest))
+            found: list[tuple[int, bytes]] = []
+            for part in parts:
+                stamps = part.columns.catalogue.stamps
+                slots = np.flatnonzero(part.visible & (oldest <= stamps) & (stamps <= newest))
+                found += [(int(stamps[at]), part.columns.delta_id(at)) for at in slots.tolist()]
+        return [id for _, id in sorted(found, reverse=True)[offset : offset + count]]
+
+    def key_prefixes(
+        self, namespace: str, filter: RecallFilter, delimiter: str, after: str, count: int
+    ) -> list[str]:
+        with self._lock:
+            for part in self._parts([namespace], filter):
+                found = part.columns.catalogue.key_prefixes(part.visible, delimiter, after)
+                return list(islice(found, count))
+        return []
 
     def counts(self, namespaces: Sequence[str], filter: RecallFilter) -> dict[str, int]:
         with self._lock:

@@ -494,3 +494,27 @@ def test_the_life_cycles_corrections_override_what_the_entries_show():
     query = Query("valve", ("n",), 10, filter=RecallFilter(corrections=fixes), now_ms=60)
     ended = {memories.texts[x.delta_id]: x.is_ended for x in memories.index.query(query)[0]}
     assert ended == {"valve kept": False, "valve ended": True}
+
+
+@contract
+def test_offsets_and_key_prefixes_follow_additions_and_forgets():
+    random, memories, keys = np.random.default_rng(0), Memories([]), {}
+    for turn in range(4):
+        for number in range(40):
+            text = f"{turn} {number}"
+            keys[text] = "".join(random.choice(list("a-/é"), 3)) + text
+            memories.add(memory(text, int(random.integers(1, 9)), key=keys[text]))
+        for text in list(keys)[::5]:
+            memories.index.forget([memories.rows[text]])
+            del keys[text]
+        for prefix in ("", "a", "é/"):
+            wanted = RecallFilter(key_prefix=prefix)
+            matches = [key for key in keys.values() if key.startswith(prefix)]
+            ids = memories.index.select(["n"], wanted, 999)
+            assert sorted(keys[memories.texts[id]] for id in ids) == sorted(matches)
+            for at in range(0, len(ids) + 9, 7):
+                assert memories.index.select(["n"], wanted, 7, None, at) == ids[at : at + 7]
+            folders = [f"{x}/" for x in sorted({x.split("/")[0] for x in matches if "/" in x})]
+            for at, after in enumerate(["", *folders]):
+                found = memories.index.key_prefixes("n", wanted, "/", after, 3)
+                assert found == folders[at : at + 3]

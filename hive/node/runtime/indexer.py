@@ -322,11 +322,23 @@ class Indexer(StoreFollower):
         filter: RecallFilter,
         count: int,
         before: tuple[int, bytes] | None = None,
+        offset: int = 0,
     ) -> list[DeltaId]:
         """Matching memories, newest first, starting below the (hlc, id) `before`."""
         filter = await self.correct(filter, namespaces)
-        ids = await self._read(lambda index: index.select(namespaces, filter, count, before))
+        ids = await self._read(
+            lambda index: index.select(namespaces, filter, count, before, offset)
+        )
         return list(map(DeltaId, ids))
+
+    async def key_prefixes(
+        self, namespace: str, filter: RecallFilter, delimiter: str, after: str, count: int
+    ) -> list[str]:
+        """See `SearchBackend.key_prefixes`."""
+        filter = await self.correct(filter, [namespace])
+        return await self._read(
+            lambda x: x.key_prefixes(namespace, filter, delimiter, after, count)
+        )
 
     async def counts(
         self, namespaces: Sequence[str], filter: RecallFilter = NO_FILTER

@@ -22,7 +22,7 @@ from numpy.typing import NDArray
 from hive.errors import StoreError
 from hive.memory.filters import RecallFilter
 from hive.memory.ranking import Candidate, RankingConfig
-from hive.search.backend import Entry, Query, Role, key_hash, split_source
+from hive.search.backend import Entry, Query, Role, key_hash, key_order, key_order_end, split_source
 from hive.search.catalogue import (
     FOREVER,
     GENERIC_SOURCES,
@@ -270,14 +270,31 @@ class PostgresIndex:
         filter: RecallFilter,
         count: int,
         before: tuple[int, bytes] | None = None,
+        offset: int = 0,
     ) -> list[bytes]:
         where, values = visible(namespaces, filter)
         if before is not None:
             where += " AND (hlc, id) < (%(hlc)s, %(id)s)"
             values |= {"hlc": before[0], "id": before[1]}
-        sql = f"SELECT id FROM entries e WHERE {where} ORDER BY hlc DESC, id DESC LIMIT %(count)s"
+        sql = f"SELECT id FROM entries e WHERE {where} ORDER BY hlc DESC, id DESC"
+        sql += " LIMIT %(count)s OFFSET %(offset)s"
+        values |= {"count": count, "offset": offset}
         with self._transaction() as connection:
-            return [id for (id,) in connection.execute(sql, values | {"count": count})]
+            return [id for (id,) in connection.execute(sql, values)]
+
+    def key_prefixes(
+        self, namespace: str, filter: RecallFilter, delimiter: str, after: str, count: int
+    ) -> list[str]:
+        where, values = visible([namespace], filter)
+        at = "position(%(delimiter)s::bytea IN e.key)"
+        sql = (
+            f"SELECT DISTINCT substr(e.key, 1, {at} - 1) FROM entries e WHERE {where} AND {at} > 0"
+        )
+        with self._transaction() as connection:
+            rows = connection.execute(sql, values | {"delimiter": delimiter.encode()}).fetchall()
+        found = sorted((start.decode() + delimiter for (start,) in rows), key=key_order)
+        first = key_order_end(after) if after else b""
+        return [each for each in found if key_order(each) > first][:count]
 
     def counts(self, namespaces: Sequence[str], filter: RecallFilter) -> dict[str, int]:
         where, values = visible(namespaces, filter)

@@ -9,7 +9,7 @@ from typing import Annotated, Any, Final, TypeVar
 
 import trio
 from fastapi import APIRouter, Query, Request, Response
-from pydantic import BaseModel
+from pydantic import BaseModel, Json
 from starlette.types import Receive, Scope, Send
 
 from hive.api.call import Caller
@@ -32,6 +32,8 @@ class StreamQuery(BaseModel, extra="forbid"):
     from_start: bool = False
     query: str = ""
     reach: str = "local"
+    where: Json[Any] = None
+    key_prefix: str = ""
 
 
 def router(api: Api) -> APIRouter:

@@ -50,6 +50,7 @@ def document() -> dict[str, Any]:
     """Describes every operation that an agent may call, the change stream and monitoring."""
     paths = {f"/v1/{name}": {"post": _post(op)} for name, op in operations().items() if op.agents}
     fields = operations()["changes"].request_schema["properties"]
+    fields = fields | {"where": _TEXT | {"description": "A filter on metadata, as JSON."}}
     query = [{"name": n, "in": "query", "schema": fields[n]} for n in StreamQuery.model_fields]
     resume = {"name": "Last-Event-ID", "in": "header", "schema": fields["cursor"]}
     about = "Follow `changes` as server-sent events: change, checkpoint and error."

@@ -105,6 +105,25 @@ def test_the_stream_filters_resumes_and_ends_on_revocation(served):
         assert not list(lines)
 
 
+def test_the_stream_takes_where_as_json(served):
+    path, asked = "/v1/changes/stream", {"where": '{"row": {"$gt": 1}}', "key_prefix": "task/"}
+    with served.http.stream("GET", path, params=asked) as response:
+        lines = response.iter_lines()
+        next_event(lines)
+        for row in (1, 2):
+            served.operator.remember("open", key=f"task/{row}", metadata={"row": row})
+        assert next_event(lines)["key"] == "task/2"
+    for wrong in ("{", "[1]"):
+        assert served.http.get(path, params={"where": wrong}).status_code == 400
+
+
+@pytest.mark.parametrize("given", [{"text": "ok \ud83d"}, {"metadata": {"a": [{"b": "\ud83d"}]}}])
+def test_the_refusal_of_a_cut_emoji_names_the_surrogate(served, given):
+    body, headers = json.dumps({"text": "ok"} | given), {"Content-Type": "application/json"}
+    refusal = served.http.post("/v1/remember", content=body, headers=headers).json()
+    assert "lone surrogate U+D83D" in refusal["hint"]
+
+
 def keyed(served, key, name="remember", token=None, **arguments):
     headers = {"Idempotency-Key": key} | bearer(token or served.token)
     return served.http.post(f"/v1/{name}", json=arguments, headers=headers)
