@@ -1,4 +1,4 @@
-"""The group `hive`: its commands by what they are for, each loaded when it is named."""
+"""The command group `hive`. A command's module is imported only when it is needed."""
 
 from __future__ import annotations
 
@@ -52,6 +52,19 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
     "Compliance": ("audit", "subject"),
     "Shell": ("completion",),
 }
+EVERYDAY: Final = {
+    "init": "Create a home for memories on this machine.",
+    "remember": "Store a memory.",
+    "recall": "Search memories by keyword and meaning.",
+    "forget": "Erase memories on every node.",
+    "import": "Import notes, tables or another product's export.",
+    "mcp": "Serve memory tools to an MCP host.",
+    "up, down": "Start or stop the node.",
+    "invite, join": "Add a machine or an organisation.",
+    "doctor": "Find problems, and say how to fix them.",
+    "demo": "Run a federation of three organisations locally.",
+}
+"""What `hive --help` lists. It must fit 24 lines of 80 characters."""
 _LOCATIONS: Final = {
     "budget": "aggregate:budget",
     "cut-off": "cut_off:cut_off",
@@ -97,7 +110,12 @@ class LazyGroup(click.Group):
         return found
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """One list a section."""
+        """Lists the everyday commands."""
+        with formatter.section("Everyday commands"):
+            formatter.write_dl(list(EVERYDAY.items()))
+
+    def format_all_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Lists every command, by section."""
         for title, names in SECTIONS.items():
             rows = []
             for name in names:
@@ -108,16 +126,37 @@ class LazyGroup(click.Group):
                 formatter.write_dl(rows)
 
 
+def _show_all(ctx: click.Context, option: click.Parameter, is_given: bool) -> None:
+    if not is_given or ctx.resilient_parsing:
+        return
+    assert isinstance(ctx.command, LazyGroup)
+    formatter = ctx.make_formatter()
+    ctx.command.format_usage(ctx, formatter)
+    ctx.command.format_all_commands(ctx, formatter)
+    formatter.write_paragraph()
+    formatter.write_text(
+        "If no node is running (`hive up`), commands open the store in the home directory "
+        "directly. Data goes to stdout and messages to stderr. Exit codes are listed in "
+        "docs/cli.md."
+    )
+    click.echo(formatter.getvalue(), nl=False)
+    ctx.exit()
+
+
 @click.group(
     cls=LazyGroup,
     context_settings=SETTINGS,
     epilog='\b\nExample:\n  hive init && hive remember "Water boils at 100 °C" && hive recall boil',
 )
 @click.version_option(package_name="hive")
+@click.option(
+    "--help-all",
+    is_flag=True,
+    is_eager=True,
+    expose_value=False,
+    callback=_show_all,
+    help="List all commands and exit.",
+)
 def main() -> None:
-    """Shared memory for AI agents of organisations that do not trust each other.
-
-    If no node is running (`hive up`), commands open the store in the home directory directly. Data
-    goes to stdout and messages to stderr. Exit codes are listed in docs/cli.md.
-    """
+    """Shared memory for AI agents of organisations that do not trust each other."""
     open_streams()

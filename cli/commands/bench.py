@@ -12,7 +12,7 @@ import click
 
 from hive.errors import ConfigError
 
-from ..command import command, group
+from ..command import HiveCommand, command, group
 from ..flags import warn
 from ..interrupts import interruptible
 from ..output import FAILED
@@ -131,8 +131,27 @@ def bench() -> None:
     """Benchmark hive against baselines measured in the same run."""
 
 
+class _Benchmark(HiveCommand):
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Also lists the settings that `--set` takes."""
+        super().format_options(ctx, formatter)
+        least = LEAST.get(str(self.name), {})
+        rows = [
+            (name, f"default {value}" + (f", at least {least[name]}" if name in least else ""))
+            for name, value in _defaults(module("benchmarks").find(self.name)).items()
+        ]
+        if rows:
+            with formatter.section("Settings for --set"):
+                formatter.write_dl(rows)
+
+
+def _defaults(measure: Callable[..., Any]) -> dict[str, int]:
+    parameters = inspect.signature(measure).parameters.values()
+    return {each.name: int(each.default) for each in parameters if isinstance(each.default, int)}
+
+
 def _made(name: str, sentence: str) -> click.Command:
-    @command(name, example=f"hive bench {name} --json", has_home=False)
+    @command(name, example=f"hive bench {name} --json", has_home=False, cls=_Benchmark)
     @click.option(
         "--set",
         "settings",
@@ -162,8 +181,7 @@ def _made(name: str, sentence: str) -> click.Command:
 def _arguments(
     measure: Callable[..., Any], settings: tuple[str, ...], least: dict[str, int]
 ) -> dict[str, int]:
-    parameters = inspect.signature(measure).parameters.values()
-    known = [each.name for each in parameters if isinstance(each.default, int)]
+    known = _defaults(measure)
     found = {}
     for setting in settings:
         name, _, value = setting.partition("=")

@@ -31,6 +31,12 @@ from .stage import Stage
 from .summary import as_data, as_text
 
 TEXT_COUNT: Final = 3_000
+NEXT_STEPS: Final = """
+Next, with `hive` on your PATH (after the README's installation: source .venv/bin/activate):
+  hive init                                         # a memory of your own
+  hive remember "Pump seven was replaced in May"
+  hive recall "which pump is new?"
+  hive demo --keep federation                       # this federation, left running"""
 
 
 def run(keep: Path | None, json: bool) -> int:
@@ -60,8 +66,14 @@ def run(keep: Path | None, json: bool) -> int:
             else:
                 federation.stop()
     click.echo(as_json(as_data(stage, failure)) if json else as_text(stage, failure))
+    if not failure:
+        stage.console.print("\nThe demo showed:")
+        for title in stage.titles:
+            stage.console.print(f"  - {title}", markup=False, soft_wrap=True)
     if is_kept:
         _say_how_to_play(stage, federation)
+    elif not failure:
+        stage.console.print(NEXT_STEPS, markup=False, soft_wrap=True)
     return 1 if failure else 0
 
 

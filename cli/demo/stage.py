@@ -44,6 +44,7 @@ class Stage:
     console: Console = field(default_factory=lambda: Console(stderr=True, highlight=False))
     figures: list[Figure] = field(default_factory=list)
     act_name: str = ""
+    titles: list[str] = field(default_factory=list, init=False)
     began_at: float = field(default_factory=perf_counter)
 
     @property
@@ -54,6 +55,7 @@ class Stage:
     def act(self, number: int, name: str, title: str) -> None:
         """Begins an act."""
         self.act_name = name
+        self.titles.append(title)
         self.console.print(
             f"\n[bold cyan]{number}  {escape(title)}[/]  [dim]{self.elapsed_s:.0f} s[/]",
             soft_wrap=True,

@@ -14,7 +14,7 @@ import pytest
 from click.testing import CliRunner
 
 from cli.command import HiveCommand
-from cli.main import SECTIONS, main
+from cli.main import EVERYDAY, SECTIONS, main
 from cli.output import exit_code_of
 from hive.custody.signer import MissingKey, WrongPassphrase
 from hive.errors import (
@@ -101,9 +101,24 @@ def test_each_family_of_errors_has_its_exit_code(error: HiveError, code: int) ->
     assert exit_code_of(error) == code
 
 
+def test_help_fits_one_screen_and_leads_to_every_command():
+    short = help_of(("hive",))
+    assert len(short.splitlines()) < 24
+    assert max(map(len, short.splitlines())) <= 80
+    assert "--help-all" in short
+    listed = re.findall(r"^  ([a-z-]+)  ", CliRunner().invoke(main, ["--help-all"]).stdout, re.M)
+    assert listed == main.list_commands(click.Context(main))
+    assert set(", ".join(EVERYDAY).split(", ")) < set(listed)
+
+
+def test_the_help_of_a_benchmark_lists_its_settings():
+    shown = help_of(("hive", "bench", "versions"))
+    assert re.search(r"version_count +default 1000, at least 1\n", shown)
+
+
 def test_help_loads_nothing_heavy() -> None:
     script = (
-        "import sys; from cli.main import main; main(['--help'], standalone_mode=False); "
+        "import sys; from cli.main import main; main(['--help-all'], standalone_mode=False); "
         f"print(sorted(set({HEAVY!r}) & set(sys.modules)), file=sys.stderr)"
     )
     done = subprocess.run(
