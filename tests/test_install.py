@@ -8,15 +8,21 @@ import os
 import shutil
 import subprocess
 import sys
+import tomllib
 import zipfile
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+import trio
+from mcp import Client, StdioServerParameters
+
+from hive.search.embedders.static import StaticEmbedder
 
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[1]
+UV = (sys.executable, "-m", "uv", "--no-python-downloads")
 PACKAGES = {"hive": "hive", "cli": "hive/cli", "simulations": "hive/simulations"}
 
 
@@ -89,8 +95,48 @@ def test_demo_passes_from_a_wheel_and_keeps_a_working_federation(install, wheel,
         assert "temporary" in hits.lower()
 
 
-def test_hive_works_from_a_git_url(install, repository, tmp_path):
-    hive, home = install(f"git+{repository.as_uri()}"), ("--home", tmp_path / "home")
-    run(hive, "init", *home, cwd=tmp_path)
-    run(hive, "remember", "Pump seven is new", *home, cwd=tmp_path)
-    assert "Pump seven" in run(hive, "recall", "pump", *home, cwd=tmp_path)
+def test_uv_installs_a_working_mcp_server_from_a_git_url(repository, tmp_path, monkeypatch):
+    for name in ("UV_TOOL_DIR", "UV_TOOL_BIN_DIR", "HIVE_HOME"):
+        monkeypatch.setenv(name, str(tmp_path / name))
+    # pip has compiled hnswlib for the test above, so uv need not do it again.
+    run(sys.executable, "-m", "pip", "wheel", "--no-deps", "--wheel-dir", tmp_path, "hnswlib<0.9")
+    monkeypatch.setenv("UV_FIND_LINKS", str(tmp_path))
+    run(*UV, "tool", "install", "--python", sys.executable, f"git+{repository.as_uri()}")
+    hive = tmp_path / "UV_TOOL_BIN_DIR/hive"
+    env = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
+    server = StdioServerParameters(command=str(hive), args=["mcp"], env=env, cwd=tmp_path)
+
+    async def use():
+        async with Client(server) as client:
+            await client.call_tool("memory_store", {"content": "Pump seven is new"})
+            return await client.call_tool("memory_recall", {"context": "pump"})
+
+    try:
+        assert "Pump seven" in str(trio.run(use))
+        assert "Pump seven" in run(hive, "recall", "pump", cwd=tmp_path)
+    finally:
+        subprocess.run([hive, "down"], env=env, capture_output=True, timeout=60)
+
+
+@pytest.mark.parametrize("python", ["3.11", "3.12", "3.13", "3.14"])
+@pytest.mark.parametrize(
+    "platform", ["x86_64-manylinux_2_28", "aarch64-manylinux_2_28", "aarch64-apple-darwin"]
+)
+def test_every_dependency_but_hnswlib_has_a_wheel(platform, python, tmp_path):
+    """Installers take the newest allowed versions, so those must have the wheels."""
+    declared = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
+    wanted = tmp_path / "requirements.in"
+    wanted.write_text("\n".join(each for each in declared if not each.startswith("hnswlib")))
+    target = ("--python-platform", platform, "--python-version", python)
+    resolve = (*UV, "pip", "compile", wanted, "--no-header", "--no-annotate", *target)
+    with_wheels = run(*resolve, "--only-binary", ":all:", cwd=tmp_path)
+    assert "wordllama==" in with_wheels
+    assert with_wheels == run(*resolve, cwd=tmp_path)
+
+
+def test_the_default_model_is_the_same_in_the_wheel_for_other_platforms(tmp_path):
+    run(*UV, "pip", "install", "--no-deps", "--target", tmp_path, "wordllama==0.2.2.post0")
+    texts = [*(ROOT / "README.md").read_text().splitlines(), "Насос 七号 größer"]
+    other = StaticEmbedder(tmp_path / "wordllama").embed(texts)
+    assert other.any()
+    assert (other == StaticEmbedder().embed(texts)).all()

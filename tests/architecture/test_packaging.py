@@ -11,6 +11,7 @@ from hive.client import hatch_build
 from tests.architecture.source_tree import PRODUCT, PYPROJECT, ROOT, sources
 
 PIN = re.compile(r"^([a-z0-9._-]+)==(\S+)(?: *\\\n +--hash=sha256:[0-9a-f]{64})+$", re.MULTILINE)
+PINNED_FOR = {"sys_platform": "linux", "platform_machine": "x86_64", "python_version": "3.11"}
 
 
 def requirements():
@@ -42,6 +43,8 @@ def test_every_dependency_has_an_upper_bound():
 def test_pins_satisfy_the_declared_dependencies():
     pinned = pins("requirements.txt")
     for each in requirements():
+        if each.marker and not each.marker.evaluate(PINNED_FOR):
+            continue
         version = pinned.get(canonicalize_name(each.name))
         assert version, f"{each} is not pinned: run .ci/lock"
         assert version in each.specifier, f"{each} is pinned at {version}: run .ci/lock"
