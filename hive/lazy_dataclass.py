@@ -56,10 +56,24 @@ def _refuse_deletion(self: object, name: str) -> None:
     raise dataclasses.FrozenInstanceError(f"cannot delete field {name!r}")
 
 
+def _has_writable_options() -> bool:
+    """Whether this Python keeps a dataclass's options in the undocumented place used below."""
+    probe: type = dataclasses.dataclass(**_NO_METHODS)(type("Probe", (), {"__doc__": "A probe."}))
+    try:
+        probe.__dataclass_params__.frozen = True  # type: ignore[attr-defined]
+    except AttributeError:
+        return False
+    return True
+
+
+_IS_SUPPORTED = _has_writable_options()
+
+
 def _can_defer(cls: type, options: dict[str, bool]) -> bool:
     """Other options, inherited fields and hand-written methods are left to the standard code."""
     return (
-        options.get("slots", False)
+        _IS_SUPPORTED
+        and options.get("slots", False)
         and options.keys() <= {"frozen", "slots", "kw_only"}
         and not dataclasses.is_dataclass(cls)
         and vars(cls).keys().isdisjoint(_GENERATED_BY)

@@ -98,3 +98,11 @@ def test_a_hand_written_method_is_kept():
             return "hidden"
 
     assert repr(Secret("s")) == "hidden"
+
+
+def test_the_standard_decorator_is_used_where_python_hides_the_options(monkeypatch):
+    assert lazy_dataclass._IS_SUPPORTED
+    monkeypatch.setattr(lazy_dataclass, "_IS_SUPPORTED", False)
+    made = declare(lazy_dataclass.dataclass, {"frozen": True, "slots": True})
+    assert inspect.isfunction(vars(made)["__init__"])
+    assert made(2).scaled == 4

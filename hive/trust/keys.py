@@ -19,7 +19,6 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from nacl.exceptions import BadSignatureError
 
 from hive.lazy_dataclass import dataclass
-from hive.trust.libsodium import ffi, lib
 from hive.wire.codec import Integer, Octets, encode
 from hive.wire.ids import Digest, digest
 from hive.wire.schema import Part, part
@@ -80,20 +79,16 @@ def verify_bytes(algorithm: int, public_key: bytes, message: bytes, signature: b
         return False
     if algorithm == ED25519:
         signed = signature + message
-        return len(public_key) == _ED25519_BYTES and _opens(signed, public_key)
+        return len(public_key) == _ED25519_BYTES and _verify_ed25519(signed, public_key)
     return algorithm == P256 and _verify_p256(public_key, message, signature)
 
 
-def _opens(signed: bytes, public_key: bytes) -> bool:
-    """libsodium's own verdict; its binding would copy the message out, which nobody reads."""
-    if lib is None:
-        try:
-            sodium.crypto_sign_open(signed, public_key)
-        except BadSignatureError:
-            return False
-        return True
-    verdict: int = lib.crypto_sign_open(ffi.NULL, ffi.NULL, signed, len(signed), public_key)
-    return verdict == 0
+def _verify_ed25519(signed: bytes, public_key: bytes) -> bool:
+    try:
+        sodium.crypto_sign_open(signed, public_key)
+    except BadSignatureError:
+        return False
+    return True
 
 
 def _verify_p256(public_key: bytes, message: bytes, signature: bytes) -> bool:

@@ -15,7 +15,6 @@ from typing import Final
 import nacl.bindings as sodium
 from nacl.exceptions import CryptoError
 
-from hive.trust.libsodium import ffi, lib
 from hive.wire.ids import PeerId, digest
 
 KEY_BYTES: Final = 32
@@ -55,20 +54,13 @@ def directed_key(shared: bytes, sender: PeerId, receiver: PeerId) -> bytes:
 
 
 class Boxer:
-    """Seals and opens in one buffer of its own: half the price of the library's bindings, which
-    allocate and check twice for each box. Not for two threads at once.
+    """`seal` and `open_box` with a limit on the size of a box."""
 
-    Results are those of `seal` and `open_box`; what is too long for the buffer is refused.
-    """
-
-    __slots__ = ("_bytes_max", "_place", "_view")
+    __slots__ = ("_bytes_max",)
 
     def __init__(self, bytes_max: int) -> None:
         """`bytes_max`: the longest box."""
         self._bytes_max = bytes_max
-        if lib is not None:
-            self._place = ffi.new("unsigned char[]", bytes_max)
-            self._view = ffi.buffer(self._place)
 
     def seal(self, key: bytes, nonce: bytes, plaintext: bytes) -> bytes:
         """The box, 16 bytes longer than `plaintext`; a nonce is used once under a key."""
@@ -77,11 +69,7 @@ class Boxer:
             raise ValueError("the nonce must be 24 bytes and the key 32 bytes")
         if size + BOX_OVERHEAD_BYTES > self._bytes_max:
             raise ValueError("the plaintext is too long")
-        if lib is None:
-            return seal(key, nonce, plaintext)
-        lib.crypto_box_easy_afternm(self._place, plaintext, size, nonce, key)
-        sealed: bytes = self._view[: size + BOX_OVERHEAD_BYTES]
-        return sealed
+        return seal(key, nonce, plaintext)
 
     def open_box(self, key: bytes, nonce: bytes, untrusted_box: bytes) -> bytes | None:
         """The plaintext, or None where key, nonce and box do not belong together."""
@@ -90,12 +78,7 @@ class Boxer:
             return None
         if len(nonce) != NONCE_BYTES or len(key) != KEY_BYTES:
             return None
-        if lib is None:
-            return open_box(key, nonce, untrusted_box)
-        if lib.crypto_box_open_easy_afternm(self._place, untrusted_box, size, nonce, key):
-            return None
-        opened: bytes = self._view[: size - BOX_OVERHEAD_BYTES]
-        return opened
+        return open_box(key, nonce, untrusted_box)
 
 
 def seal(key: bytes, nonce: bytes, plaintext: bytes) -> bytes:

@@ -4,16 +4,11 @@ Signed bytes are fixed-arity arrays of integers, octets, UTF-8 text, booleans an
 maps, floats, nil or extensions. A decode has two halves that ingress counts as two steps:
 `decode_typed` (bounds, types, arity) and `is_canonical` (the bytes are the only encoding of
 the value). `decode_untrusted` does both and raises `MalformedFrame` and nothing else.
-
-A shape says twice what fits it: as `check`, which walks and explains, and as `condition`, a
-Python expression. `Fields` joins the conditions of all its fields into one compiled function
-and walks only what that refuses: a header of 16 fields is checked in the time of one call.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import field
 from typing import Any, Final, Protocol, TypeAlias
 
 import msgpack
@@ -35,9 +30,6 @@ class Checker(Protocol):
 class Shape(Checker, Protocol):
     """What a decoded value must look like."""
 
-    def condition(self, it: str) -> str:
-        """An expression over the expression `it`: true exactly where `check` does not raise."""
-
 
 @dataclass(frozen=True, slots=True)
 class Integer:
@@ -52,9 +44,6 @@ class Integer:
         if not self.lowest <= value <= self.highest:
             raise MalformedFrame("an integer is out of range")
 
-    def condition(self, it: str) -> str:
-        return f"type({it}) is int and {self.lowest} <= {it} <= {self.highest}"
-
 
 @dataclass(frozen=True, slots=True)
 class Octets:
@@ -68,11 +57,6 @@ class Octets:
             raise MalformedFrame("bytes were expected")
         if not self.bytes_min <= len(value) <= self.bytes_max:
             raise MalformedFrame("a byte string has the wrong length")
-
-    def condition(self, it: str) -> str:
-        if self.bytes_min == self.bytes_max:
-            return f"type({it}) is bytes and len({it}) == {self.bytes_min}"
-        return f"type({it}) is bytes and {self.bytes_min} <= len({it}) <= {self.bytes_max}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,10 +79,6 @@ class Text:
         if len(value.encode("utf-8", "surrogatepass")) > self.bytes_max:
             raise MalformedFrame("text is too long")
 
-    def condition(self, it: str) -> str:
-        wide = f"is_wide_text({it}, {self.bytes_max})"
-        return f"type({it}) is str and ({it}.isascii() and len({it}) <= {self.bytes_max} or {wide})"
-
 
 @dataclass(frozen=True, slots=True)
 class Flag:
@@ -107,9 +87,6 @@ class Flag:
     def check(self, value: object) -> None:
         if type(value) is not bool:
             raise MalformedFrame("a boolean was expected")
-
-    def condition(self, it: str) -> str:
-        return f"type({it}) is bool"
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,9 +98,6 @@ class Constant:
     def check(self, value: object) -> None:
         if type(value) is not type(self.value) or value != self.value:
             raise MalformedFrame(f"{self.value!r} was expected")
-
-    def condition(self, it: str) -> str:
-        return f"type({it}) is {type(self.value).__name__} and {it} == {self.value!r}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,59 +116,20 @@ class Array:
         for item in value:
             check(item)
 
-    def condition(self, it: str) -> str:
-        items = f"all([{self.item.condition('item')} for item in {it}])"
-        return f"type({it}) is tuple and (not {it} or len({it}) <= {self.count_max} and {items})"
-
 
 @dataclass(frozen=True, slots=True)
 class Fields:
     """A fixed-arity array, one shape a field."""
 
     fields: tuple[Shape, ...]
-    _fits: Callable[[object], bool] = field(init=False, repr=False, compare=False)
-
-    def __post_init__(self) -> None:
-        object.__setattr__(self, "_fits", self._compile_on_first_use)
-
-    def _compile_on_first_use(self, value: object) -> bool:
-        object.__setattr__(self, "_fits", _compiled(self.fields))
-        return self._fits(value)
 
     def check(self, value: object) -> None:
-        if not self._fits(value):
-            self._explain(value)
-
-    def condition(self, it: str) -> str:
-        each = [shape.condition(f"{it}[{place}]") for place, shape in enumerate(self.fields)]
-        return " and ".join((f"type({it}) is tuple and len({it}) == {len(each)}", *each))
-
-    def _explain(self, value: object) -> None:
         if type(value) is not tuple:
             raise MalformedFrame("an array was expected")
         if len(value) != len(self.fields):
             raise MalformedFrame(f"expected {len(self.fields)} fields, got {len(value)}")
         for shape, item in zip(self.fields, value, strict=True):
             shape.check(item)
-        raise MalformedFrame("the fields do not match the schema")
-
-
-def _is_wide_text(text: str, bytes_max: int) -> bool:
-    return len(text.encode("utf-8", "surrogatepass")) <= bytes_max
-
-
-def _compiled(fields: Sequence[Shape]) -> Callable[[object], bool]:
-    """The condition of all fields as a function; its text is made of shapes, never of input."""
-    names = [f"field_{place}" for place in range(len(fields))]
-    conditions = [shape.condition(name) for shape, name in zip(fields, names, strict=True)]
-    source = f"lambda {', '.join(names)}: {' and '.join(conditions) or True}"
-    fit: Callable[..., bool] = eval(source, {"is_wide_text": _is_wide_text})
-    count = len(names)
-
-    def fits(value: object) -> bool:
-        return type(value) is tuple and len(value) == count and fit(*value)
-
-    return fits
 
 
 def _refuse_extension(code: int, data: bytes) -> object:

@@ -170,18 +170,6 @@ with ThreadPoolExecutor(4) as pool:
     assert python(code, MSGPACK_PUREPYTHON="1") == "msgpack.fallback True\n"
 
 
-@pytest.mark.slow
-def test_signatures_and_boxes_pass_their_tests_without_the_private_module_of_pynacl():
-    code = """
-import sys, nacl.bindings, pytest
-sys.modules["nacl._sodium"] = None
-from hive.trust import libsodium
-assert libsodium.lib is None
-sys.exit(pytest.main(["tests/trust/test_trust_keys.py", "tests/trust/test_trust_sealing.py"]))
-"""
-    assert " passed" in python(code)
-
-
 def test_the_smallest_writer_budget_works_with_tantivy(tmp_path):
     index = FullTextIndex(tmp_path, FullTextConfig(writer_bytes=3_000_000))
     index.add([(1, "n", [7])])

@@ -15,6 +15,7 @@ from hive.server.http.direct import DirectServer
 SEND_S: Final = 10
 """How long a client may take to accept each `CHUNK_BYTES` of a response."""
 CHUNK_BYTES: Final = 256 * 1_024
+_PRIVATE_METHODS: Final = ("_read_data", "_initiate_server_close")
 
 
 class Connection(trio.abc.HalfCloseableStream):
@@ -116,6 +117,13 @@ class HttpServer(TCPServer):
                 await self.context.terminated.wait()
             with trio.CancelScope(shield=True):
                 await self._initiate_server_close()
+
+
+def server_class() -> type[TCPServer]:
+    """`HttpServer`, or hypercorn's own slower class if it lacks the private members used above."""
+    has_methods = all(hasattr(TCPServer, name) for name in _PRIVATE_METHODS)
+    has_task_group = "_task_group" in TCPServer.run.__code__.co_names
+    return HttpServer if has_methods and has_task_group else TCPServer
 
 
 def _is_head_before_body(data: bytes) -> bool:

@@ -31,7 +31,7 @@ from hive.node.logs import Log
 from hive.node.node import Node
 from hive.server.control import BACKLOG_COUNT, DESCRIPTOR_SHARE, LAST_ANSWERS_S
 from hive.server.http.app import open_app
-from hive.server.http.connection import Connection, HttpServer
+from hive.server.http.connection import Connection, server_class
 from hive.transport.addresses import format_address, parse_address
 from hive.trust.tls import is_pem_valid_at
 
@@ -142,7 +142,7 @@ class _Server:
             stream = trio.SSLStream(stream, self._tls, server_side=True, https_compatible=True)
         try:
             with connection.scope:
-                await HttpServer(app, self._config, self._context, state, stream).run()
+                await server_class()(app, self._config, self._context, state, stream).run()
         except Exception as error:  # noqa: BLE001 (hypercorn raises on some malformed requests)
             self._log.write("warning", "http_connection_failed", reason=type(error).__name__)
         finally:

@@ -1,4 +1,4 @@
-"""The compiled form of a shape accepts the same values as its check."""
+"""The released `condition` of a shape accepts the same values as its check."""
 
 from __future__ import annotations
 
@@ -37,5 +37,5 @@ def _passes(shape: Shape, value: object) -> bool:
 
 
 @given(part=st.sampled_from(PARTS), value=VALUES)
-def test_the_compiled_condition_of_a_shape_agrees_with_its_check(part: Shape, value: object):
-    assert _passes(Fields((part,)), (value,)) == _passes(part, value)
+def test_the_condition_of_a_shape_agrees_with_its_check(part: Shape, value: object):
+    assert eval(part.condition("value"), {"value": value}) == _passes(part, value)
