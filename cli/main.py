@@ -40,6 +40,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
         "restore",
         "repair",
         "resume-writes",
+        "outbox",
         "cut-off",
         "compact",
         "purge",

@@ -136,12 +136,19 @@ def count_option(default: int) -> Callable[[F], F]:
     )
 
 
+queue_option = click.option(
+    "--queue/--no-queue",
+    default=None,
+    help="Keep the write in the outbox if the node is offline.  [default: the setting `outbox`]",
+)
+
+
 def given(options: Mapping[str, Any]) -> dict[str, Any]:
     """Only the options that were typed, so that a node of an earlier version accepts the call."""
     return {
         name: value
         for name, value in options.items()
-        if value is not None and value is not False and value != ()
+        if value is not None and (value is not False or name == "queue") and value != ()
     }
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 from typing import Any
 
@@ -9,7 +10,7 @@ import click
 
 from ..command import command
 from ..inputs import DELTA_ID, SOURCE_BYTES_MAX, checked_label
-from ..memories import acting_agent, filter_options, given
+from ..memories import acting_agent, filter_options, given, queue_option
 from ..output import outline, quoted, table
 from ..session import Session
 from ..times import moment
@@ -40,6 +41,7 @@ UNCONFIRMED = {
 @click.option("--contains", help="Only memories with this in their text or title, in any case.")
 @click.option("-y", "--yes", is_flag=True, help="Forget by filter without asking.")
 @click.option("--status", is_flag=True, help="List which holders have erased one forgotten id.")
+@queue_option
 def forget(
     session: Session,
     ids: tuple[str, ...],
@@ -48,6 +50,7 @@ def forget(
     dry_run: bool,
     yes: bool,
     status: bool = False,
+    queue: bool | None = None,
     **filters: Any,
 ) -> None:
     """Permanently forget memories on every node.
@@ -66,7 +69,10 @@ def forget(
         _show_status(session, ids[0])
         return
     label = checked_label(reason, "the reason", SOURCE_BYTES_MAX)
-    call, filters = partial(session.call, agent=agent, reason=label), given(filters)
+    call: Callable[..., dict[str, Any]] = partial(
+        session.call, agent=agent, reason=label, **given({"queue": queue})
+    )
+    filters = given(filters)
     if bool(ids) == bool(filters):
         raise click.UsageError("give either ids or filters such as --tag")
     key, version = filters.pop("key", None), filters.pop("if_version", None)

@@ -16,7 +16,7 @@ from ..inputs import (
     checked_tags,
     read_text,
 )
-from ..memories import acting_agent, field_options, given, scope_option
+from ..memories import acting_agent, field_options, given, queue_option, scope_option
 from ..output import outline
 from ..session import Session
 
@@ -73,10 +73,11 @@ _timeout = click.option(
 )
 @_durability
 @_timeout
+@queue_option
 def remember(session: Session, text: str, **options: Any) -> None:
     """Store a signed memory and print its id.
 
-    The memory is durable when the command returns. TEXT is limited to 64 KiB; use `-` to read it
+    The memory is on disk when the command returns. TEXT is limited to 64 KiB; use `-` to read it
     from stdin.
     """
     hidden = {"indexed": False} if options.pop("unindexed", False) else {}
@@ -95,6 +96,7 @@ def remember(session: Session, text: str, **options: Any) -> None:
     "--clear", "cleared", type=click.Choice(list(_CLEARED)), multiple=True, help="Remove a field."
 )
 @click.option("--if-current", is_flag=True, help="Fail if ID is no longer the current version.")
+@queue_option
 def update(session: Session, text: str | None, cleared: tuple[str, ...], **options: Any) -> None:
     """Write a new version of a memory and print its id.
 

@@ -17,9 +17,10 @@ from hive.memory.expiry import expires_at_ms, expiry_in
 from hive.node.monitoring.writes import with_nodes
 from hive.node.node import Node
 from hive.policy.decisions import ALLOW, DENY, Decision
+from hive.policy.regions import admits
 from hive.protocol.commands import Declined
 from hive.protocol.durability.commands import CheckWrite
-from hive.protocol.refusals import LAW_DENIED, NOT_COVERED, Refusal
+from hive.protocol.refusals import LAW_DENIED, NOT_COVERED, OUTSIDE_POLICY_REGIONS, Refusal
 from hive.trust.chain import Chain
 from hive.wire.ids import DeltaId
 
@@ -50,6 +51,20 @@ async def require_admissible(
     if not is_restore:
         _require_expirable(call, namespace, drafts)
     await _require_holders(call, namespace, drafts)
+
+
+def require_queueable(call: Writer, namespace: str, drafts: Sequence[Draft]) -> None:
+    """Raises a `HiveError` if what this node knows already rules the drafts out."""
+    access = call.node.access
+    _require_interest(call, namespace, drafts)
+    _require_expirable(call, namespace, drafts)
+    for kind in dict.fromkeys(each.kind for each in drafts):
+        if not call.allows(ACTION_OF[kind], namespace):
+            raise refused(Declined(Refusal(NOT_COVERED, f"{call.chain.name} in {namespace}")))
+        if (decision := decide(call, kind, namespace)).effect == DENY:
+            raise refused(Declined(Refusal(LAW_DENIED, decision.reason)))
+    if not admits(access.rules.regions(namespace), call.node.own.region):
+        raise refused(Declined(Refusal(OUTSIDE_POLICY_REGIONS)))
 
 
 def require_repeatable(call: Writer, namespace: str, kinds: Sequence[int]) -> None:

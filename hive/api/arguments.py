@@ -71,6 +71,12 @@ class MustSee(TypedDict, total=False):
     must_see_timeout_s: Annotated[float, Range(0, 60), "How long to wait for them. Default: 5."]
 
 
+class Queueing(TypedDict, total=False):
+    """The choice of the outbox for one write."""
+
+    queue: Annotated[bool | None, "Queue it if the node is offline. Default: the node's `outbox`."]
+
+
 class MemoryFields(Attributes, total=False):
     """The optional fields of a memory."""
 

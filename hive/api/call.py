@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
-from functools import cached_property, partial
+from functools import cache, cached_property, partial
 from typing import Final
 
 from hive.api.admission import require_admissible, require_repeatable
@@ -17,6 +17,7 @@ from hive.api.cursors import Cursors
 from hive.api.drafts import refused, require_sayable, written
 from hive.api.idempotency import LogLocks
 from hive.api.pacing import paced_map
+from hive.api.queueing import NO_OUTBOX, OutboxUse, write_or_queue
 from hive.api.results import Written
 from hive.api.schema import ECHO_MAX
 from hive.api.tokens import TokenTable
@@ -42,11 +43,13 @@ from hive.node.home import AGENT_PREFIX, ISSUER
 from hive.node.monitoring.status import agent_remedy
 from hive.node.monitoring.writes import with_nodes
 from hive.node.node import Node
+from hive.node.outbox.overlay import Overlay
 from hive.node.pending_writes import request_approval
 from hive.node.views import is_damaged
 from hive.policy.model import CLIENT_CUSTODY
 from hive.protocol.commands import Author, Authored, Declined
 from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.policy.queued_writes import Queued
 from hive.protocol.refusals import (
     APPROVAL_REQUIRED,
     LEAF_NOT_VALID,
@@ -186,7 +189,13 @@ class Call:
     """
 
     def __init__(
-        self, node: Node, shared: SharedState, caller: Caller, agent: str | None, read_only: bool
+        self,
+        node: Node,
+        shared: SharedState,
+        caller: Caller,
+        agent: str | None,
+        read_only: bool,
+        outbox: OutboxUse = NO_OUTBOX,
     ) -> None:
         self.node = node
         self.shared = shared
@@ -201,6 +210,11 @@ class Call:
         self.stored: list[DeltaId] = []
         self.repeated: list[DeltaId] = []
         """Writes of an earlier request that this one acknowledges, beside those in its result."""
+        self.may_queue = outbox.may_queue
+        self.queued: dict[DeltaId, Queued] = {}
+        """The writes in the outbox that this call acknowledges."""
+        self._outbox = outbox
+        self._overlay: Overlay | None = None
         self.scope = _NO_SCOPE
         self.warnings: list[str] = []
         """Added to the result, whose type must then extend `Warned`."""
@@ -244,7 +258,8 @@ class Call:
     def _agent_chain(self) -> Chain:
         if self._chain is None:
             record = self.node.agents.record_of(self.agent)
-            found = self.node.records.agent_chain(record, self._now, reads=self._read_only)
+            reads = self._read_only or self._outbox.is_visible  # ingress still needs a valid record
+            found = self.node.records.agent_chain(record, self._now, reads=reads)
             if record and self.caller.may_be_expired and not self.node.records.is_revoked(record):
                 found = self.node.trust.chain_of(record) or found
             if isinstance(found, Refusal):
@@ -318,9 +333,33 @@ class Call:
         self.found.append((namespace, id))
         return held
 
+    @property
+    def overlay(self) -> Overlay | None:
+        """The queued writes that the call sees, if any. A read keeps its first snapshot."""
+        use, kept = self._outbox, self._overlay
+        if kept and (self._read_only or not kept.outdated.is_set()):
+            return kept
+        if not (use.is_visible and self.node.outbox.entries):
+            return None
+        sees_all = use.is_forget or (self.sees_everything and self._read_only)
+        may_read = cache(self.may_read)
+        self._overlay = Overlay(
+            self.node,
+            lambda x: (sees_all or x.write.author == self.agent) and may_read(x.write.namespace),
+        )
+        if use.is_forget and not use.may_queue:  # it must not rely on a queued forget
+            self._overlay.forgotten.clear()
+        return self._overlay
+
+    def in_outbox(self, id: bytes) -> Queued | None:
+        """The queued write with this id, if the call sees it."""
+        return overlay.writes.get(DeltaId(id)) if (overlay := self.overlay) else None
+
     def get(self, id: bytes) -> Held | None:
         """The delta with this id, if it is stored and readable."""
         held = self.node.store.delta(DeltaId(id))
+        if held is None and (queued := self.in_outbox(id)):
+            return queued.held
         if held and is_damaged(held.delta):
             self.node.scrubber.request(id)
         if held is None or held.delta.header.kind == Kind.READS:
@@ -356,7 +395,7 @@ class Call:
             raise StoreDamaged(
                 f"{prefix} is corrupted on disk and cannot be decoded", hint=DAMAGED_HINT
             )
-        found = found or self._copies_of(octets, prefix)
+        found = found or self._copies_of(octets, prefix) or self._queued_with(prefix)
         if not found and self.sees_everything and self.node.store.cut_off_ids(octets, 1):
             hint = "a revocation or a fork may have cut it off: see `hive cut-off list`"
             raise NotFound(f"no delta on this node with id {prefix}", hint=hint)
@@ -370,6 +409,18 @@ class Call:
                 f"{len(found)} deltas on this node with id {prefix}", hint="give more digits"
             )
         return self.require_in_scope(found[0])
+
+    def _queued_with(self, prefix: str) -> list[Held]:
+        if overlay := self.overlay:
+            return [x.held for id, x in overlay.writes.items() if id.hex().startswith(prefix)]
+        for id, each in self.node.outbox.entries.items():
+            header = each.held.delta.header
+            if id.hex().startswith(prefix) and (self.sees_everything or self._is_own(header)):
+                raise StateError(
+                    f"{prefix[:12]} is in this node's outbox, and not yet in a log",
+                    hint="repeat this once it is sent: see `hive outbox list`",
+                )
+        return []
 
     def _is_own(self, header: Header) -> bool:
         prefix = self.caller.task.prefix if self.caller.task else ""
@@ -438,6 +489,17 @@ class Call:
         if task := self.caller.task:
             drafts = _for_task(task, namespace, drafts)
         await paced_map(require_sayable, drafts)
+        if not (self.may_queue and drafts):
+            return await self._write(namespace, drafts, is_restore)
+        self.require_key_on_node("sign this write")
+        write = partial(self._write, namespace, drafts, is_restore)
+        ids, queued = await write_or_queue(self, namespace, drafts, write)
+        self.queued |= {each.id: each for each in queued}
+        return ids
+
+    async def _write(
+        self, namespace: str, drafts: Sequence[Draft], is_restore: bool
+    ) -> tuple[DeltaId, ...]:
         await require_admissible(self, namespace, drafts, is_restore=is_restore)
         command = Author(self.agent, namespace, tuple(drafts))
         if preparation := self.caller.preparation:
@@ -511,12 +573,16 @@ class Call:
 
     def written(self, id: DeltaId) -> Written:
         """The acknowledgement of a delta that `write` returned."""
-        return written(self.require_stored(id).delta)
+        done = written(self.require_stored(id).delta)
+        return {**done, "sequence": 0, "queued": True} if id in self.queued else done
 
     def require_stored(self, id: DeltaId) -> Held:
         """A delta that `write` returned, whether or not the caller may read it."""
         prepared = self.caller.preparation.deltas if self.caller.preparation else {}
         held = prepared.get(id) or self.node.store.delta(id)
+        if held is None and (queued := self.queued.get(id) or self.node.outbox.entries.get(id)):
+            return self.queued.setdefault(id, queued).held
+        held = held or self.node.outbox.sent_as(id)
         if held is None:
             raise StateError(
                 f"{id.hex()[:12]} was written but has since been removed from its log",

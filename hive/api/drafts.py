@@ -35,6 +35,7 @@ from hive.node.node import Node
 from hive.protocol.commands import Answer, Declined
 from hive.protocol.refusals import Refusal
 from hive.trust.capability import FORGET_ANY, FORGET_OWN
+from hive.trust.chain import Chain
 from hive.trust.departures import departures
 from hive.wire.ids import DeltaId, Inception, RecordId
 
@@ -184,7 +185,8 @@ def require_sayable(draft: Draft) -> None:
 def require_authority(node: Node, leaf: RecordId, held: Held, action: str) -> None:
     """Raises `NotPermitted` if another organisation wrote the delta, as every peer would rule."""
     header = held.delta.header
-    if has_authority(node.trust, leaf, header.namespace, header):
+    is_queued = held.delta.id in node.outbox.entries
+    if is_queued or has_authority(node.trust, leaf, header.namespace, header):
         return
     id, author = held.delta.id.hex()[:12], node.trust.org_of(RecordId(header.leaf))
     hint = "only the organisation that wrote a memory can change or forget it"
@@ -197,6 +199,8 @@ def require_forgettable(node: Node, agent: Inception, leaf: RecordId, held: Held
     """Raises `NotPermitted` where this agent of this node may not forget a delta."""
     header, chain = held.delta.header, node.trust.chain_of(leaf)
     now_ms, is_own = clocks.read().wall_us // 1_000, header.author == agent
+    if isinstance(offline := node.records.agent_chain(leaf, clocks.read(), reads=True), Chain):
+        chain = offline  # a forget can be queued after the record has expired
     wanted = FORGET_OWN if is_own else FORGET_ANY
     if chain is None or not chain.allows(wanted, header.namespace, node.own.region, now_ms):
         name = "forget_own" if is_own else "forget_any"

@@ -16,6 +16,7 @@ from hive.api.drafts import refused
 from hive.api.idempotency import LOOK_BACK_COUNT
 from hive.api.operation import Operation, operation
 from hive.api.pacing import paced_map
+from hive.api.queueing import QUEUED_WARNING
 from hive.api.results import Receipts, WrittenIds
 from hive.api.schema import Range
 from hive.errors import NotYetDurable
@@ -58,6 +59,10 @@ async def conclude_write(call: Call, operation: Operation, result: View) -> View
     """
     if result.get("dry_run") or not (operation.is_write or call.stored or call.repeated):
         return result
+    outbox = call.node.outbox.entries
+    if call.queued or (outbox and any(id in outbox for id in acknowledged_ids(result))):
+        await await_durable(call, call.stored)
+        return {**result, "queued": True, "warnings": [QUEUED_WARNING, *result.get("warnings", ())]}
     prepared = call.caller.preparation.deltas if call.caller.preparation else {}
     if operation.is_write and not (call.stored or prepared):
         await require_still_allowed(call, operation, result)

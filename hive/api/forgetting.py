@@ -73,7 +73,9 @@ class _Plan:
     on_conflict: OnConflict = OnConflict.DEFAULT
 
 
-@operation(agents=True, destructive=True, tool="memory_delete", needs=FORGET_OWN | FORGET_ANY)
+@operation(
+    agents=True, destructive=True, tool="memory_delete", outbox=True, needs=FORGET_OWN | FORGET_ANY
+)
 async def forget(
     call: Call,
     ids: Sequence[Id] | None = None,
@@ -137,7 +139,9 @@ async def _forget_key(
     return {**done, "memory": memory} if memory else done
 
 
-@operation(agents=True, destructive=True, tool="memory_forget", needs=FORGET_OWN | FORGET_ANY)
+@operation(
+    agents=True, destructive=True, tool="memory_forget", outbox=True, needs=FORGET_OWN | FORGET_ANY
+)
 async def forget_matching(
     call: Call,
     prefix: Prefix | None = None,
@@ -241,12 +245,32 @@ def _droppable(call: Call, actions: Iterable[Action]) -> list[Held]:
     return found
 
 
+def _queued_puts(call: Call, plan: _Plan) -> list[Held]:
+    """The queued writes of a forgotten key, also refused ones and the parts of a split item."""
+    if call.overlay is None:
+        return []
+    keys = plan.keys.union(filter(None, map(_key_of, plan.targets)))
+    named = {each.delta.id for each in plan.targets}
+    others = (each.held for id, each in call.overlay.writes.items() if id not in named)
+    return _forgettable(call, [each for each in others if _key_of(each) in keys])
+
+
+def _without_outbox(call: Call, targets: Sequence[Held]) -> Sequence[Held]:
+    """The targets that need a new forget: they are stored, and no queued forget names them."""
+    if (overlay := call.overlay) is None:
+        return targets
+    earlier = filter(None, (overlay.forgotten.get(each.delta.id) for each in targets))
+    call.queued |= {each.id: each for each in earlier}
+    covered = {*overlay.writes, *overlay.forgotten}
+    return [each for each in targets if each.delta.id not in covered]
+
+
 async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgotten:
-    targets = await with_cut_off_relatives(call, plan.targets)
+    targets = await with_cut_off_relatives(call, plan.targets) + _queued_puts(call, plan)
     for each in targets:
         _require_task_may_forget(call, each)
     writes = _droppable(call, [*plan.pending_writes, *await _pending_puts(call, plan)])
-    drafts = forgetting([*targets, *writes], reason)
+    drafts = forgetting([*_without_outbox(call, targets), *writes], reason)
     entries = await paced_map(lambda held: entry(call, held), targets)
     done = Forgotten(
         dry_run=dry_run, targets=entries, forgets=[], left=await plan.left.report(targets)
@@ -254,9 +278,11 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
     if writes:
         done["pending_writes"] = [each.delta.id.hex() for each in writes]
     if not dry_run:
+        await call.node.outbox.discard(each.delta.id for each in targets)
         done["forgets"] = await _write(call, drafts, plan.on_conflict)
+        waiting = {id.hex() for x in call.queued.values() for id in getattr(x.body, "targets", ())}
         for target in entries:
-            target["state"] = "forgotten"
+            target["state"] = "forget_queued" if target["id"] in waiting else "forgotten"
         await call.node.held_review.drop_forgotten()
     return done
 

@@ -12,6 +12,7 @@ import trio
 from hive.memory.bodies import Content
 from hive.memory.expiry import without_marker
 from hive.memory.log import Held, State
+from hive.memory.reissue import cited_parents, first_signed_ms, origins_of
 from hive.node.views import Expiries, as_of_now, content_in
 from hive.protocol.ports import StoreReader
 from hive.wire.ids import Digest
@@ -46,8 +47,12 @@ def recent_memories(
     """The live memories among the last `count` deltas of a log; of equal ones, the newest."""
     head = reader.head(log)
     newest = reader.chain_slice(log, max(1, head.sequence - count + 1), count) if head else ()
-    return {
-        statement_of(content, held.delta.header.parents): held
-        for held in newest
-        if held.state is State.LIVE and (content := content_in(as_of_now(expiry, held).delta))
-    }
+    found = {}
+    for held in newest:
+        if held.state is State.LIVE and (content := content_in(as_of_now(expiry, held).delta)):
+            header = held.delta.header
+            found[statement_of(content, cited_parents(header))] = held
+            if origins_of(header) and content.created_at_ms == first_signed_ms(header):
+                undated = replace(content, created_at_ms=0)  # as it was before it was queued
+                found[statement_of(undated, cited_parents(header))] = held
+    return found

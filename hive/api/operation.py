@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Annotated, Any, Final, TypeVar, get_args, get_type_hints
 
-from hive.api.arguments import MustSee, ScopeId
+from hive.api.arguments import MustSee, Queueing, ScopeId
 from hive.api.bounds import TooLarge, require_bounded
 from hive.api.schema import Invalid, JsonType, Schema, compile_type, object_type
 from hive.errors import ConfigError, DeltaTooLarge
@@ -36,6 +36,8 @@ class Operation:
     """Its MCP tool name, if it has a conventional one."""
     needs: int = 0
     """Capability action bits, any of which makes it useful; reported by `capabilities`."""
+    outbox: bool = False
+    """Whether it sees queued writes and, if it writes, can be queued."""
 
     @property
     def description(self) -> str:
@@ -99,6 +101,8 @@ class Operation:
             fields["scope_id"] = compile_type(ScopeId)
         if self.agents and self.is_read:
             fields |= _fields_of(MustSee)
+        if self.outbox and self.is_write:
+            fields |= _fields_of(Queueing)
         return object_type(fields | ({"agent": _AGENT} if self.agents else {}), required)
 
     @cached_property
@@ -150,13 +154,14 @@ def operation(
     destructive: bool = False,
     tool: str = "",
     needs: int = 0,
+    outbox: bool = False,
 ) -> Callable[[H], H]:
     """Registers `async def handler(call: Call, ...)`. See `Operation` for the options."""
 
     def register(handler: H) -> H:
         key = name or handler.__name__
         assert key not in DECLARED, f"operation {key} is declared twice"
-        DECLARED[key] = Operation(key, handler, agents, read_only, destructive, tool, needs)
+        DECLARED[key] = Operation(key, handler, agents, read_only, destructive, tool, needs, outbox)
         return handler
 
     return register

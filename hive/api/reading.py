@@ -17,6 +17,8 @@ from hive.api.governance import past
 from hive.api.graph.evidence import add_evidence, mark_memories
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
+from hive.api.queued_reads import hidden_ids, listed_with_queued, recalled_with_queued
+from hive.api.queueing import queued_memory
 from hive.api.reach.gathering import TIMEOUT_S, Reach, Timeout
 from hive.api.reach.recall import recall_everywhere
 from hive.api.results import (
@@ -54,7 +56,7 @@ ExcludeDisputed = Annotated[bool, "Leave out what the caller's own organisation 
 Budget = Annotated[int, Range(1, 10**9), "Leave out hits that would exceed this many tokens."]
 
 
-@operation(agents=True, read_only=True, tool="memory_recall", needs=RECALL)
+@operation(agents=True, read_only=True, tool="memory_recall", outbox=True, needs=RECALL)
 async def recall(
     call: Call,
     text: Annotated[str, "A question or description of what is wanted."],
@@ -79,7 +81,7 @@ async def recall(
     return await _ranked(call, command, budget_tokens, reach, timeout_s, offset, selection)
 
 
-@operation(agents=True, read_only=True, tool="memory_search", needs=RECALL)
+@operation(agents=True, read_only=True, tool="memory_search", outbox=True, needs=RECALL)
 async def search(
     call: Call,
     text: Annotated[str, "The words to look for."],
@@ -139,7 +141,7 @@ async def _ranked(
             command = replace(command, filter=wanted, is_exact=command.is_exact or then.final)
         namespaces = call.agent_namespaces(command.prefix)
 
-    async def rank(asked: Recall, start: int = 0) -> tuple[Recalled, Remote | None]:
+    async def rank_stored(asked: Recall, start: int = 0) -> tuple[Recalled, Remote | None]:
         if reach == "federation":
             recalled, report = await recall_everywhere(call, asked, timeout_s, start)
             return recalled, (report, timeout_s)
@@ -148,6 +150,14 @@ async def _ranked(
             earlier = await call.node.recaller.recall(replace(asked, count=start), namespaces)
             recalled = next_page(recalled, earlier, asked.count - start)
         return recalled, None
+
+    async def rank(asked: Recall, start: int = 0) -> tuple[Recalled, Remote | None]:
+        if call.overlay is None:
+            return await rank_stored(asked, start)
+        depth = min(RECALL_COUNT_MAX, asked.count + len(hidden_ids(call, asked.filter)))
+        stored, remote = await rank_stored(replace(asked, count=depth))
+        recalled = await recalled_with_queued(call, stored, asked)
+        return replace(recalled, hits=recalled.hits[start:]), remote
 
     if selection.is_active:
         answer, remote = await selection.page(rank, command, offset)
@@ -197,7 +207,10 @@ async def recollection(
 
 def _hit_view(call: Call, provenances: dict[object, View], hit: commands.Hit) -> Hit:
     """A recalled memory with its provenance and its copies."""
-    view = call.node.render.hit(call.node.indexer.memories.decoded(hit.held), provenances)
+    if queued := call.in_outbox(hit.held.delta.id):
+        view: View = dict(queued_memory(call.node, queued))
+    else:
+        view = call.node.render.hit(call.node.indexer.memories.decoded(hit.held), provenances)
     view["score"] = hit.score
     view["match"] = "strong" if hit.is_strong else "weak"
     view["also_stated_by"], view["copy_count"], view["corroboration"] = [], hit.copy_count, 1
@@ -252,7 +265,7 @@ def _tokens(hit: Hit) -> int:
     return -(-len((hit["title"] + hit["text"]).encode()) // BYTES_PER_TOKEN)
 
 
-@operation(name="list", agents=True, read_only=True, tool="memory_list", needs=RECALL)
+@operation(name="list", agents=True, read_only=True, tool="memory_list", outbox=True, needs=RECALL)
 async def list_memories(
     call: Call,
     prefix: Prefix = "",
@@ -272,15 +285,18 @@ async def list_memories(
     if cursor:
         position = open_cursor(key, cursor)
         before = int.from_bytes(position[:8]), DeltaId(position[8:])
-    ids = await _unexpired(
-        call, namespaces, replace(wanted, hidden=then.hidden), count + 1, before, offset
-    )
+    known = replace(wanted, hidden=then.hidden)
+    if call.overlay is None:
+        ids = await _unexpired(call, namespaces, known, count + 1, before, offset)
+    else:
+        depth = offset + count + 1 + len(hidden_ids(call, known))
+        ids = await _unexpired(call, namespaces, known, depth, before, 0)
+        ids = (await listed_with_queued(call, ids, prefix, known, before))[offset:]
     last = next(filter(None, map(call.get, reversed(ids[:count]))), None)
     following = ""
     if last and len(ids) > count:
         following = seal_cursor(key, last.delta.header.hlc.to_bytes(8) + last.delta.id)
     memories = await live_memories(call, ids[:count])
-    known = replace(wanted, hidden=then.hidden)
     await mark_memories(call, memories, known, prefix)
     return {"memories": memories, "cursor": following, "final": then.final}
 

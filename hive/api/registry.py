@@ -48,6 +48,7 @@ TOPICS: Final = (
     "admin.clock",
     "admin.repair",
     "admin.moving",
+    "admin.outbox",
 )
 """Modules below `hive.api`, most used first: a command imports only as many as it needs."""
 

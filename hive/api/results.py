@@ -30,6 +30,7 @@ class Acknowledged(Warned, total=False):
     """A write's result has receipts for each namespace whose class is above `local`."""
 
     durability: list[Receipts]
+    queued: Annotated[bool, "It is only in this node's outbox, and may still be refused."]
 
 
 class WrittenIds(Acknowledged):
@@ -161,6 +162,7 @@ class Memory(Provenance, Evidence, Attributes):
     created_at_ms: Annotated[int, "The date that its author gave, otherwise `hlc_ms`."]
     supersedes: Annotated[str | None, "The id of the previous version."]
     key: NotRequired[str]
+    queued: NotRequired[Annotated[bool, "It is in the outbox; `state` is queued or refused."]]
     expires_at_ms: NotRequired[Annotated[int, "It is erased at this time."]]
     invalidated_from_ms: NotRequired[Annotated[int, "No longer true from this time."]]
 
@@ -299,7 +301,7 @@ class SubjectEntry(TypedDict):
 
     id: str
     kind: str
-    state: Annotated[str, "current, superseded, expired, cut_off or pending."]
+    state: Annotated[str, "current, superseded, expired, cut_off, pending or queued."]
     namespace: str
     author_name: str
     org_name: str

@@ -13,6 +13,7 @@ from typing import Final, cast
 from hive.api.call import Call
 from hive.api.graph.evidence import add_evidence
 from hive.api.pacing import paced_map
+from hive.api.queueing import queued_memory
 from hive.api.results import Memory, ReachReport
 from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import Hit, Recall, Recalled
@@ -79,6 +80,8 @@ class Selection:
         call, node = self.call, self.call.node
 
         def view_of(hit: Hit) -> Memory:
+            if queued := call.in_outbox(hit.held.delta.id):
+                return queued_memory(node, queued)
             return cast("Memory", node.render.hit(node.indexer.memories.decoded(hit.held), {}))
 
         if asked.prefix and (asked.is_exact or asked.filter.as_of_ms is not None):

@@ -18,6 +18,7 @@ from hive.api.durability import acknowledge, conclude_write, require_still_allow
 from hive.api.memories.scoping import resolve_aliases, resolve_scope
 from hive.api.mistakes import namespace_warnings, require_unambiguous, time_warnings
 from hive.api.operation import Operation
+from hive.api.queueing import NO_OUTBOX, OutboxUse, refusal_warnings
 from hive.api.registry import find_operation, operations
 from hive.api.schema import ECHO_MAX
 from hive.api.strict_interest import interest_notice
@@ -166,7 +167,10 @@ class Api:
             waiting = Call(self.node, self._shared, caller, agent, read_only=True)
             place = named.get("prefix") or named.get("namespace") or ""
             await await_writes(waiting, ids, waiting.confine(place), timeout_s)
-        call = Call(self.node, self._shared, caller, agent, found.read_only)
+        outbox = OutboxUse.of(self.node, found, named) if found.outbox else NO_OUTBOX
+        if caller.preparation:  # the node cannot sign for this agent later
+            outbox = NO_OUTBOX
+        call = Call(self.node, self._shared, caller, agent, found.read_only, outbox)
         began(call)
         is_brief_read = found.is_read and not found.is_feed
         self._shared.reading_count += is_brief_read
@@ -193,6 +197,8 @@ class Api:
             is_search or (verb == "forget" and named.get("key"))
         ):
             call.warnings += filter(None, [interest_notice(call, found, resolved)])
+        if found.outbox and (is_search or found.is_write) and not caller.task:
+            call.warnings += refusal_warnings(self.node, caller.agent)
         if warnings := [*time_warnings(arguments), *call.warnings]:
             result = {**result, "warnings": [*result.get("warnings", ()), *warnings]}
         return await conclude_write(call, found, result)
@@ -201,7 +207,7 @@ class Api:
         self, operation: Operation, arguments: Mapping[str, Any], caller: Caller, result: View
     ) -> View:
         """The saved result of an earlier call, once its writes meet the policies now in force."""
-        if not (operation.is_write or operation.name == "signing_commit"):
+        if not (operation.is_write or operation.name == "signing_commit") or result.get("queued"):
             return result
         call = Call(self.node, self._shared, caller, None, read_only=False)
         timeout_s = arguments.get("timeout_s") or DURABILITY_TIMEOUT_S

@@ -12,13 +12,14 @@ from typing import Annotated, Unpack, cast
 from hive.api.arguments import Cursor, Id, Item, Key, KeyNamespace, KeyOrg, MemoryChanges
 from hive.api.call import Call
 from hive.api.cursors import open_cursor, seal_cursor
-from hive.api.drafts import checked_content, require_authority, written
+from hive.api.drafts import checked_content, require_authority
 from hive.api.graph.evidence import get_everywhere, mark_memories
 from hive.api.memories.keys import current_in, find_memory, life_of
 from hive.api.memories.part_expiry import expire_parts
 from hive.api.memories.succession import given_date_ms, next_version
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
+from hive.api.queueing import queued_memory
 from hive.api.reach.gathering import TIMEOUT_S, Reach, Timeout
 from hive.api.results import Memory, Page, Updated
 from hive.api.schema import Range
@@ -35,6 +36,8 @@ def live_memory(call: Call, held: Held | None) -> Memory | None:
     if held is None or held.state is not State.LIVE:
         return None
     content = views.content_in(call.node.retention.as_of_now(held).delta)
+    if content and (queued := call.in_outbox(held.delta.id)):
+        return queued_memory(call.node, queued)
     return cast("Memory", call.node.render.memory(held.delta, content)) if content else None
 
 
@@ -59,7 +62,7 @@ def _current(call: Call, named: Held, life: Life | None) -> tuple[Held, Memory]:
     )
 
 
-@operation(agents=True, read_only=True, tool="memory_get", needs=RECALL)
+@operation(agents=True, read_only=True, tool="memory_get", outbox=True, needs=RECALL)
 async def get(
     call: Call,
     id: Id | None = None,
@@ -73,14 +76,16 @@ async def get(
     if reach == "federation":
         if id is None or key is not None:
             raise ConfigError("reach `federation` needs an id", hint="find it with `recall`")
-        return await get_everywhere(call, id, timeout_s)
+        queued = call.overlay.writes if call.overlay else ()
+        if not any(each.hex().startswith(id.lower()) for each in queued):
+            return await get_everywhere(call, id, timeout_s)
     named = await find_memory(call, id, key, namespace, org)
     _, memory = _current(call, named, await life_of(call, named) if key is None else None)
     await mark_memories(call, [memory])
     return memory
 
 
-@operation(agents=True, read_only=True, tool="memory_history", needs=RECALL)
+@operation(agents=True, read_only=True, tool="memory_history", outbox=True, needs=RECALL)
 async def history(
     call: Call,
     id: Id | None = None,
@@ -95,9 +100,16 @@ async def history(
     subject = named.delta.id if key is None else (named.delta.header.namespace, org, key)
     secret = await call.shared.cursors.key(call.node, "history", call.caller.agent, subject)
     before = open_cursor(secret, cursor) if cursor else b""
-    life, ids = await call.node.lives.read(
-        named.delta.header.namespace, lambda reader: reader.history(named, count + 1, before)
-    )
+    life: Life | None
+    if call.overlay:
+        life = await life_of(call, named, whole=True)
+        ids = life.history()[::-1]
+        if before:
+            ids = ids[ids.index(DeltaId(before)) + 1 :] if before in ids else []
+    else:
+        life, ids = await call.node.lives.read(
+            named.delta.header.namespace, lambda reader: reader.history(named, count + 1, before)
+        )
     _current(call, named, life)
     return {
         "memories": await live_memories(call, ids[:count]),
@@ -105,7 +117,7 @@ async def history(
     }
 
 
-@operation(agents=True, tool="memory_update", needs=SUPERSEDE)
+@operation(agents=True, tool="memory_update", outbox=True, needs=SUPERSEDE)
 async def update(
     call: Call,
     id: Id,
@@ -134,7 +146,7 @@ async def update(
         new = checked_content(cast("Item", {**kept, **changes}))
         draft = await next_version(call, life, held, new)
         if draft is None:
-            return {**written(held.delta), "supersedes": None}
+            return {**call.written(held.delta.id), "supersedes": None}
         (made,) = await call.write(memory["namespace"], (draft,))
         if new.expires_at_ms != memory.get("expires_at_ms", 0):
             await expire_parts(call, [made], extends=True)

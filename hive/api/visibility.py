@@ -54,6 +54,9 @@ async def _missing(call: Call, ids: Sequence[str]) -> list[str]:
 
 def _has_arrived(call: Call, id: str) -> bool:
     """A header can arrive before its body. An erased memory has no body to wait for."""
+    queued = call.node.outbox.entries.values()
+    if any(x.id.hex().startswith(id.lower()) and x.write.author == call.agent for x in queued):
+        return True
     try:
         held = call.find(id, or_own=True)
     except NotFound:

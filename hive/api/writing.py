@@ -57,6 +57,7 @@ class Destination(TypedDict):
     namespace: str
     alias: NotRequired[Annotated[str, "What the namespace was called before a move."]]
     durability: NotRequired[list[str]]
+    outbox: NotRequired[Annotated[bool, "The node queues writes unless `queue` is false."]]
 
 
 class Digests(TypedDict):
@@ -72,7 +73,7 @@ class Authored(TypedDict):
     cursor: Annotated[str, "Continues the listing; empty on the last page."]
 
 
-@operation(agents=True, tool="memory_store", needs=REMEMBER)
+@operation(agents=True, tool="memory_store", outbox=True, needs=REMEMBER)
 async def remember(
     call: Call,
     text: Text,
@@ -110,7 +111,7 @@ async def remember(
     return done
 
 
-@operation(agents=True, needs=REMEMBER)
+@operation(agents=True, outbox=True, needs=REMEMBER)
 async def remember_many(
     call: Call,
     items: Sequence[Item],
@@ -137,6 +138,8 @@ async def destination(call: Call, namespace: Namespace = None) -> Destination:
         found["alias"] = alias
     if call.may_read(where) and (classes := call.node.writes.durability_classes(where)):
         found["durability"] = list(classes)
+    if call.node.settings.outbox:
+        found["outbox"] = True
     return found
 
 

@@ -9,7 +9,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, TypedDict
 
-from hive.api.arguments import Filters, HistoryFilters, MemoryChanges, MemoryFields, MustSee
+from hive.api.arguments import (
+    Filters,
+    HistoryFilters,
+    MemoryChanges,
+    MemoryFields,
+    MustSee,
+    Queueing,
+)
 
 
 class Acting(TypedDict, total=False):
@@ -53,7 +60,7 @@ class WaitOptions(Acting, total=False):
     timeout_s: float
 
 
-class WriteOptions(Place, WaitOptions, total=False):
+class WriteOptions(Place, Queueing, WaitOptions, total=False):
     """Options of every write."""
 
 
@@ -73,7 +80,7 @@ class MemoryOptions(WriteOptions, MemoryFields, total=False):
     if_version: str | None
 
 
-class UpdateOptions(Place, MemoryChanges, total=False):
+class UpdateOptions(Place, Queueing, MemoryChanges, total=False):
     """Options of `update`."""
 
     if_current: bool
@@ -150,7 +157,7 @@ class TaxonomyOptions(Place, MustSee, total=False):
     depth: int
 
 
-class ForgetOptions(Place, total=False):
+class ForgetOptions(Place, Queueing, total=False):
     """Options of every forget."""
 
     reason: str

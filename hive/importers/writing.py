@@ -71,6 +71,8 @@ class Importer:
         found = client.call("destination", namespace=namespace, agent=agent)
         self._client, self._marks, self._again = client, marks, again
         self._place = {"namespace": found["namespace"], "agent": found["author"]}
+        # An import resumes from the log, so it would repeat what waits in the outbox.
+        self._unqueued = {"queue": False} if found.get("outbox") else {}
         self._where = marks.name_of(destination(found["namespace"], found["author"]))
         stored = list(self._stored())
         planner = Planner(self._where, marks, stored, documents)
@@ -144,7 +146,7 @@ class Importer:
         marks = self._new_marks(items)
         self._marks.ask(marks)
         arguments = [item.as_argument() for item in items]
-        done = self._client.call("remember_many", items=arguments, **self._place)
+        done = self._client.call("remember_many", items=arguments, **self._place, **self._unqueued)
         self._marks.take(marks)
         self._ids.update(zip(items, done["ids"], strict=True))
         self._report.imported += len(items)

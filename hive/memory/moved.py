@@ -39,21 +39,26 @@ def moved_draft(original: Delta, new_id: CurrentId, expired: Sequence[DeltaId] =
     A version whose predecessor has no copy becomes the first version. `expired` are earlier
     versions without a copy, whose ids should lead to this one. Raises `MalformedFrame`.
     """
-
-    def new_name(end: str) -> str:
-        id = _id_in(end)
-        return new_id(id).hex() if id else end
-
     draft = reissue_draft(original, new_id, expired)
     old = parse_body_untrusted(original.header.kind, original.body)
-    body = replace(draft.body, salt=old.salt)
-    if isinstance(body, LinkBody | LinkBodyV2):
-        body = replace(body, subject=new_name(body.subject), object=new_name(body.object))
+    body = with_new_ends(replace(draft.body, salt=old.salt), new_id)
     before, after = content_of(old), content_of(body)
     if before and after and before.supersedes and before.supersedes == after.supersedes:
         first = body_for(replace(after, supersedes=None), old.salt)
         return Draft(Kind.MEMORY, first, draft.parents[1:])
     return replace(draft, body=body)
+
+
+def with_new_ends(body: Body, new_id: CurrentId) -> Body:
+    """Maps the ends of a link that are ids. Any other body is returned as it is."""
+
+    def new_name(end: str) -> str:
+        id = _id_in(end)
+        return new_id(id).hex() if id else end
+
+    if isinstance(body, LinkBody | LinkBodyV2):
+        return replace(body, subject=new_name(body.subject), object=new_name(body.object))
+    return body
 
 
 def original_body(original: Header, copy: Body, former_ids: FormerIds) -> bytes:

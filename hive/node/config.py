@@ -71,6 +71,9 @@ class NodeConfig:
     namespace_aliases: tuple[str, ...] = ()
     """`name=prefix` rules, which `hive join --move` writes. With `home=acme/ann`, a request to this
     node that names `home/notes` means `acme/ann/notes`. Rights apply to the real name."""
+    outbox: bool = False
+    """Queue a write that cannot be admitted without other nodes, instead of refusing it. A call's
+    `queue` overrides this."""
     listen: str = "127.0.0.1"
     """The numeric address to bind. `0.0.0.0` or `::` serves every interface."""
     also_listen: tuple[str, ...] = ()
@@ -497,6 +500,11 @@ def write(path: Path, config: NodeConfig) -> None:
         partial.chmod(0o600)
     partial.write_text("".join(lines), encoding="utf-8")
     partial.replace(path)
+
+
+def amend(path: Path, **settings: Any) -> None:
+    """Changes some settings of a file. It keeps no comments."""
+    write(path, dataclasses.replace(load(path, environment={}), **settings))
 
 
 def _toml(value: object) -> str:

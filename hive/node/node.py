@@ -57,6 +57,8 @@ from hive.node.network.peer_cache import OrgPeers, PeerCache
 from hive.node.orgs.departure import DepartureWatch
 from hive.node.orgs.exchange import RequestExchange
 from hive.node.orgs.ledger import RequestLedger
+from hive.node.outbox.queue import Outbox
+from hive.node.outbox.sender import OutboxSender
 from hive.node.presets import peer_config
 from hive.node.recall import Recaller
 from hive.node.row_epochs import RowEpochs
@@ -203,6 +205,8 @@ class Node:
         self.editing = trio.Lock()
         """Serialises updates, forgets and approved writes, so that none misses a new version."""
         self.held_review: HeldReview = HeldReview(self)
+        self.outbox: Outbox = Outbox(self, self.federation)
+        self.outbox_sender: OutboxSender = OutboxSender(self)
         self.eraser = Eraser(
             home,
             store,
@@ -211,7 +215,7 @@ class Node:
             settings.erase_within_s,
             self.postgres,
             self.graph,
-            self.held_review.before_erasure,
+            self._drop_erased_drafts,
         )
         self.graph.erase_bodies = self.eraser.drop_bodies
         self.questions: Questions = Questions(self.driver, self.graph, self.vectoriser)
@@ -246,6 +250,10 @@ class Node:
         self.has_new_identity = False
         self.started_as_copy = False
         self.nursery: trio.Nursery
+
+    async def _drop_erased_drafts(self) -> None:
+        await self.outbox.review()
+        await self.held_review.before_erasure()
 
     def empty_index(self) -> SearchIndex:
         """An index in memory with this node's embedder. Call it in a worker thread."""
@@ -401,6 +409,9 @@ async def running(
             node.nursery.start_soon(node.held_review.run)
             await node.devices.statement_signed()
             node.nursery.start_soon(node.devices.run)
+            if not is_online:
+                await node.outbox_sender.send_due(is_online)
+            node.nursery.start_soon(node.outbox_sender.run, is_online)
             try:
                 if not is_online:
                     await node.departure.erase()

@@ -14,6 +14,7 @@ DISCLOSING = {
     "backup": "`record_copy`",
     "bundle": "`Call.disclose`",
     "lineage_bundle": "`Call.disclose`",
+    "outbox_list": "`Call.disclose`",
     "policy_action": "`Call.disclose`",
     "remembered": "`Call.disclose`",
     "signing_prepare": "`Call.disclose`",

@@ -9,7 +9,7 @@ import trio
 from hive.api.call import Call
 from hive.api.operation import operation
 from hive.node.metrics import ARRIVAL_COUNT_MAX
-from hive.node.monitoring import partners, prometheus, topology
+from hive.node.monitoring import outbox, partners, prometheus, topology
 from hive.node.monitoring import status as reports
 from hive.node.monitoring.embedder import embedder_advice, embedder_findings
 from hive.node.monitoring.writes import await_first_lease
@@ -86,6 +86,7 @@ async def doctor(call: Call) -> View:
     advice += partners.advice(call.node)
     found = await trio.to_thread.run_sync(reports.doctor, call.node, writes)
     found["findings"] += await embedder_findings(call.node)
+    found["findings"] += outbox.findings(call.node)
     return {**found, "advice": advice + await embedder_advice(call.node)}
 
 

@@ -89,7 +89,8 @@ async def record_case(
         if not (same or matches or selection.unsearched):
             return None
         case = same[0] if same else Case(len(cases), new_id, now_ms)
-        case.ids = list(dict.fromkeys([*case.ids, *(x.id.hex() for x in matches if not x.action)]))
+        stored = (x.id.hex() for x in matches if not (x.action or x.is_queued))
+        case.ids = list(dict.fromkeys([*case.ids, *stored]))
         case.tags = sorted({*case.tags, *tags})
         case.pending |= _matching_proposals(matches)
         case.unsearched = {

@@ -44,7 +44,9 @@ class Erasure:
 
     def _plan(self, group: list[Match]) -> None:
         call, first, outcome = self._call, group[0], "failed"
-        if first.action:
+        if first.is_queued:
+            outcome = "forgotten"
+        elif first.action:
             with self._recording(f"cannot forget in {first.namespace}"):
                 require_droppable(call, first.action)
                 outcome = "forgotten"
@@ -63,7 +65,7 @@ class Erasure:
 
     def predict_approvals(self) -> None:
         """For a dry run: marks the entries whose forget a policy would hold for approval."""
-        call, due = self._call, self.having("forgotten")
+        call, due = self._call, [x for x in self.having("forgotten") if not x.is_queued]
         decide, region = call.node.access.decide_write, call.node.own.region
         held = {
             name
@@ -76,11 +78,13 @@ class Erasure:
         return [each for each in self._selection.matches if self.outcomes[each.id] in outcomes]
 
     async def forget(self, reason: str) -> None:
+        await self._call.node.outbox.discard(x.id for x in self.having("forgotten", "failed"))
         targets = {
             each.id: as_target(self._call, each.id, each.action.proposal)
             if each.action
             else each.held
             for each in self.having("forgotten")
+            if not each.is_queued
         }
         for namespace, draft in forgetting(list(targets.values()), reason):
             outcome = "failed"

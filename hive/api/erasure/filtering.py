@@ -13,6 +13,7 @@ from hive.api.cut_off.lookup import matching_cut_off, passing
 from hive.api.drafts import normalised
 from hive.api.erasure.pending import own_open_writes, with_drafts
 from hive.api.erasure.selection import Match, stored_in
+from hive.api.memories.keys import life_of
 from hive.api.pacing import paced_map
 from hive.api.versions import version_ids
 from hive.errors import ConfigError
@@ -23,6 +24,7 @@ from hive.memory.log import Held
 from hive.node import views
 from hive.node.split_items import is_part, item_of, whole_text
 from hive.policy.actions import Action
+from hive.trust.capability import covers_namespace
 from hive.wire.ids import DeltaId
 
 SCAN_COUNT: Final = 512
@@ -79,6 +81,14 @@ class ForgetFilter:
             async with aclosing(self._others()) as others:
                 async for match in others:
                     yield [match.held]
+            for held in self._queued():
+                is_new = held.delta.id not in self._decided
+                if is_new and self._is_by(self._call.node.own.org, held.delta.header.author):
+                    yield [held]
+
+    def _queued(self) -> list[Held]:
+        writes = self._call.overlay.writes.values() if self._call.overlay else ()
+        return [x.held for x in writes if covers_namespace(self._prefix, x.write.namespace)]
 
     async def rest(self, count_max: int) -> list[Match]:
         """What a filter by namespace or writer alone leaves: links, entities and invalidations."""
@@ -131,7 +141,7 @@ class ForgetFilter:
         """The versions that filters ignore. The last text before a removal still counts."""
         if len(versions) == 1:
             return set()
-        life = await self._call.node.lives.of(versions[-1].delta.id)
+        life = await life_of(self._call, versions[-1])
         ignored = {each.delta.id: each for each in versions}
         tested = [each.id for each in life.heads] or list(ignored)
         while tested:
@@ -163,6 +173,9 @@ class ForgetFilter:
         has_text = partial(_contains, self._needle)
         for held in await matching_cut_off(call, self._prefix, wanted, has_text):
             yield held
+        queued = {each.delta.id: each for each in self._queued() if has_text(each)}
+        for id in await passing(call, queued.values(), wanted) if queued else ():
+            yield queued[id]
 
     async def _passes(self, held: Held) -> bool:
         """A split item is judged by its head and its whole text. A part has no metadata and may be

@@ -65,6 +65,7 @@ class Match:
     is_cut_off: bool
     action: Action | None = None
     """Set for a draft that waits for approval. It has no id of its own, so it has its action's."""
+    is_queued: bool = False
 
     @property
     def id(self) -> DeltaId:
@@ -96,6 +97,7 @@ async def select(call: Call, term: Term, prefix: str) -> Selection:
     is more than `MATCH_COUNT_MAX`."""
     selection = Selection(term)
     # First, so that a write that is approved meanwhile is found in the store instead.
+    queued = await _queued(call, term, prefix)
     pending = await _pending(call, selection, prefix)
     found = await _in_scope(call, term, prefix)
     found |= {each.id: each for each in await containing(call, term, prefix, MATCH_COUNT_MAX + 1)}
@@ -114,8 +116,23 @@ async def select(call: Call, term: Term, prefix: str) -> Selection:
             selection.groups.append([found.get(x.delta.id) or match_of(call, x, ()) for x in new])
             taken.update(held.delta.id for held in new)
             _require_few(len(taken))
-    selection.groups += pending
+    selection.groups += pending + queued
     return selection
+
+
+async def _queued(call: Call, term: Term, prefix: str) -> list[list[Match]]:
+    """One group for each write in this node's outbox that concerns the term."""
+    matcher, writes = Matcher(term), call.node.outbox.entries.values()
+
+    def group(held: Held) -> list[Match]:
+        name = held.delta.header.namespace
+        if not (covers_namespace(prefix, name) and call.may_read(name)):
+            return []
+        fields = matcher.fields(held.delta) or ((SCOPE_FIELD,) if term.scope_in(name) else ())
+        return [Match(held, call.node.own.org, fields, False, is_queued=True)] if fields else []
+
+    drafts = [each.held for each in writes if each.write.kind != Kind.FORGET]
+    return list(filter(None, await paced_map(group, drafts)))
 
 
 async def _in_scope(call: Call, term: Term, prefix: str) -> dict[DeltaId, Match]:
@@ -334,6 +351,8 @@ def entry_of(call: Call, match: Match, *, is_replaced: bool) -> SubjectEntry:
     if match.action:
         proposer = match.action.proposal.proposer
         state, author_name, org_name = "pending", proposer.agent, proposer.org_name
+    elif match.is_queued:
+        state = "queued"
     elif match.is_cut_off:
         state = "cut_off"
     elif call.node.retention.has_ended(header):

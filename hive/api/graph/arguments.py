@@ -12,9 +12,6 @@ from hive.api.call import Call
 from hive.api.times import time_of as time_of
 from hive.errors import NotFound, NotPermitted
 from hive.graph.model import Scope, checked_name
-from hive.memory.authoring import Draft
-from hive.memory.bodies import EntityBody
-from hive.memory.delta import Kind
 from hive.memory.log import Held
 from hive.wire.ids import digest
 
@@ -64,9 +61,7 @@ def require_citable(call: Call, namespace: str, names: Iterable[str]) -> None:
         held = _memory(call, name) if len(name) == 64 else None
         if held is None:
             continue
-        probe = Draft(Kind.ENTITY, EntityBody(b"", "", "", ()), (held.delta.id,))
-        if call.node.writes.as_signed(probe, namespace).parents != probe.parents:
-            home = held.delta.header.namespace
+        if not call.node.access.may_cite(namespace, home := held.delta.header.namespace):
             raise NotPermitted(
                 f"memory {name[:12]} is in {home}, and {namespace} is replicated more widely",
                 hint=f"write this in {home}",

@@ -68,6 +68,7 @@ async def add_evidence(
     `remote` is the report and timeout of a federation-wide recall. `spare_bytes` is what the hits
     left of a token budget, for the texts of citing memories and for links.
     """
+    hits = [each for each in hits if not each.get("queued")]
     by_id = {each.held.delta.id.hex(): each.held for each in answer.hits}
     held = [by_id[hit["id"]] for hit in hits]
     copies = {bytes(each.held.delta.id): each.copies for each in answer.hits if each.copies}
@@ -137,6 +138,7 @@ async def mark_memories(
     call: Call, memories: Sequence[Memory], filter: RecallFilter = NO_FILTER, prefix: str = ""
 ) -> None:
     """Marks memories of this node's store."""
+    memories = [each for each in memories if not each.get("queued")]
     stored = await paced_map(lambda each: call.get(bytes.fromhex(each["id"])), memories)
     memories = [each for each, found in zip(memories, stored, strict=True) if found]
     held = [each for each in stored if each]

@@ -53,7 +53,7 @@ class BatchWritten(Acknowledged):
     skipped: int
 
 
-@operation(agents=True, tool="memory_link", needs=LINK)
+@operation(agents=True, tool="memory_link", outbox=True, needs=LINK)
 async def link(
     call: Call,
     subject: Name,
@@ -159,7 +159,7 @@ async def _to_invalidate(call: Call, named: Held) -> Held:
     return named if is_kept and life.is_readable(version) else current
 
 
-@operation(agents=True, tool="memory_kg_invalidate", needs=INVALIDATE)
+@operation(agents=True, tool="memory_kg_invalidate", outbox=True, needs=INVALIDATE)
 async def kg_invalidate(
     call: Call,
     id: Id,

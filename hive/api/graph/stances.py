@@ -30,7 +30,7 @@ Because = Annotated[str, "Why, in up to 1,024 bytes. Every reader of the memory 
 Grounds = Annotated[Sequence[Id], Range(0, 32), "Ids of the memories that support this."]
 
 
-@operation(agents=True, tool="memory_dispute", needs=LINK)
+@operation(agents=True, tool="memory_dispute", outbox=True, needs=LINK)
 async def dispute(
     call: Call,
     id: Id,
@@ -46,7 +46,7 @@ async def dispute(
     return await _write(call, target, CONTRADICTS, reason, parents, namespace)
 
 
-@operation(agents=True, tool="memory_confirm", needs=LINK)
+@operation(agents=True, tool="memory_confirm", outbox=True, needs=LINK)
 async def confirm(
     call: Call,
     id: Id,

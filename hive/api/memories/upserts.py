@@ -25,6 +25,7 @@ from hive.errors import ConfigError, Conflict, HiveError, NotPermitted
 from hive.lazy_dataclass import dataclass
 from hive.memory.authoring import Draft, OnConflict
 from hive.memory.bodies import Content
+from hive.memory.delta import Kind
 from hive.memory.expiry import expires_at_ms
 from hive.memory.life_cycle import Life
 from hive.memory.log import Held
@@ -66,7 +67,7 @@ class Batch:
         if has_keys or self._once:
             await call.node.writes.wait_for_log(call.agent, self._namespace)
         async with AsyncExitStack() as locks:
-            if has_keys:
+            if has_keys or (self._once and call.overlay):  # the outbox is sent under this lock
                 await locks.enter_async_context(call.shared.editing)
             if self._once:
                 await locks.enter_async_context(call.shared.locks.of(log))
@@ -79,7 +80,7 @@ class Batch:
                 stored = await trio.to_thread.run_sync(
                     recent_memories, store, expiry, log, look_back_count
                 )
-                await self._drop_repeats(unkeyed, stored)
+                await self._drop_repeats(unkeyed, stored | self._queued())
             drafts = [self._with_condition(put.draft, put.item) for put in puts if put.draft]
             made = iter(await call.write(self._namespace, drafts) if drafts or not puts else ())
             for put in puts:
@@ -87,6 +88,17 @@ class Batch:
             if expiring := [put.id for put in puts if put.replaces and put.content.expires_at_ms]:
                 await expire_parts(call, expiring)
         return puts
+
+    def _queued(self) -> dict[Statement, Held]:
+        """The agent's memories that wait in the outbox."""
+        call = self._call
+        return {
+            statement_of(each.content, signed.parents): each.held
+            for each in (call.overlay.writes.values() if call.overlay else ())
+            if each.content and each.write.namespace == self._namespace and not each.write.refusal
+            for draft in [Draft(Kind(each.write.kind), each.body, each.write.parents)]
+            for signed in [call.node.writes.as_signed(draft, self._namespace)]
+        }
 
     def _with_condition(self, draft: Draft, item: Item) -> Draft:
         """Keeps a put's condition with its draft, in case that has to wait for approval."""

@@ -53,7 +53,7 @@ async def recall_everywhere(
         edits = await paced_map(lambda each: version_of(each, views.body_of(each)), updates)
         lists.append([_retargeted(entry, edits) for entry in entries if entry])
     query = Query(text, (), command.count, False, filter, is_keyword, command.folds, command.now_ms)
-    query, lists, warning = await _with_vectors(call, query, lists, held)
+    query, lists, warning = await with_vectors(call, query, lists, held)
     best = await trio.to_thread.run_sync(
         lambda: merge(call.node.empty_index(), lists, query, offset)
     )
@@ -71,7 +71,7 @@ async def recall_everywhere(
     return Recalled(hits, tuple(sorted(names)), is_exact=False, warning=warning), gathering.report()
 
 
-async def _with_vectors(
+async def with_vectors(
     call: Call, query: Query, lists: list[list[Entry]], held: dict[bytes, Held]
 ) -> tuple[Query, list[list[Entry]], str]:
     """Runs a model that the index does not run itself. The last result is a warning."""

@@ -9,6 +9,8 @@ write's durability class.
 A draft is a copy of text outside the logs, so a forget must reach it. The proposer drops a write
 when a forget names the version that it builds on, or names its action. It then withdraws the
 action. The log cannot withdraw an approved action, so that one is completed with nothing written.
+
+The outbox (`queued_writes`) is stored here too, so that erasure treats all drafts alike.
 """
 
 from __future__ import annotations
@@ -39,6 +41,7 @@ from hive.protocol.machine import Token
 from hive.protocol.persistence.erasure import Progress, erasable
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.policy.held_outcomes import SLOT_PREFIX, Drops, HeldOutcome, last_scrubbed_drop
+from hive.protocol.policy.queued_writes import ChangeOutbox, Queued, load_queued
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.protocol.refusals import Refusal
 from hive.trust.records import chain_digest
@@ -183,7 +186,7 @@ class HeldWrites(Component):
 
     version = EXTENSIONS
     frames = (WantContent, PendingContent)
-    commands = (HeldWrite, HeldWriteV2, DropWrite, ReleaseWrite, WantContent)
+    commands = (HeldWrite, HeldWriteV2, DropWrite, ReleaseWrite, WantContent, ChangeOutbox)
 
     def __init__(
         self,
@@ -199,6 +202,8 @@ class HeldWrites(Component):
         self._approvals, self._write_queue, self._authoring = approvals, write_queue, authoring
         self._receipts, self._lag = receipts, lag
         self.held: dict[bytes, _Entry] = {}
+        self.queued: dict[DeltaId, Queued] = {}
+        self._changing: dict[Token, tuple[RequestId, ChangeOutbox]] = {}
         self._storing: dict[Token, RequestId] = {}
         self._clearing: dict[Token, _Entry] = {}
         """The entries as they were before a store in flight emptied them, in case it fails."""
@@ -208,6 +213,7 @@ class HeldWrites(Component):
 
     def recover(self, now: Now) -> None:
         self._drops = Drops.load(self.core.reader)
+        self.queued.update((x.id, x) for x in load_queued(self.core.reader, self.core.federation))
         for slot in _SLOTS if self.core.reader.meta(_SLOTS[0]) is not None else ():
             if write := noted(self.core.reader, slot, _parse):
                 self.held[write.proposal.id] = _Entry(slot, write, write.sequence)
@@ -221,6 +227,8 @@ class HeldWrites(Component):
             return [*dropping, Reply(request, Done())]
         if isinstance(command, ReleaseWrite):
             return self._release(request, command, now)
+        if isinstance(command, ChangeOutbox):
+            return self._change_outbox(request, command)
         assert isinstance(command, HeldWrite)
         command = _upgraded(command)
         if (slot := self._free_slot()) is None:
@@ -234,6 +242,14 @@ class HeldWrites(Component):
         )
         return [store, Reply(request, Done())]
 
+    def _change_outbox(self, request: RequestId, change: ChangeOutbox) -> Effects:
+        token, writes = self.core.tokens.fresh(), change.to_writes()
+        self._changing[token] = request, change
+        if change.is_erasing:
+            self._drops = Drops(self._drops.last + 1, self._drops.last + 1)
+            writes.append(self._drops.to_write())
+        return [self._write_queue.store(token, tuple(writes))]
+
     def _free_slot(self) -> str | None:
         taken = {each.slot for each in (*self.held.values(), *self._clearing.values())}
         return next((each for each in _SLOTS if each not in taken), None)
@@ -241,9 +257,17 @@ class HeldWrites(Component):
     def stored(self, token: Token, now: Now) -> Effects:
         self._storing.pop(token, None)
         self._clearing.pop(token, None)
-        return []
+        if token not in self._changing:
+            return []
+        request, change = self._changing.pop(token)
+        for each in change.removed:
+            self.queued.pop(each.id, None)
+        self.queued.update((each.id, each) for each in change.put)
+        return [Reply(request, Done())]
 
     def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
+        if token in self._changing:
+            return [Reply(self._changing.pop(token)[0], Declined(refusal))]
         if entry := self._clearing.pop(token, None):
             self.held[entry.write.proposal.id] = entry
         request = self._storing.pop(token, None)
@@ -471,6 +495,10 @@ class HeldWrites(Component):
         """Whether a draft, or what a dropped one left in the file, may have this delta's text."""
         header = erased.delta.header
         ref = WriteRef.of(header.kind, header.commitment)
+        names = erased.delta.id, *(each.id for each in origins_in(header.parents))
+        is_forgotten = erased.state is State.FORGOTTEN
+        if any(x.id in names or (is_forgotten and x.base in names) for x in self.queued.values()):
+            return True
         return self._drops.last_erasing > last_scrubbed_drop(self.core.reader) or any(
             ref in entry.write.proposal.writes
             or erased.delta.id in _sources(entry.write)

@@ -71,6 +71,7 @@ class LeanView:
             **body,
             **present(
                 {
+                    "queued": result.get("queued"),
                     "cursor": result.get("cursor"),
                     "omitted": result.get("omitted") or None,
                     "incomplete": result.get("evidence_incomplete")

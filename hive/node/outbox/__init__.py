@@ -1,0 +1,1 @@
+"""Writes that wait on this node until it can admit them."""

@@ -1,0 +1,202 @@
+"""Adds and removes queued writes, and erases those that a forget or an expiry has reached."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+import trio
+
+from hive.errors import StateError, StoreError
+from hive.memory.authoring import Draft, OnConflict
+from hive.memory.bodies import TARGET_COUNT_MAX, ForgetBody
+from hive.memory.delta import SALT_BYTES, Kind
+from hive.memory.expiry import has_expired
+from hive.memory.log import Held, State
+from hive.node import clocks
+from hive.node.held_review import Reviewing
+from hive.protocol.commands import Declined
+from hive.protocol.persistence.erasure import erasable
+from hive.protocol.policy.held_writes import DropWrite
+from hive.protocol.policy.queued_writes import ChangeOutbox, Queued, QueuedWrite
+from hive.trust.chain import Chain
+from hive.wire.ids import DeltaId, FederationId, RecordId
+
+QUEUED_COUNT_MAX: Final = 4_096
+QUEUED_BYTES_MAX: Final = 32 * 2**20
+FORGET_RESERVE: Final = 2
+"""Forgets may fill the outbox to this multiple of its limits."""
+
+
+class Outbox:
+    """`entries` has the durable writes by provisional id, oldest first."""
+
+    def __init__(self, node: Reviewing, federation: FederationId) -> None:
+        self._node, self._federation, self._lock = node, federation, trio.Lock()
+        self.entries = node.approvals.drafts.queued
+        self.changed = trio.Event()
+        """Set and replaced after each change."""
+
+    async def add(
+        self, agent: Chain, namespace: str, drafts: Sequence[Draft]
+    ) -> tuple[Queued, ...]:
+        """Queues all drafts durably, or raises a `HiveError` and queues none."""
+        async with self._lock:
+            bodies = [each.body.to_body() for each in drafts]
+            self._require_room(bodies, all(each.kind == Kind.FORGET for each in drafts))
+            now_ms = clocks.read().wall_us // 1_000
+            first = max([now_ms << 16, *(x.write.after_hlc + 1 for x in self.entries.values())])
+            added = []
+            for number, (draft, body) in enumerate(zip(drafts, bodies, strict=True)):
+                write = QueuedWrite(
+                    after_hlc=first + number,
+                    batch=first,
+                    namespace=namespace,
+                    author=agent.identity,
+                    writer=self._node.own.inception,
+                    leaf=agent.leaf,
+                    kind=int(draft.kind),
+                    body=body,
+                    parents=draft.parents,
+                    on_conflict=int(draft.on_conflict),
+                    overwrites_until_ms=now_ms if draft.on_conflict is OnConflict.OVERWRITE else 0,
+                )
+                added.append(Queued.of(self._federation, write))
+                await trio.lowlevel.checkpoint()
+            await self._commit(ChangeOutbox(tuple(added)))
+        return tuple(added)
+
+    def _require_room(self, bodies: Sequence[bytes], are_forgets: bool) -> None:
+        sizes = [*map(len, bodies), *(len(each.write.body) for each in self.entries.values())]
+        factor = FORGET_RESERVE if are_forgets else 1
+        if len(sizes) > factor * QUEUED_COUNT_MAX or sum(sizes) > factor * QUEUED_BYTES_MAX:
+            raise StateError(
+                f"the outbox is limited to {QUEUED_COUNT_MAX:,} writes and "
+                f"{QUEUED_BYTES_MAX // 2**20} MiB; nothing was queued",
+                hint="reconnect the node, or make room: see `hive outbox list`",
+            )
+
+    async def amend(self, writes: Iterable[Queued], **fields: Any) -> None:
+        """Changes fields that are not part of the id, in those writes that are still queued."""
+        async with self._lock:
+            present = filter(None, (self.entries.get(each.id) for each in writes))
+            put = tuple(replace(x, write=replace(x.write, **fields)) for x in present)
+            await self._commit(ChangeOutbox(put))
+
+    async def discard(self, ids: Iterable[DeltaId]) -> list[Queued]:
+        """Erases writes and the later versions that build on them. Returns all of them."""
+        async with self._lock:
+            removed = self.with_successors(ids)
+            await self._erase(removed)
+        return removed
+
+    def with_successors(self, ids: Iterable[DeltaId]) -> list[Queued]:
+        """The writes that have these ids or build on them, oldest first."""
+        reached = set(ids)
+        for each in self.entries.values():
+            if each.base and not reached.isdisjoint((each.base, self.real_id(each.base))):
+                reached.add(each.id)
+        return [each for each in self.entries.values() if each.id in reached]
+
+    async def _erase(self, removed: Sequence[Queued], put: Sequence[Queued] = ()) -> None:
+        actions = dict.fromkeys(x.write.action for x in removed if x.write.action)
+        for action in actions:
+            await self._node.driver.ask(DropWrite(action, "it was removed from the outbox"))
+        ids = {each.id for each in removed}
+        rest = [  # of a dropped action: they need a new one
+            replace(each, write=replace(each.write, action=b""))
+            for each in self.entries.values()
+            if each.write.action in actions and each.id not in ids
+        ]
+        await self._commit(ChangeOutbox((*put, *rest), tuple(removed), is_erasing=True))
+
+    async def _commit(self, change: ChangeOutbox) -> None:
+        if not (change.put or change.removed):
+            return
+        with trio.CancelScope(shield=True):  # the lock must be held until `entries` is current
+            answer = await self._node.driver.ask(change)
+        if isinstance(answer, Declined):
+            reason = answer.refusal.reason
+            raise StoreError(f"the outbox could not be stored: {reason.code}", hint=reason.remedy)
+        self.changed.set()
+        self.changed = trio.Event()
+
+    def sent_as(self, id: DeltaId) -> Held | None:
+        """The delta that a provisional id became. Other organisations' claims do not count."""
+        node = self._node
+        for held in filter(None, map(node.store.delta, node.store.copies_of(id))):
+            org = node.trust.org_of(RecordId(held.delta.header.leaf))
+            if org == node.own.org and held.state is not State.VOID:
+                return held
+        return None
+
+    def real_id(self, id: DeltaId) -> DeltaId:
+        """Maps the provisional id of a sent write to its delta's, and any other id to itself."""
+        sent = None if self._node.store.has(id) else self.sent_as(id)
+        return sent.delta.id if sent else id
+
+    async def remove_sent(self, writes: Iterable[Queued]) -> None:
+        """Removes those of the writes that are in a log."""
+        async with self._lock:
+            sent = [(each, held) for each in writes if (held := self.sent_as(each.id))]
+            is_erasing = not all(held.delta.body for _, held in sent)
+            await self._commit(ChangeOutbox((), tuple(each for each, _ in sent), is_erasing))
+
+    async def review(self) -> None:
+        """Removes what is sent, forgotten or expired."""
+        if not self.entries or self._node.store.is_read_only:
+            return
+        await self.remove_sent(list(self.entries.values()))
+        await self.discard([id for id, each in self.entries.items() if self.is_forgotten(each)])
+        async with self._lock:
+            await self._expire()
+
+    def is_forgotten(self, queued: Queued) -> bool:
+        """Whether a stored forget names what the write builds on, or its pending action."""
+        node, write = self._node, queued.write
+        base = erasable(node.store, self.real_id(queued.base)) if queued.base else None
+        forgets = node.store.forgets_of(DeltaId(write.action)) if write.action else ()
+        return bool(base and base.state is State.FORGOTTEN) or any(
+            each.author == write.author or (each.is_any and each.org == node.own.org)
+            for each in forgets
+            if each.namespace == write.namespace
+        )
+
+    async def _expire(self) -> None:
+        """An expiry also erases the earlier versions, so the stored ones get a queued forget.
+
+        A version that an unexpired one builds on stays hidden in the outbox until both are sent.
+        """
+        node, now_ms = self._node, clocks.read().wall_us // 1_000
+        needed, replaced = set[DeltaId | None](), set[DeltaId | None]()
+        expired, forgets = [], []
+        for each in reversed(list(self.entries.values())):
+            header = each.held.delta.header
+            if each.id in needed or not (each.id in replaced or node.retention.has_ended(header)):
+                needed.add(each.base if each.content and not each.write.refusal else None)
+                continue
+            expired.append(each)
+            if each.write.refusal or not (each.id in replaced or has_expired(header, now_ms)):
+                continue
+            replaced.add(each.base)
+            if each.base and each.base not in self.entries:
+                forgets += await self._forget_in_place_of(each, self.real_id(each.base))
+        await self._erase(expired, forgets)
+
+    async def _forget_in_place_of(self, expired: Queued, base: DeltaId) -> list[Queued]:
+        """The forget is conditional: it is refused if the memory was changed elsewhere."""
+        life = await self._node.lives.of(base, whole=True)
+        if life.current is None or life.current.id != base:
+            return []
+        targets = tuple(life.stored_ids[-TARGET_COUNT_MAX:])
+        write = replace(
+            expired.write,
+            batch=expired.write.after_hlc,
+            kind=int(Kind.FORGET),
+            body=ForgetBody(clocks.entropy(SALT_BYTES), targets, "expired").to_body(),
+            parents=(),
+            on_conflict=int(OnConflict.FAIL),
+            action=b"",
+        )
+        return [Queued.of(self._federation, write)]

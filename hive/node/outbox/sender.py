@@ -1,0 +1,296 @@
+"""Submits queued writes to ordinary ingress once the node can admit them.
+
+Each log's writes go in their order. Conditions are checked again first, under the lock that updates
+take. A write stays in the outbox until it is in a log, so a refusal, a conflict or a rejected
+approval loses no text.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final, Protocol
+
+import trio
+
+from hive.errors import DeltaTooLarge, HiveError, QuorumNotMet, StateError
+from hive.memory.authoring import Draft, OnConflict
+from hive.memory.bodies import TARGET_COUNT_MAX, ForgetBody
+from hive.memory.delta import SALT_BYTES, Kind
+from hive.memory.expiry import expiry_in
+from hive.memory.life_cycle import Version
+from hive.memory.moved import with_new_ends
+from hive.memory.reissue import first_signed_ms, reissue_draft
+from hive.node import clocks
+from hive.node.facades.writes import Writes
+from hive.node.held_review import Reviewing
+from hive.node.outbox.queue import Outbox
+from hive.node.pending_writes import request_approval
+from hive.node.remains import remains_of, versions_of
+from hive.policy.decisions import ALLOW
+from hive.protocol import refusals
+from hive.protocol.commands import Author, Declined
+from hive.protocol.durability.commands import CheckWrite
+from hive.protocol.policy.held_outcomes import NOTE_BYTES_MAX
+from hive.protocol.policy.queued_writes import Queued
+from hive.protocol.refusals import Fault, Refusal
+from hive.protocol.state.access_policy import AccessPolicy
+from hive.trust.chain import Chain
+from hive.wire.ids import DeltaId, Inception
+
+POLL_S: Final = 2.0
+CATCH_UP_POLL_COUNT_MAX: Final = 15
+OFFLINE_REFUSALS: Final = frozenset(
+    each.code
+    for each in (
+        refusals.NOT_FRESH,
+        refusals.NO_LEASE,
+        refusals.LEAF_NOT_VALID,
+        refusals.WRITER_NOT_VALID,
+        refusals.POLICY_UNKNOWN,
+        refusals.LAW_CHANGED,
+        refusals.REPLICATION_LAG,
+        refusals.DURABILITY_NOT_MET,
+    )
+)
+"""The refusals that a connection to other nodes can end."""
+_HOLDER_REFUSALS: Final = (refusals.REPLICATION_LAG, refusals.DURABILITY_NOT_MET)
+
+
+class Sending(Reviewing, Protocol):
+    """The parts of a node that the sender needs."""
+
+    access: AccessPolicy
+    writes: Writes
+    outbox: Outbox
+    is_copy: bool
+
+
+class _Conflict(Exception):
+    """A batch can no longer be written as it was queued."""
+
+
+class OutboxSender:
+    def __init__(self, node: Sending) -> None:
+        self._node, self._outbox = node, node.outbox
+        self.waiting_for: dict[tuple[Inception, str], str] = {}
+        """Why each log's writes could not be sent at the last attempt."""
+
+    async def run(self, is_online: bool) -> None:
+        """Sends writes until cancelled."""
+        while True:
+            if not self._outbox.entries:
+                await self._outbox.changed.wait()
+            await trio.sleep(POLL_S)
+            await self.send_due(is_online)
+
+    async def send_due(self, is_online: bool) -> None:
+        """Makes one attempt for each log. A failure is logged, and the writes stay queued."""
+        try:
+            await self._outbox.review()
+            if not self._node.is_copy:
+                await self._send_batches(is_online)
+        except HiveError as error:
+            self._node.log.write("error", "outbox_not_sent", reason=str(error))
+
+    async def _send_batches(self, is_online: bool) -> None:
+        node, batches = self._node, dict[int, list[Queued]]()
+        for each in self._outbox.entries.values():
+            if not each.write.refusal:
+                batches.setdefault(each.write.batch, []).append(each)
+        waiting_for, has_caught_up = dict[tuple[Inception, str], str](), not is_online
+        for _, batch in sorted(batches.items()):
+            write = batch[0].write
+            log = write.author, write.namespace
+            if write.action:
+                await self._follow_approval(batch)
+                continue
+            if log in waiting_for and write.kind != Kind.FORGET:  # a forget needs no holders
+                continue
+            if is_online:
+                await node.agents.use(write.author)
+            if not (obstacle := self.obstacle(batch[0])):
+                if not has_caught_up:
+                    await self._catch_up()
+                    has_caught_up = True
+                await node.writes.wait_for_log(*log)
+                async with node.editing:
+                    await node.driver.wait_for_writes()
+                    obstacle = await self._send(batch)
+            if obstacle:
+                waiting_for[log] = obstacle
+        self.waiting_for = waiting_for
+
+    def obstacle(self, queued: Queued) -> str:
+        """The code of the temporary refusal that the write would get now; empty if none."""
+        node, write = self._node, queued.write
+        refusal = node.writes.refusal(write.author, write.namespace)
+        if refusal and _is_temporary(refusal):
+            is_exempt = write.kind == Kind.FORGET and refusal.reason in _HOLDER_REFUSALS
+            return "" if is_exempt else refusal.reason.code
+        # A policy refuses before the lease is checked, although it may have been replaced.
+        is_known = node.access.gate.has_lease(write.namespace, clocks.read())
+        is_revoked = refusal and refusal.reason is refusals.REVOKED
+        return "" if is_known or is_revoked else refusals.NO_LEASE.code
+
+    async def _catch_up(self) -> None:
+        """Waits for a pause in replication, so that the checks see what the node has missed."""
+        for _ in range(CATCH_UP_POLL_COUNT_MAX):
+            row = self._node.store.last_row()
+            await trio.sleep(POLL_S)
+            if row == self._node.store.last_row():
+                return
+
+    async def _follow_approval(self, batch: Sequence[Queued]) -> None:
+        node, id = self._node, batch[0].write.action
+        action = node.approvals.action(id)
+        if id in node.approvals.drafts.held or (action and action.is_open(_now_ms())):
+            return
+        await self._outbox.remove_sent(batch)
+        is_rejected = action and action.state in ("rejected", "withdrawn")
+        ending = f"it was {action.state}" if action and is_rejected else "it has ended"
+        note = node.approvals.outcome(id).note or ending
+        await self._refuse(batch, f"action {id.hex()[:16]} was not carried out: {note}")
+
+    async def _send(self, batch: Sequence[Queued]) -> str:
+        """Returns what the log's later writes must wait for; empty if nothing."""
+        outbox = self._outbox
+        await outbox.remove_sent(batch)
+        if forgotten := [each.id for each in batch if outbox.is_forgotten(each)]:
+            await outbox.discard(forgotten)
+        if not (batch := [outbox.entries[x.id] for x in batch if x.id in outbox.entries]):
+            return ""
+        earlier = [outbox.entries[id] for x in batch for id in named_by(x) if id in outbox.entries]
+        if refused := next((each for each in earlier if each.write.refusal), None):
+            await self._refuse(batch, f"it builds on {refused.id.hex()[:12]}, which was refused")
+        if earlier:
+            return ""
+        try:
+            drafts = {each.id: await self._drafts(each) for each in batch}
+            if omitted := [id for id, some in drafts.items() if not some]:
+                await self._refuse([x for x in batch if x.id in omitted], "its key has a memory")
+            batch = [each for each in batch if drafts[each.id]]
+            flat = [draft for some in drafts.values() for draft in some]
+            return await self._submit(batch, flat) if batch else ""
+        except (_Conflict, DeltaTooLarge) as error:
+            await self._refuse(batch, str(error))
+            return ""
+
+    async def _submit(self, batch: Sequence[Queued], drafts: Sequence[Draft]) -> str:
+        node, write = self._node, batch[0].write
+        if write.kind != Kind.FORGET and node.writes.depends_on_replicas(write.namespace):
+            answer = await node.driver.ask(CheckWrite(write.namespace, ""))
+            if isinstance(answer, Declined):
+                return answer.refusal.reason.code
+        answer = await node.driver.ask(Author(write.author, write.namespace, tuple(drafts)))
+        await self._outbox.remove_sent(batch)
+        if not isinstance(answer, Declined):
+            return ""
+        refusal = answer.refusal
+        if _is_temporary(refusal) or answer.already:
+            return refusal.reason.code
+        if refusal.reason is not refusals.APPROVAL_REQUIRED:
+            raise _Conflict(f"{refusal.reason.code}: {refusal.detail or refusal.reason.cause}")
+        try:
+            action = await request_approval(
+                node, self._agent(batch[0]), write.namespace, drafts, ""
+            )
+        except (QuorumNotMet, StateError) as error:
+            return str(error)
+        await self._outbox.amend(batch, action=action)
+        return ""
+
+    def _agent(self, queued: Queued) -> Chain:
+        record = self._node.agents.record_of(queued.write.author)
+        if chain := self._node.trust.chain_of(record) if record else None:
+            return chain
+        raise _Conflict("its agent is no longer on this node")
+
+    async def _drafts(self, queued: Queued) -> list[Draft]:
+        """What to write now; nothing for an item that its condition omits. Raises `_Conflict`."""
+        real_id, rule = self._outbox.real_id, OnConflict(queued.write.on_conflict)
+        base, current = queued.base and real_id(queued.base), await self._current(queued)
+        if current and current.id != base:
+            if current.signed_ms > queued.write.overwrites_until_ms:
+                if rule is OnConflict.OMIT:
+                    return []
+                raise _Conflict(_changed(current.id))
+            base = current.id
+        self._require_expirable(queued, current)
+        draft = reissue_draft(
+            queued.held.delta, lambda id: base if base and id == queued.base else real_id(id)
+        )
+        draft = replace(draft, body=with_new_ends(draft.body, real_id), on_conflict=rule)
+        if isinstance(draft.body, ForgetBody):
+            return [*await self._further_forgets(queued, draft.body), draft]
+        return [draft]
+
+    async def _current(self, queued: Queued) -> Version | None:
+        node, content = self._node, queued.content
+        if content and content.key is not None:
+            (life,) = await node.lives.keyed(queued.write.namespace, node.own.org, [content.key])
+            return life.current
+        if content and content.supersedes:
+            return (await node.lives.of(self._outbox.real_id(content.supersedes))).current
+        return None
+
+    def _require_expirable(self, queued: Queued, current: Version | None) -> None:
+        """Ingress accepts any expiry, but a policy may have restricted forgets meanwhile."""
+        node, at_ms = self._node, expiry_in(queued.write.parents)
+        if not at_ms or (current and 0 < current.expires_at_ms <= at_ms):
+            return
+        effect, reason = node.access.decide_write(
+            self._agent(queued), Kind.FORGET, queued.write.namespace, node.own.region, _now_ms()
+        )
+        if effect != ALLOW:
+            raise _Conflict(f"it cannot have an expiry: {reason}")
+
+    async def _further_forgets(self, queued: Queued, body: ForgetBody) -> list[Draft]:
+        """Names the versions that existed when the forget was queued, but had not arrived."""
+        node, named = self._node, list(map(DeltaId, body.targets))
+        remains = await remains_of(node, [*named, *await versions_of(node, named)])
+        ids, until_ms = [], max(queued.at_ms, queued.write.overwrites_until_ms)
+        newest = max((x.delta.header.hlc for x in remains if x.delta.id in named), default=0)
+        for delta in (each.delta for each in remains if each.delta.id not in named):
+            signed_ms = first_signed_ms(delta.header)
+            is_new = delta.header.hlc > newest and signed_ms > queued.write.overwrites_until_ms
+            if is_new and queued.write.on_conflict == OnConflict.FAIL:
+                raise _Conflict(_changed(delta.id))
+            if signed_ms <= until_ms:
+                ids.append(delta.id)
+        return [
+            Draft(Kind.FORGET, replace(body, salt=clocks.entropy(SALT_BYTES), targets=some))
+            for at in range(0, len(ids), TARGET_COUNT_MAX)
+            for some in [tuple(ids[at : at + TARGET_COUNT_MAX])]
+        ]
+
+    async def _refuse(self, batch: Sequence[Queued], reason: str) -> None:
+        if batch := [each for each in batch if each.id in self._outbox.entries]:
+            reason = reason.encode()[:NOTE_BYTES_MAX].decode(errors="ignore")
+            await self._outbox.amend(batch, refusal=reason, action=b"")
+            id = batch[0].id.hex()[:12]
+            self._node.log.write("warning", "queued_write_refused", id=id, reason=reason)
+
+
+def named_by(queued: Queued | Draft) -> list[DeltaId]:
+    """The ids in a write's parents and at the ends of its link."""
+    found = list(queued.parents if isinstance(queued, Draft) else queued.write.parents)
+
+    def note(id: DeltaId) -> DeltaId:
+        found.append(id)
+        return id
+
+    with_new_ends(queued.body, note)
+    return found
+
+
+def _is_temporary(refusal: Refusal) -> bool:
+    return refusal.reason.code in OFFLINE_REFUSALS or refusal.reason.fault is Fault.OURSELVES
+
+
+def _changed(current: DeltaId) -> str:
+    return f"conflict: the memory has changed, and is at version {current.hex()[:12]}"
+
+
+def _now_ms() -> int:
+    return clocks.read().wall_us // 1_000

@@ -1,0 +1,126 @@
+"""The stored form of the outbox: held writes that wait for a connection instead of an approval.
+
+A queued write is unsigned and never leaves its node. Its provisional id is that of a delta with an
+empty signature. The real delta names that id as its origin (`hive.memory.reissue`), so the id stays
+usable, and a crash between the write and the removal from the outbox cannot repeat the write.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Annotated, Final
+
+from hive.lazy_dataclass import dataclass
+from hive.memory.authoring import Draft, OnConflict, Pen, attach, compose
+from hive.memory.bodies import Body, Content, content_of, parse_body_untrusted
+from hive.memory.delta import BODY_BYTES_MAX, PARENT_COUNT_MAX, Kind
+from hive.memory.log import Held, State
+from hive.protocol.commands import Command
+from hive.protocol.policy.held_outcomes import NOTE_BYTES_MAX
+from hive.protocol.ports import DropMeta, PutMeta, StoreReader, Write, noted
+from hive.trust.capability import NAMESPACE_BYTES_MAX
+from hive.trust.keys import SIGNATURE_BYTES
+from hive.wire.clock import Hlc
+from hive.wire.codec import Array, Integer, Octets, Text
+from hive.wire.ids import DIGEST_BYTES, DeltaId, FederationId, Inception, RecordId
+from hive.wire.schema import Record, record
+
+_PREFIX: Final = "queued-write/"
+_ID: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)
+
+
+@record("queued-write", 1, bytes_max=BODY_BYTES_MAX + 8 * NOTE_BYTES_MAX)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class QueuedWrite(Record):
+    """One draft in the outbox."""
+
+    after_hlc: Annotated[int, Integer()]
+    """Its timestamp is the next one. It is unique, and orders the outbox."""
+    batch: Annotated[int, Integer()]
+    """Equal for the drafts of one call, which are sent or refused together."""
+    namespace: Annotated[str, Text(NAMESPACE_BYTES_MAX)]
+    author: Annotated[Inception, _ID]
+    writer: Annotated[Inception, _ID]
+    leaf: Annotated[RecordId, _ID]
+    kind: Annotated[int, Integer(1, 6)]
+    body: Annotated[bytes, Octets(1, BODY_BYTES_MAX)]
+    parents: Annotated[tuple[DeltaId, ...], Array(_ID, PARENT_COUNT_MAX)]
+    on_conflict: Annotated[int, Integer(0, len(OnConflict) - 1)]
+    overwrites_until_ms: Annotated[int, Integer()] = 0
+    """It may replace a version that was written up to this time."""
+    action: Annotated[bytes, Octets(0, DIGEST_BYTES)] = b""
+    """The approval that it waits for."""
+    refusal: Annotated[str, Text(NOTE_BYTES_MAX)] = ""
+
+    @property
+    def slot(self) -> str:
+        return f"{_PREFIX}{self.after_hlc:016x}"
+
+
+@dataclass(frozen=True, slots=True)
+class Queued:
+    """A decoded `QueuedWrite`."""
+
+    write: QueuedWrite
+    held: Held
+    body: Body
+    content: Content | None
+
+    @classmethod
+    def of(cls, federation: FederationId, write: QueuedWrite) -> Queued:
+        """Raises `MalformedFrame`."""
+        pen = Pen(
+            federation=federation,
+            namespace=write.namespace,
+            author=write.author,
+            writer=write.writer,
+            leaf=write.leaf,
+            epochs=(0,),
+            lease=0,
+            residency=(),
+        )
+        body = parse_body_untrusted(write.kind, write.body)
+        draft = Draft(Kind(write.kind), body, write.parents)
+        batch = compose(pen, [draft], None, Hlc(write.after_hlc), (write.after_hlc >> 16) * 1_000)
+        (delta,) = attach(batch, bytes(SIGNATURE_BYTES))
+        return cls(write, Held(0, delta, State.LIVE), body, content_of(body))
+
+    @property
+    def id(self) -> DeltaId:
+        return self.held.delta.id
+
+    @property
+    def at_ms(self) -> int:
+        return self.held.delta.header.hlc >> 16
+
+    @property
+    def base(self) -> DeltaId | None:
+        """What it replaces or invalidates."""
+        has_base = self.write.kind in (Kind.SUPERSEDE, Kind.INVALIDATE)
+        return self.write.parents[0] if has_base else None
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeOutbox(Command):
+    """Stores and removes queued writes in one transaction."""
+
+    put: tuple[Queued, ...] = ()
+    removed: tuple[Queued, ...] = ()
+    is_erasing: bool = False
+    """The removed text must leave the store's file."""
+
+    def to_writes(self) -> list[Write]:
+        puts = (PutMeta(each.write.slot, each.write.to_body()) for each in self.put)
+        return [*(DropMeta(each.write.slot) for each in self.removed), *puts]
+
+
+def load_queued(reader: StoreReader, federation: FederationId) -> Iterator[Queued]:
+    """Oldest first. Raises `DamagedMetadata`."""
+
+    def parse(kept: bytes) -> Queued:
+        return Queued.of(federation, QueuedWrite.from_body_untrusted(kept))
+
+    name = _PREFIX
+    while (found := reader.meta_after(name)) and (name := found[0]).startswith(_PREFIX):
+        if queued := noted(reader, name, parse):
+            yield queued
