@@ -90,7 +90,8 @@ def _live(node: Node, kind: type[Record]) -> list[tuple[Chain, Record]]:
     """The valid records of a kind, oldest first."""
     now = clocks.read()
     found = [
-        (node.records.live_chain(each.id, now), each.record) for each in node.trust.records_of(kind)
+        (node.records.member_chain(each.id, now), each.record)
+        for each in node.trust.records_of(kind)
     ]
     live = [(chain, record) for chain, record in found if chain]
     return sorted(live, key=lambda each: (each[0].generation, each[0].not_before_ms))

@@ -21,6 +21,7 @@ from hive.memory.bodies import Body, ForgetBody, fields_of, parse_body_untrusted
 from hive.memory.delta import ACTION_OF, PERMANENT_KINDS, Delta, Kind, commitment_of
 from hive.memory.fork import ForkProof, fork_proof
 from hive.memory.namespaces import is_namespace
+from hive.memory.own_authority import is_valid_in
 from hive.memory.reads import is_signed_by_its_node
 from hive.memory.receipt import Receipt, ReceiptProof, parse_receipt_untrusted
 from hive.trust.capability import FORGET_ANY
@@ -69,6 +70,10 @@ class _Case:
     receipt: ReceiptProof | None = None
     leaf: Chain | None = None
     writer: Chain | None = None
+
+    def was_valid(self, chain: Chain | None, at_ms: int) -> bool:
+        namespace = self.delta.header.namespace
+        return chain is not None and is_valid_in(self.trust, chain, namespace, at_ms)
 
     def resolve(self) -> None:
         self.leaf = self.trust.chain_of(RecordId(self.delta.header.leaf))
@@ -143,12 +148,11 @@ def _is_writers_receipt(case: _Case) -> bool:
 
 def _was_leaf_valid(case: _Case) -> bool:
     stamp_ms = case.delta.header.hlc >> 16
-    leaf = case.leaf
-    return leaf is not None and leaf.is_valid_at(case.admitted_at_ms) and leaf.is_valid_at(stamp_ms)
+    return case.was_valid(case.leaf, case.admitted_at_ms) and case.was_valid(case.leaf, stamp_ms)
 
 
 def _was_writer_valid(case: _Case) -> bool:
-    return case.writer is not None and case.writer.is_valid_at(case.admitted_at_ms)
+    return case.was_valid(case.writer, case.admitted_at_ms)
 
 
 def _is_stamp_before_admission(case: _Case) -> bool:

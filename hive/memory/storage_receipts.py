@@ -14,6 +14,7 @@ from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
 from hive.memory.bundle import RECORD_COUNT_MAX, admit_all
 from hive.memory.copies import LMDB, Copy, require_class, shortfall
+from hive.memory.own_authority import is_valid_in
 from hive.trust.capability import NAME_BYTES_MAX, NAMESPACE_BYTES_MAX
 from hive.trust.chain import Chain
 from hive.trust.envelope import ENVELOPE_BYTES_MAX, parse_untrusted
@@ -57,8 +58,8 @@ class StorageReceipt(Record):
             return None
         if self.backend == LMDB and self.zone != signed.record.zone:
             return None
-        is_valid = chain.is_valid_at(self.signed_at_ms) and not trust.is_revoked(chain)
-        return chain if is_valid else None
+        is_valid = is_valid_in(trust, chain, self.namespace, self.signed_at_ms)
+        return chain if is_valid and not trust.is_revoked(chain) else None
 
     def copy_at(self, signer: Chain) -> Copy:
         """The copy that this receipt attests."""

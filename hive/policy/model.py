@@ -194,6 +194,10 @@ class EffectivePolicy:
         """The organisations that any policy lets read the namespace."""
         return tuple(each.org_ids[name] for each in self.policies for name in each.readers)
 
+    def is_private_to(self, org: bytes) -> bool:
+        """Whether no policy lets another organisation hold or read the namespace."""
+        return all(each == org for each in (*self.holders, *self.readers))
+
     @cached_property
     def retention_ms(self) -> int:
         """The shortest retention; 0 means unlimited."""

@@ -190,7 +190,12 @@ class Assembly:
             contacts=contacts,
             policies=policies,
             access=AccessPolicy(
-                contacts, trust, ports.law, policies, lambda now: self.policy.leases.is_behind(now)
+                contacts,
+                trust,
+                ports.law,
+                policies,
+                lambda now: self.policy.leases.is_behind(now),
+                lambda now: self.policy.leases.knows_own_policies(now),
             ),
             stream=Stream(seed, "peer", own.peer),
         )
@@ -199,6 +204,7 @@ class Assembly:
         core = self.core
         retention = RecordRetention(core, config.collection.keep_ms)
         if ports.trust is None:
+            core.trust.own_org = core.own.org
             core.trust.use_store(RecordArchive(core.reader), core.custody.holds, retention.dropped)
         self.write_queue = WriteQueue(core, config.expiry, retention, self.cut_check)
         self.collector = Collector(core, config.collection, self.write_queue)

@@ -145,11 +145,20 @@ class Core:
         return SendFrame(peer, WantRevocations(self.trust.revocation_root()).to_body())
 
     def live_chain(self, record: RecordId, now: Now) -> Chain | None:
-        """The record's trust chain, or None unless it is valid now and not revoked."""
+        """The record's trust chain, or None unless it is valid now and not revoked.
+
+        A chain of this node's own organisation outlives the organisation's record and the root
+        (P19). Use `member_chain` for what other organisations must accept.
+        """
         chain = self.trust.chain_of(record)
-        if chain is None or not chain.is_valid_at(now.wall_us // MILLISECOND_US):
+        if chain is None or not self.trust.accepts(chain, now.wall_us // MILLISECOND_US):
             return None
         return None if self.trust.is_revoked(chain) else chain
+
+    def member_chain(self, record: RecordId, now: Now) -> Chain | None:
+        """Like `live_chain`, but the organisation's record and the root must be valid too."""
+        chain = self.live_chain(record, now)
+        return chain if chain and chain.is_valid_at(now.wall_us // MILLISECOND_US) else None
 
     def is_known_revoked(self, record: RecordId) -> bool:
         """Whether this node knows both the record and a revocation of it."""

@@ -20,13 +20,15 @@ from hive.protocol.events import RefusedNews
 from hive.protocol.persistence.expiry import Expiry
 from hive.protocol.refusals import Refusal
 from hive.protocol.state.namespace_scan import namespaces_under
-from hive.trust.capability import RECALL, covers_namespace
+from hive.trust.capability import FOREVER_MS, RECALL, covers_namespace
 from hive.trust.chain import Chain
-from hive.trust.records import AGENT_LIFE_MS, DAY_MS, AgentRecord, IssuerRecord
+from hive.trust.offline_recall import RECALL_DAYS, recall_days
+from hive.trust.records import AGENT_LIFE_MS, DAY_MS, AgentRecord
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import RecordId
 
-READ_GRACE_MS = 7 * DAY_MS
+READ_GRACE_MS = RECALL_DAYS * DAY_MS
+"""The default offline recall window."""
 SOUGHT_COUNT_MAX = 4_096
 """The most candidates that a recall asks for when many of them turn out to have expired."""
 _CORRUPTED = Refusal(refusals.BODY_MISMATCH, "corrupted on the local disk: run `hive repair`")
@@ -99,27 +101,30 @@ def select_hits(
 
 
 def reading_chain(core: Core, agent: RecordId, now: Now) -> Chain | None:
-    """A local agent's trust chain for reads, valid for `READ_GRACE_MS` past a missed renewal.
+    """A local agent's trust chain for reads, extended by the offline recall window.
 
-    Deliberate expiries get no grace period: an agent record issued with a short lifetime, a
-    capability's own end, and the issuer, organisation and root records.
+    Deliberate expiries are not extended: an agent record issued with a short lifetime, and a
+    capability's own end.
     """
-    if live := core.live_chain(agent, now):
+    if live := core.member_chain(agent, now):
         return live
     chain = core.trust.chain_of(agent)
     if chain is None or core.trust.is_revoked(chain) or core.is_known_revoked(core.own.record):
         return None
-    end_ms = chain.not_after_ms + READ_GRACE_MS
+    limit_ms = FOREVER_MS
     for signed in map(core.trust.recalled, chain.record_ids):
         if signed is None:
             return None
-        record = signed.record
-        if isinstance(record, IssuerRecord) and core.live_chain(signed.id, now) is None:
-            return None
-        if isinstance(record, AgentRecord) and _life_ms(record) < AGENT_LIFE_MS:
-            end_ms = min(end_ms, record.not_after_ms)
-    extended = replace(chain, not_after_ms=end_ms)
-    return extended if extended.is_valid_at(now.wall_us // MILLISECOND_US) else None
+        if isinstance(signed.record, AgentRecord) and _life_ms(signed.record) < AGENT_LIFE_MS:
+            limit_ms = signed.record.not_after_ms
+    node = core.trust.recalled(core.own.record)
+    window_ms = recall_days(node.record) * DAY_MS if node else 0
+    extended = replace(
+        chain,
+        not_after_ms=min(limit_ms, chain.not_after_ms + window_ms),
+        own_not_after_ms=min(limit_ms, chain.own_not_after_ms + window_ms),
+    )
+    return extended if core.trust.accepts(extended, now.wall_us // MILLISECOND_US) else None
 
 
 def _life_ms(record: AgentRecord) -> int:

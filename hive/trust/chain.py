@@ -123,14 +123,23 @@ class Chain:
     issuer: Inception
     subjects: tuple[Subject, ...]
     custody_class: str = ""
+    own_not_after_ms: int = 0
+    """The first expiry among the records that the organisation signs itself: issuer and below."""
 
     def is_valid_at(self, wall_ms: int) -> bool:
         """Whether every record of the chain lives then; revocation is another question."""
         return self.not_before_ms <= wall_ms <= self.not_after_ms
 
+    def is_valid_within_org_at(self, wall_ms: int) -> bool:
+        """Like `is_valid_at`, but the organisation's record and the root may have expired."""
+        return self.not_before_ms <= wall_ms <= max(self.not_after_ms, self.own_not_after_ms)
+
     def allows(self, action: int, namespace: str, region: str, wall_ms: int) -> bool:
-        """Whether one capability permits the action there, from that region, then."""
-        return self.is_valid_at(wall_ms) and any(
+        """Whether one capability permits the action there, from that region, then.
+
+        A shared namespace also needs `is_valid_at`, which ingress and the access policy check.
+        """
+        return self.is_valid_within_org_at(wall_ms) and any(
             capability.allows(action, namespace, region, wall_ms)
             for capability in self.capabilities
         )
@@ -182,6 +191,7 @@ def _chain_along(path: Sequence[Signed[Record]], org: OrgRecord) -> Chain | None
         issuer=_issuer_of(path),
         subjects=tuple(_subject(link) for link in path[1:]),
         custody_class=getattr(identity, "custody_class", ""),
+        own_not_after_ms=min((record.not_after_ms for record in dated[2:]), default=0),
     )
 
 

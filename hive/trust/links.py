@@ -64,6 +64,10 @@ class Known(Protocol):
     def freshness_issuers(self) -> tuple[bytes, ...]:
         """The issuers whose freshness statements count."""
 
+    @property
+    def own_org(self) -> bytes | None:
+        """The organisation whose issuers' statements count for its private namespaces."""
+
     def signed(self, record_id: RecordId) -> Signed[Record] | None:
         """An admitted record."""
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from itertools import takewhile
 from typing import ClassVar, cast
 
@@ -23,9 +24,11 @@ from hive.trust.chain import STEPS, Chain, Step, judge, walk
 from hive.trust.checks import Rank, begins_ms, precedence
 from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.keys import PublicKey, is_sound
+from hive.trust.ownership import OrgHistory
 from hive.trust.paged_seals import SealPage, SealPages
 from hive.trust.records import (
     DAY_MS,
+    NODE_LIFE_MS,
     TRUST_RECORDS,
     AgentRecord,
     FreshnessRecord,
@@ -149,6 +152,10 @@ class TrustState:
         self._sound_keys: OrderedDict[PublicKey, bool] = OrderedDict()
         self._org_record_count = 0
         self._orgs: dict[bytes, None] = {}
+        self.org_history = OrgHistory()
+        self.own_org: bytes | None = None
+        """This node's organisation. Its issuers state freshness without being named by the root,
+        and its chains outlive its organisation record (P19)."""
         self._appointed: tuple[bytes, ...] = ()
         self._version = 0
         self._named: dict[str, dict[RecordId, None]] = {}
@@ -374,6 +381,9 @@ class TrustState:
             return TrustRefusal(Reason.FULL, "org_count_max is reached")
         self._org_record_count += 1
         self._orgs[record.inception] = None
+        self.org_history.add(record)
+        if record.generation:
+            self._chains.clear()
         return None
 
     def _replayed(self, signed: Signed[Record]) -> Verdict | None:
@@ -495,10 +505,25 @@ class TrustState:
             chain = walk(leaf, self)
             if chain is None:
                 return None
-            self._chains[leaf] = chain
+            self._chains[leaf] = chain = self._limited_by_rotation(chain)
             if len(self._chains) > self._config.chain_cache_count:
                 self._chains.popitem(last=False)
         return chain
+
+    def accepted_until_ms(self, chain: Chain) -> int:
+        """When this node stops dealing with the chain's holder, unless it is revoked earlier."""
+        return max(chain.not_after_ms, chain.own_not_after_ms if chain.org == self.own_org else 0)
+
+    def accepts(self, chain: Chain, at_ms: int) -> bool:
+        """Whether a time lies between the chain's start and `accepted_until_ms`."""
+        return chain.not_before_ms <= at_ms <= self.accepted_until_ms(chain)
+
+    def _limited_by_rotation(self, chain: Chain) -> Chain:
+        """Ends the authority of an organisation's former keys, once its nodes could renew."""
+        rotated_ms = self.org_history.rotated_at_ms(chain.org, chain.subjects[0].generation)
+        if rotated_ms is None or chain.own_not_after_ms <= rotated_ms + NODE_LIFE_MS:
+            return chain
+        return replace(chain, own_not_after_ms=rotated_ms + NODE_LIFE_MS)
 
     def precedence(self, signed: Signed[Record], now_ms: int) -> tuple[bool, Rank]:
         """Which record of an identity counts: none whose root had a successor when it began."""

@@ -47,5 +47,8 @@ RECOVERY: Final = 7
 NEW_FORMATS: Final = 7
 """The version whose records and log commands are written only after `hive upgrade`."""
 
+OWN_AUTHORITY: Final = 8
+"""The first version in which private namespaces work without the rest of the federation."""
+
 OWN: Final = Versions(4, 7)
 """The versions that this code speaks."""

@@ -21,8 +21,9 @@ from hive.protocol.machine import Check
 from hive.protocol.ports import PutDelta, PutForget, PutRecord, PutRun, Row, Write, binding_forgets
 from hive.trust.capability import covers_namespace
 from hive.trust.keys import PublicKey
+from hive.trust.records import FreshnessRecord, IssuerRecord
 from hive.wire.clock import MILLISECOND_US, SECOND_US
-from hive.wire.ids import DeltaId, Digest, Inception, PeerId
+from hive.wire.ids import DeltaId, Digest, Inception, PeerId, RecordId
 
 from ..faults.catalogue import ClockFault, Fault, LyingDisk, OtherDisk, TornRecord
 from ..faults.rollback import StoreRollback
@@ -342,9 +343,30 @@ class Guarantees:
         if node.number in self._odd_clocks or not delta.receipt:
             return
         index = parse_receipt_untrusted(delta.receipt).receipt.freshness_index
+        if self.ownership.owner(delta.header.namespace) is not None:
+            index = max(index, self._own_issuer_heard_ms(node))
         age_ms = (START_US + self._world.now_us) // MILLISECOND_US - index
         text = f"wrote with revocation information {age_ms} ms old"
         self.expect("P4", age_ms <= FRESHNESS_MS_MAX, node, text)
+
+    def _own_issuer_heard_ms(self, node: Node) -> int:
+        """When the node last knew all revocations of its own organisation (P19)."""
+        assert node.peer is not None
+        core = node.peer.core
+        issuers = {
+            signed.id: signed.record
+            for signed in core.trust.records_of(IssuerRecord)
+            if isinstance(signed.record, IssuerRecord) and signed.record.org == core.own.org
+        }
+        if any(core.custody.holds(each.key.digest) for each in issuers.values()):
+            return (START_US + self._world.now_us) // MILLISECOND_US
+        times = (
+            signed.record.at_ms
+            for signed in core.trust.records_of(FreshnessRecord)
+            if isinstance(signed.record, FreshnessRecord)
+            if RecordId(signed.record.issuer_record) in issuers
+        )
+        return max(times, default=0)
 
     # When faults have ended.
 

@@ -37,7 +37,7 @@ def missing_links(nodes: Sequence[Node], *, all_pairs: bool) -> Iterator[str]:
 
 
 def _missing(node: Node) -> Iterator[str]:
-    if node.records.live_chain(node.own.record) is None:
+    if node.records.member_chain(node.own.record) is None:
         yield "has no valid record"
     if not node.network.is_fresh():
         yield "has no recent freshness statement"

@@ -39,8 +39,12 @@ class Records:
         return readable_namespaces(self._core, agent, prefix, now_ms, count_max)
 
     def live_chain(self, record: RecordId, now: Now | None = None) -> Chain | None:
-        """The trust chain of a record that is valid and not revoked."""
+        """The trust chain of a record that is valid here and not revoked."""
         return self._core.live_chain(record, now or clocks.read())
+
+    def member_chain(self, record: RecordId, now: Now | None = None) -> Chain | None:
+        """Like `live_chain`, but None if only this node's own organisation still accepts it."""
+        return self._core.member_chain(record, now or clocks.read())
 
     def is_revoked(self, record: RecordId) -> bool:
         """True if this node knows both the record and a revocation of it."""

@@ -18,7 +18,7 @@ from hive.custody.file import StoredKey
 from hive.custody.signer import HeldKey
 from hive.errors import ConfigError, HiveError, StateError, StoreError
 from hive.lazy_dataclass import dataclass
-from hive.node import signing
+from hive.node import clocks, signing
 from hive.node.home import AGENT_PREFIX, require_agent_name
 from hive.node.identity.agent_table import (
     CLIENT,
@@ -370,7 +370,9 @@ class Agents:
         record, active = self.record_of(agent), self._active.get(agent)
         if record and active:
             chain = self._core.trust.chain_of(record)
-            if not (chain and chain.is_valid_at(now_ms) and chain.is_valid_at(now_ms + URGENT_MS)):
+            is_member = self._core.member_chain(self._core.own.record, clocks.read()) is not None
+            is_valid = Chain.is_valid_at if is_member else Chain.is_valid_within_org_at
+            if not (chain and is_valid(chain, now_ms) and is_valid(chain, now_ms + URGENT_MS)):
                 await self._renew_active(active)
 
     async def _renew_active(self, active: _Active) -> None:

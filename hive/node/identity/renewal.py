@@ -192,6 +192,9 @@ class SoloRenewal:
 
     def _is_worthwhile(self, signed: Signed[T], end_ms: int, now_ms: int) -> bool:
         """Whether the record's chain is due, and renewing it would extend its life."""
+        record = signed.record
+        if isinstance(record, IssuerRecord) and _is_due(record, record.not_after_ms, now_ms):
+            return True  # private namespaces need it even after the organisation's record expires
         chain = self._core.trust.chain_of(signed.id)
         ends_ms = chain.not_after_ms if chain else now_ms
         return end_ms > ends_ms and _is_due(signed.record, ends_ms, now_ms)

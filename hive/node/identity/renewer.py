@@ -69,8 +69,13 @@ class Renewer:
         for letter in await node.renewal.searches() if is_online else ():
             await self.renew(letter)
         lacks_certificate = is_online and not node.certificate.kept_or_made()
+        former = node.own.record
         for letter in await node.renewal.due_letters(is_leaf_missing=lacks_certificate):
             await self.renew(letter)
+        if node.own.record != former:  # the agents that this node issued may now last longer
+            for letter in await node.renewal.due_letters():
+                if letter.kind == RENEW_AGENT:
+                    await self.renew(letter)
         await node.sessions.renew(node.renewal.agents())
         await node.agents.maintain()
         if is_online or node.issuer_service.is_open:

@@ -84,4 +84,8 @@ class Sessions:
             return False
         last = self._kept.sessions.get(Inception(agent.record.inception))
         chain = self._core.live_chain(last, now) if last else None
-        return chain is None or now.wall_us // 1_000 * 2 >= chain.not_before_ms + chain.not_after_ms
+        if chain is None:
+            return True
+        is_lapsed = self._core.member_chain(agent.id, now) is None
+        end_ms = chain.own_not_after_ms if is_lapsed else chain.not_after_ms
+        return now.wall_us // 1_000 * 2 >= chain.not_before_ms + end_ms

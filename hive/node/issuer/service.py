@@ -125,7 +125,7 @@ class IssuerService:
         """
         now_ms = signing.now_ms()
         found: tuple[Signed[IssuerRecord], StoredKey] | None = None
-        best = (0, 0)
+        best = (0, 0, 0)
         for signed in self.trust.records_of(IssuerRecord):
             record = signed.record
             assert isinstance(record, IssuerRecord)
@@ -135,8 +135,8 @@ class IssuerService:
                 continue
             if wanted and signed.id != wanted:
                 continue
-            rank = record.generation, chain.not_after_ms
-            if rank < best or not chain.is_valid_at(now_ms):
+            rank = record.generation, chain.not_after_ms, chain.own_not_after_ms
+            if rank < best or not chain.is_valid_within_org_at(now_ms):
                 continue
             if not self.trust.is_revoked(chain):
                 typed = Signed(record, signed.body, signed.signatures, signed.id)
@@ -171,7 +171,7 @@ class IssuerService:
             return None
         if not isinstance(signed.record, NodeRecord) or not issuable_of(signed.record):
             return None
-        if not isinstance(named.signer, StoredKey) or not chain.is_valid_at(now_ms):
+        if not isinstance(named.signer, StoredKey) or not chain.is_valid_within_org_at(now_ms):
             return None
         if self.trust.is_revoked(chain):
             return None

@@ -23,7 +23,7 @@ class TrustLookup:
         if chain is None or signed is None or not isinstance(signed.record, NodeRecord):
             return None
         now_ms = clocks.read().wall_us // 1_000
-        if chain.identity != inception or not chain.is_valid_at(now_ms):
+        if chain.identity != inception or not self._trust.accepts(chain, now_ms):
             return None
         issuer = self._trust.signed(RecordId(signed.record.issuer_record))
         if self._trust.is_revoked(chain) or issuer is None:
@@ -42,7 +42,9 @@ class TrustLookup:
         anchors = []
         for signed in self._trust.records_of(IssuerRecord):
             chain = self._trust.chain_of(signed.id)
-            if chain is None or chain.not_after_ms < now_ms or self._trust.is_revoked(chain):
+            if chain is None or self._trust.accepted_until_ms(chain) < now_ms:
+                continue
+            if self._trust.is_revoked(chain):
                 continue
             assert isinstance(signed.record, IssuerRecord)
             anchors.append(issuer_anchor(signed.record))

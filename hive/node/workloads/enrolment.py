@@ -111,7 +111,7 @@ class WorkloadEnrolment:
             return True
         own = self._issuer.node_as_issuer()
         can_renew = own is not None and own[0].record.inception == signer.inception
-        return not (can_renew or chain.is_valid_at(signing.now_ms() + URGENT_MS))
+        return not (can_renew or chain.is_valid_within_org_at(signing.now_ms() + URGENT_MS))
 
     async def _move_to_issuer(self, rule: Rule, subject: str, name: str, agent: Inception) -> None:
         """Replaces a record that a node signed with one from the issuer. A failure is only

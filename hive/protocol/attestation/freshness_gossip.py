@@ -4,6 +4,8 @@ Issuers sign at the same clock tick, so their statements travel together. A node
 neighbours that deliver first, at least two, and asks all again if a statement is late, so no
 neighbour can withhold one. It asks by datagram, to avoid a storm of streams when an issuer
 restarts, and by stream only if that gets no answer.
+
+Internal statements go to every connected node of the same organisation, and to no other.
 """
 
 from __future__ import annotations
@@ -25,6 +27,7 @@ from hive.trust.records import FreshnessRecord, IssuerRecord
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import Digest, Inception, PeerId, RecordId
 from hive.wire.schema import Record
+from hive.wire.version import RECOVERY
 
 Say: TypeAlias = Callable[[PeerId, bytes], SendFrame | SendDatagram]
 """Builds the effect that sends a payload, on a stream or as a datagram."""
@@ -40,6 +43,7 @@ class _Batched:
 
     id: RecordId
     envelope: bytes
+    is_internal: bool
     known_to: dict[PeerId, None] = field(default_factory=dict)
 
 
@@ -89,16 +93,18 @@ class FreshnessGossip(Component):
         self._due_at = MonotonicUs(0)
 
     def duties(self, now: Now) -> list[tuple[RecordId, IssuerRecord]]:
-        """The valid records of the freshness issuers whose keys this node holds, one per issuer."""
+        """The valid records of the issuers whose keys this node holds, one per issuer."""
         found: dict[Inception, tuple[RecordId, IssuerRecord]] = {}
         for signed in self.core.trust.records_of(IssuerRecord):
             record = signed.record
             assert isinstance(record, IssuerRecord)
-            if record.inception not in self.core.trust.freshness_issuers:
+            is_named = record.inception in self.core.trust.freshness_issuers
+            if not is_named and record.org != self.core.trust.own_org:
                 continue
             if not self.core.custody.holds(record.key.digest):
                 continue
-            if self.core.live_chain(signed.id, now) is not None:
+            is_first = record.inception not in found  # a lapsed record never replaces a valid one
+            if (self.core.live_chain if is_first else self.core.member_chain)(signed.id, now):
                 found[Inception(record.inception)] = (signed.id, record)
         return list(found.values())
 
@@ -167,18 +173,19 @@ class FreshnessGossip(Component):
         """Records verified statements, and batches new ones for the other connected peers."""
         effects: Effects = []
         has_news = False
+        public = [each for each in statements if not self.core.freshness.is_internal(each.record)]
         if sender is not None:
             self._asked.pop(sender, None)
         for statement in statements:
             is_new = self.core.freshness.hear(statement, now)
-            has_news = has_news or is_new
+            has_news = has_news or (is_new and statement in public)
             self._add_to_batch(statement, is_new, sender, now)
             if not is_new:
                 continue
             root = Digest(statement.record.revocation_root)
             if sender is not None and self.core.freshness.lacks(root):
                 effects.append(self.core.want_revocations(sender))
-        if sender in self.core.connected and statements:
+        if sender in self.core.connected and public:
             effects += self._update_subscription(sender, has_news)
         if has_news:
             self._expect(now, 0)
@@ -199,8 +206,9 @@ class FreshnessGossip(Component):
     ) -> None:
         issuer = statement.record.issuer
         if is_new:
-            self._first[issuer] = sender
-            self._batch[issuer] = _Batched(statement.id, statement.to_bytes())
+            is_internal = self.core.freshness.is_internal(statement.record)
+            self._first[issuer] = None if is_internal else sender
+            self._batch[issuer] = _Batched(statement.id, statement.to_bytes(), is_internal)
             if self._forward_at is None:
                 gather_us = self.core.freshness.config.gather_us
                 wait_us = gather_us - self.core.stream.below(gather_us // 2 + 1)
@@ -216,14 +224,22 @@ class FreshnessGossip(Component):
         news, self._batch, self._forward_at = tuple(self._batch.values()), {}, None
         effects: Effects = []
         for peer in self.core.connected:
-            if peer in self._non_subscribers:
-                continue
-            fresh = tuple(each.envelope for each in news if peer not in each.known_to)
+            is_subscriber = peer not in self._non_subscribers
+            fresh = tuple(
+                each.envelope
+                for each in news
+                if peer not in each.known_to
+                if (self._takes_internal(peer) if each.is_internal else is_subscriber)
+            )
             effects += [
                 small_talk(peer, Records(portion).to_body())
                 for portion in portions(fresh, STATEMENT_BYTES_PER_MESSAGE)
             ]
         return effects
+
+    def _takes_internal(self, peer: PeerId) -> bool:
+        contacts = self.core.contacts
+        return contacts.org_of(peer) == self.core.own.org and contacts.speaks(peer, RECOVERY)
 
     # Subscriptions.
 
@@ -287,6 +303,11 @@ class FreshnessGossip(Component):
 
     def greet(self, peer: PeerId, say: Say = SendFrame) -> Effects:
         """Sends a newly connected peer the newest statement of every issuer."""
-        known = [signed.to_bytes() for signed in self.core.trust.records_of(FreshnessRecord)]
+        known = [
+            signed.to_bytes()
+            for signed in self.core.trust.records_of(FreshnessRecord)
+            if isinstance(signed.record, FreshnessRecord)
+            if not self.core.freshness.is_internal(signed.record) or self._takes_internal(peer)
+        ]
         told = portions(known, STATEMENT_BYTES_PER_MESSAGE)
         return [say(peer, Records(portion).to_body()) for portion in told]

@@ -564,7 +564,8 @@ class Handshakes:
             return (known.dialled_at or now_us) + known.redial_wait_us
         if known.record is None or known.missed_at is not None:
             return now_us + self._config.repeat_interval_us
-        ends_in_us = (known.chain.not_after_ms + 1) * MILLISECOND_US - now.wall_us
+        ends_ms = self._core.trust.accepted_until_ms(known.chain)
+        ends_in_us = (ends_ms + 1) * MILLISECOND_US - now.wall_us
         return now_us + min(self._config.rest_interval_us, max(0, ends_in_us))
 
     def _has_ended(self, known: KnownPeer, now: Now) -> bool:

@@ -156,7 +156,7 @@ class Members(Application):
         core = self._core
         listed = self.nodes.get(core.own.inception)
         own = next((each for each in unlisted if each.node == core.own.inception), listed)
-        if own is None or core.live_chain(RecordId(own.record), now) is None:
+        if own is None or core.member_chain(RecordId(own.record), now) is None:
             return []
         may_issue = any(
             isinstance(each.record, IssuerRecord) and core.custody.holds(each.record.key.digest)
@@ -168,7 +168,7 @@ class Members(Application):
     def _unlisted(self, now: Now) -> list[Member]:
         found: dict[Inception, Member] = {}
         for signed in self._core.trust.records_of(NodeRecord):
-            if chain := self._core.live_chain(signed.id, now):
+            if chain := self._core.member_chain(signed.id, now):
                 member = Member.of(chain)
                 if member.replaces(found.get(member.node) or self.nodes.get(member.node)):
                     found[member.node] = member

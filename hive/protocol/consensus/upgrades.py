@@ -93,7 +93,7 @@ class Upgrades(Application):
             for each in self._members.nodes.values()
             if (contact := self._core.contacts.get(peer_id(each.node, each.org)))
             and EXTENSIONS <= contact.version < protocol
-            and self._core.live_chain(RecordId(each.record), now)
+            and self._core.member_chain(RecordId(each.record), now)
         )
 
     def validate(self, command: Command, check: Validation) -> str:

@@ -24,6 +24,7 @@ The product always runs all of `STEPS`; tests omit one at a time to show that ea
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Final
 
 from hive.errors import MalformedFrame
@@ -55,6 +56,7 @@ from hive.protocol.ingress.verdicts import (
 )
 from hive.protocol.machine import Check
 from hive.protocol.refusals import Refusal
+from hive.trust.chain import Chain
 from hive.trust.verdicts import Sealed, Undecided
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, SECOND_US, Now, is_too_far_ahead
 from hive.wire.ids import RecordId
@@ -315,18 +317,29 @@ def leaf_was_valid(judgement: Judgement, view: View) -> Verdict | None:
     leaf, run = judgement.leaf, judgement.run
     if leaf is None:
         return None
-    if not leaf.is_valid_at(judgement.admitted_at_ms):
-        return Refusal(refusals.LEAF_NOT_VALID, leaf.name)
-    if all(map(leaf.is_valid_at, (run.first.hlc >> 16, run.last_stamp >> 16))):
+    was_valid = partial(_was_valid, judgement, view, leaf)
+    if not was_valid(judgement.admitted_at_ms):
+        return Refusal(refusals.LEAF_NOT_VALID, _expired_part(leaf, judgement))
+    if was_valid(run.first.hlc >> 16) and was_valid(run.last_stamp >> 16):
         return None
     return judgement.of_one(Refusal(refusals.LEAF_NOT_VALID, leaf.name))
 
 
 def writer_was_valid(judgement: Judgement, view: View) -> Verdict | None:
     writer = judgement.writer
-    if writer is None or writer.is_valid_at(judgement.admitted_at_ms):
+    if writer is None or _was_valid(judgement, view, writer, judgement.admitted_at_ms):
         return None
-    return Refusal(refusals.WRITER_NOT_VALID, writer.name)
+    return Refusal(refusals.WRITER_NOT_VALID, _expired_part(writer, judgement))
+
+
+def _was_valid(judgement: Judgement, view: View, chain: Chain, at_ms: int) -> bool:
+    return chain.is_valid_at(at_ms) or view.access.had_own_authority(chain, judgement.header, at_ms)
+
+
+def _expired_part(chain: Chain, judgement: Judgement) -> str:
+    if chain.is_valid_within_org_at(judgement.admitted_at_ms):
+        return f"the membership of {chain.org_name} has expired, so only private namespaces work"
+    return chain.name
 
 
 def stamp_fits_admission(judgement: Judgement, view: View) -> Verdict | None:

@@ -15,7 +15,7 @@ from hive.policy.epochs import FIRST_EPOCH, announces_log, epoch_in
 from hive.protocol.consensus.application import Outcome
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Core
-from hive.protocol.policy.vouching import vouched_epoch
+from hive.protocol.policy.vouching import private_epoch, vouched_epoch
 from hive.trust.records import FreshnessRecord, NodeRecord
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, SECOND_US, Now
 
@@ -48,7 +48,11 @@ class Leases:
             return False
         trust, newest = self._core.trust, self._core.policies.newest_epoch
         records = (each.record for each in trust.records_of(FreshnessRecord))
-        statements = [each for each in records if isinstance(each, FreshnessRecord)]
+        statements = [
+            each
+            for each in records
+            if isinstance(each, FreshnessRecord) and not self._core.freshness.is_internal(each)
+        ]
         if sum(epoch_in(s.epoch_root) > newest for s in statements) >= trust.freshness_threshold:
             return True
         signed = trust.signed(self._core.own.record)
@@ -65,6 +69,24 @@ class Leases:
             and FIRST_EPOCH <= epoch_in(each.epoch_root) <= newest
             for each in statements
         )
+
+    def knows_own_policies(self, now: Now) -> bool:
+        """Whether this node knows every policy that its issuer knew when it signed its record.
+
+        That is enough for private namespaces, whose policies wait for the issuer (P19). A record
+        from a key rotation carries an older epoch, so the issuer's statement must confirm it.
+        """
+        core = self._core
+        signed, newest = core.trust.signed(core.own.record), core.policies.newest_epoch
+        if signed is None or not isinstance(signed.record, NodeRecord):
+            return False
+        epoch, stated_at_ms = private_epoch(signed.record)
+        if not FIRST_EPOCH <= epoch <= newest:
+            return False
+        begins_ms, statements = signed.record.not_before_ms, core.freshness.own_statements()
+        if any(epoch_in(each.epoch_root) > newest for each in statements):
+            return False
+        return stated_at_ms == begins_ms or any(each.at_ms > begins_ms for each in statements)
 
     def lease_start(self, sent_at_us: int, now: Now) -> int:
         """A lease starts when its request was sent, because the answer may have been delayed."""

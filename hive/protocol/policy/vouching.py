@@ -7,6 +7,9 @@ that record writes nothing until it knows that epoch.
 
 The epoch is a tag in `storage_backends`. There it is signed and stored with the record, and release
 0.1, which refuses new fields, ignores it.
+
+After 90 days without the voters, an issuer can no longer vouch for shared namespaces, because their
+policies stop waiting for it. It then adds a second tag, which counts only for private ones (P19).
 """
 
 from __future__ import annotations
@@ -32,6 +35,7 @@ READS_NEW_FORMATS: Final = f"protocol:{NEW_FORMATS}"
 """The same for a sender that may join after `hive upgrade`."""
 UPGRADE_REQUIRED: Final = "a policy applies to this organisation, and hive 0.1 cannot enforce it"
 _EPOCH_TAG: Final = re.compile(r"epoch:([0-9]+)@([0-9]+)")
+_ANY_EPOCH_TAG: Final = re.compile(f"(?:own-)?{_EPOCH_TAG.pattern}")
 
 
 def vouched_epoch(record: NodeRecord) -> int | None:
@@ -40,6 +44,13 @@ def vouched_epoch(record: NodeRecord) -> int | None:
         # A key rotation copies the tag into a later record, for which it does not hold.
         return int(found[1]) if int(found[2]) == record.not_before_ms else UNKNOWN_EPOCH
     return None
+
+
+def private_epoch(record: NodeRecord) -> tuple[int, int]:
+    """The epoch that the issuer last vouched for in private namespaces, and when it did."""
+    tags = filter(None, map(_ANY_EPOCH_TAG.fullmatch, record.storage_backends))
+    at_ms, epoch = max(((int(tag[2]), int(tag[1])) for tag in tags), default=(0, UNKNOWN_EPOCH))
+    return epoch, at_ms
 
 
 class Vouching:
@@ -52,14 +63,30 @@ class Vouching:
         """The `storage_backends` of a new record. Pass the signed record to `signed`."""
         log, own = self._log, self._core.trust.signed(self._core.own.record)
         tags = ENFORCES_POLICIES, READS_NEW_FORMATS
-        kept = [b for b in backends if b not in tags and not _EPOCH_TAG.fullmatch(b)]
+        kept = [b for b in backends if b not in tags and not _ANY_EPOCH_TAG.fullmatch(b)]
         told = vouched_epoch(own.record) if own and isinstance(own.record, NodeRecord) else None
         if not log.is_enabled and told is None:
             return tuple(kept)
         is_awaited = log.members.is_listed_issuer(not_before_ms) and not log.is_copy
         may_vouch = is_awaited and not log.is_catching_up
         epoch = self._core.policies.newest_epoch if may_vouch else UNKNOWN_EPOCH
-        return *kept[: REGION_COUNT_MAX - 1], f"epoch:{epoch}@{not_before_ms}"
+        added = [f"epoch:{epoch}@{not_before_ms}"]
+        if not may_vouch and self._speaks_for_org():
+            added.append(f"own-epoch:{self._core.policies.newest_epoch}@{not_before_ms}")
+        return *kept[: REGION_COUNT_MAX - len(added)], *added
+
+    def _speaks_for_org(self) -> bool:
+        """False if another issuer node may have confirmed a policy in this one's place."""
+        log, core = self._log, self._core
+        if not log.is_enabled or log.is_catching_up:
+            return False
+        issuers = [
+            each.node
+            for each in log.members.nodes.values()
+            if each.org == core.own.org and each.may_issue
+            if not core.trust.is_ever_revoked(each.org, each.node)
+        ]
+        return not log.is_copy if core.own.inception in issuers else not issuers
 
     def signed(self, record: RecordId, now: Now) -> None:
         """Holds back this node's confirmations until the new record has been admitted."""

@@ -33,8 +33,10 @@ def decide_recall(
 ) -> Decision:
     """Whether an agent in a region may read a namespace, by capability or by a reader grant."""
     used, is_owner = recall_capabilities(policy, holders, agent, namespace, at_ms, region)
-    if not used or not agent.is_valid_at(at_ms):
+    if not used or not agent.is_valid_within_org_at(at_ms):
         return Decision(DENY, f"no capability or reader grant covers {namespace}")
+    if not agent.is_valid_at(at_ms) and not holders.is_sole_owner(agent.org, namespace):
+        return Decision(DENY, f"the membership of {agent.org_name} has expired")
     if not policy:
         return ALLOWED
     who = agent.org_name, agent.name, region, _assertions(used)

@@ -11,6 +11,7 @@ from collections.abc import Callable, Hashable
 from hive.memory.authority import is_for_departed
 from hive.memory.delta import Delta, Header
 from hive.memory.namespaces import COMMONS
+from hive.memory.own_authority import is_valid_in
 from hive.policy.decisions import ALLOW, DENY, Decision, decide
 from hive.policy.regions import admits
 from hive.policy.table import PolicyTable
@@ -31,7 +32,7 @@ from hive.wire.ids import Inception, PeerId
 
 
 class AccessPolicy:
-    """The access decisions of one node. `is_behind` is passed on to `WriteGate`."""
+    """The access decisions of one node. The two callbacks are methods of `Leases`."""
 
     __slots__ = ("_contacts", "_own", "_trust", "gate", "holders", "policies", "rules")
 
@@ -42,12 +43,42 @@ class AccessPolicy:
         settings: LawPort,
         policies: PolicyTable,
         is_behind: Callable[[Now], bool],
+        knows_own_policies: Callable[[Now], bool] = lambda now: False,
     ) -> None:
         self._contacts, self._own, self._trust = contacts, contacts.own, trust
         self.policies = policies
         self.rules = RuleTable(settings, policies)
         self.holders = Holders(trust, self.rules)
-        self.gate = WriteGate(policies, is_behind)
+        self.gate = WriteGate(
+            policies, is_behind, lambda name, now: self.is_private(name) and knows_own_policies(now)
+        )
+
+    # Private namespaces (P19).
+
+    def is_private(self, namespace: str) -> bool:
+        """Whether only this node's organisation owns, holds or may read a namespace."""
+        org = self._own.org
+        return (
+            self.holders.is_sole_owner(org, namespace)
+            and self.holders.of(namespace) == (org,)
+            and all(each.is_private_to(org) for each in self.policies.of(namespace).in_force)
+        )
+
+    def had_own_authority(self, chain: Chain, header: Header, at_ms: int) -> bool:
+        """Whether a delta was private to its author's organisation when a lapsed chain signed it.
+
+        The header's epochs decide, so that a holder that a later policy adds accepts the history.
+        """
+        policy = self.policies.of(header.namespace)
+        return (
+            is_valid_in(self._trust, chain, header.namespace, at_ms)
+            and policy.had(header.epochs)
+            and all(policy.at(epoch).is_private_to(chain.org) for epoch in header.epochs)
+            and (
+                policy.active.is_private_to(chain.org)
+                or not policy.is_stale(header.epochs[-1], at_ms)
+            )
+        )
 
     # Holding.
 

@@ -10,6 +10,9 @@ The peer is as fresh as the `freshness_threshold`-th newest issuer. Age is the l
 wall-clock difference and the monotonic time since receipt, so a slow clock gains nothing. Local
 writes are refused beyond `age_us_max`. A statement that directly follows its predecessor is at most
 one interval old; if all such statements look much older, the local clock is ahead.
+
+Every other issuer signs *internal* statements, which stay within its organisation. For private
+namespaces, one recent statement of an own issuer is enough (P19).
 """
 
 from __future__ import annotations
@@ -18,6 +21,7 @@ from typing import Final
 
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
+from hive.trust.chain import Chain
 from hive.trust.checks import has_begun
 from hive.trust.envelope import Signed
 from hive.trust.records import FreshnessRecord
@@ -64,6 +68,8 @@ class _Received:
     heard_wall_us: int
     is_prompt: bool
     """Whether it directly followed its predecessor, and so was at most one interval old."""
+    is_lapsed: bool = False
+    """Whether it is by an own issuer whose organisation record or root had expired."""
 
     def ahead_us(self, now: Now) -> int | None:
         """How far the local clock is ahead according to this statement, or None if unknown.
@@ -115,9 +121,46 @@ class Freshness:
         if root == self._trust.revocation_root():
             self._cover(root)
         self._latest[issuer] = _Received(
-            record.index, record.at_ms, root, now.monotonic_us, now.wall_us, is_prompt
+            record.index,
+            record.at_ms,
+            root,
+            now.monotonic_us,
+            now.wall_us,
+            is_prompt,
+            self._is_lapsed(record),
         )
         return True
+
+    def _own_chain(self, statement: FreshnessRecord) -> Chain | None:
+        chain = self._trust.chain_of(RecordId(statement.issuer_record))
+        return chain if chain and chain.org == self._trust.own_org else None
+
+    def _is_lapsed(self, statement: FreshnessRecord) -> bool:
+        chain = self._own_chain(statement)
+        return chain is not None and statement.at_ms > chain.not_after_ms
+
+    def is_internal(self, statement: FreshnessRecord) -> bool:
+        """Whether a statement counts only within this node's organisation."""
+        if statement.issuer in self._trust.freshness_issuers:
+            return self._is_lapsed(statement)
+        return self._own_chain(statement) is not None
+
+    def own_statements(self) -> list[FreshnessRecord]:
+        """The newest statement of each unrevoked issuer of this node's organisation."""
+        return [
+            record
+            for signed in self._trust.records_of(FreshnessRecord)
+            if isinstance(record := signed.record, FreshnessRecord)
+            if (chain := self._own_chain(record)) and chain.is_valid_within_org_at(record.at_ms)
+            if not self._trust.is_revoked(chain)
+        ]
+
+    def is_fresh_within_org(self, now: Now) -> bool:
+        """Whether this node is fresh enough for its organisation's private namespaces."""
+        if self.is_fresh(now):
+            return True
+        heard = (self._counting_of(Inception(each.issuer)) for each in self.own_statements())
+        return any(each and _age_us(each, now) <= self.config.age_us_max for each in heard)
 
     def lacks(self, root: Digest) -> bool:
         """Whether some revocations under this root may be missing, so the list is needed."""
@@ -168,7 +211,7 @@ class Freshness:
 
     def _counting(self) -> list[_Received]:
         named = map(self._counting_of, map(Inception, self._trust.freshness_issuers))
-        return [heard for heard in named if heard is not None]
+        return [heard for heard in named if heard is not None and not heard.is_lapsed]
 
     def _counting_of(self, issuer: Inception) -> _Received | None:
         """The issuer's newest statement, or the previous one while revocations are missing."""
@@ -209,24 +252,25 @@ class Freshness:
 
     def is_clock_ahead(self, now: Now) -> bool:
         """Whether all other issuers' recent statements look far too old by the local clock."""
-        shown = [
-            heard.ahead_us(now)
-            for issuer, heard in self._latest.items()
-            if issuer not in self._own_issuers
-            and now.monotonic_us - heard.heard_at <= self.config.age_us_max
-        ]
+        shown = [heard.ahead_us(now) for heard in self._recent_of_others(now)]
         ahead = [ahead_us for ahead_us in shown if ahead_us is not None]
         return bool(ahead) and min(ahead) > self.config.clock_ahead_us_max
 
     def silent_since(self, now: Now) -> MonotonicUs | None:
         """The earliest arrival time among the other issuers' latest statements that are recent."""
-        times = [
-            heard.heard_at
+        return min((heard.heard_at for heard in self._recent_of_others(now)), default=None)
+
+    def _recent_of_others(self, now: Now) -> list[_Received]:
+        """Recent statements signed on other nodes. Internal ones count only if there is no other,
+        because the nodes of one organisation often share a time source."""
+        recent = {
+            issuer: heard
             for issuer, heard in self._latest.items()
             if issuer not in self._own_issuers
             and now.monotonic_us - heard.heard_at <= self.config.age_us_max
-        ]
-        return min(times, default=None)
+        }
+        named = [recent[each] for each in recent if each in self._trust.freshness_issuers]
+        return named or list(recent.values())
 
     def last_index(self, issuer: Inception) -> int:
         """The highest statement index received from an issuer, or 0."""

@@ -52,6 +52,10 @@ class Holders:
             return owners
         return tuple(sorted({*owners, *filter(self._trust.knows_org, extra)}))
 
+    def is_sole_owner(self, org: bytes, namespace: str) -> bool:
+        """Whether only `org` owns the namespace. Future members own `commons` too."""
+        return self.owners(namespace) == (org,) and not covers_namespace(COMMONS, namespace)
+
     def is_shared(self, namespace: str) -> bool:
         """Whether every known organisation may hold the namespace."""
         return 0 < len(self.of(namespace)) == self._trust.org_count

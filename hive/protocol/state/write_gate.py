@@ -33,7 +33,10 @@ class WriteGate:
     """This node's lease. `hive.protocol.policy.leases` keeps it current."""
 
     def __init__(
-        self, policies: PolicyTable, is_behind: Callable[[Now], bool] = lambda now: False
+        self,
+        policies: PolicyTable,
+        is_behind: Callable[[Now], bool] = lambda now: False,
+        has_own_authority: Callable[[str, Now], bool] = lambda namespace, now: False,
     ) -> None:
         self.policies = policies
         self.lease = 0
@@ -43,6 +46,8 @@ class WriteGate:
         """Whether the last renewal failed. Writes then fail at once instead of waiting."""
         self.is_behind = is_behind
         """Whether there may be active policies that this node has never heard of."""
+        self._has_own_authority = has_own_authority
+        """Whether a namespace is private, and this node knows every policy that its issuer does."""
 
     def has_lease(self, namespace: str, now: Now) -> bool:
         """Whether this node is sure that it knows every active policy of the namespace."""
@@ -50,7 +55,7 @@ class WriteGate:
             return False
         if self.policies.of(namespace):
             return now.monotonic_us < self.lease_until_us
-        return not self.is_behind(now)
+        return not self.is_behind(now) or self._has_own_authority(namespace, now)
 
     def is_current(self, header: Header) -> bool:
         """Whether a write was checked against every policy epoch that is in force here."""

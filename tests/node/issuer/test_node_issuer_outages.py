@@ -105,7 +105,9 @@ def test_an_expired_record_allows_local_reads_for_a_grace_period_but_no_writes(t
             assert "overdue" in (await two.call("capabilities"))["write_blocked_by"]
             assert seconds_left(two)["agent"] < 0
             await refused(two, "leaf_not_valid", "remember", text="no", namespace="acme")
-            skew.ms = 8 * DAY_MS + HOUR_MS
+            skew.ms = 90 * DAY_MS
+            assert (await two.call("recall", text="otters"))["hits"]
+            skew.ms = 91 * DAY_MS + HOUR_MS
             await refused(two, "leaf_not_valid", "recall", text="otters")
 
     run(main)
@@ -125,7 +127,7 @@ def test_a_revocation_issued_while_the_node_was_offline_ends_its_grace_period(tm
     run(main)
 
 
-def test_a_short_lived_agent_or_an_expired_issuer_gets_no_grace_period(tmp_path, skew):
+def test_a_short_lived_agent_gets_no_grace_period(tmp_path, skew):
     home = found(tmp_path, ("acme",)).member("acme")
 
     async def main():
@@ -136,7 +138,7 @@ def test_a_short_lived_agent_or_an_expired_issuer_gets_no_grace_period(tmp_path,
             await node.call("list", agent="me")
             await refused(node, "leaf_not_valid", "list", agent="brief")
             skew.ms = 31 * DAY_MS
-            await refused(node, "leaf_not_valid", "list", agent="me")
+            await node.call("list", agent="me")
 
     run(main)
 
@@ -155,9 +157,7 @@ def enrol_bell(realm):
 
 
 @pytest.mark.integration
-def test_without_freshness_an_organisation_writes_only_private_data_on_its_issuer_node(
-    tmp_path, skew
-):
+def test_without_freshness_an_organisation_writes_only_private_data(tmp_path, skew):
     realm = found(tmp_path, ("acme",))
     acme, bell = realm.member("acme"), enrol_bell(realm)
 
@@ -176,7 +176,6 @@ def test_without_freshness_an_organisation_writes_only_private_data_on_its_issue
             assert not (await one.call("doctor"))["refuses_writes"]
             for shared in ("commons", "acme/joint"):
                 await refused(one, "not_fresh", "remember", text="no", namespace=shared)
-            await refused(two, "not_fresh", "remember", text="no", namespace="bell/notes")
             await one.call("revoke", name="me")
             await refused(one, "revoked", "remember", text="no", namespace="bell/notes")
 
