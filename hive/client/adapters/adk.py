@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import hashlib
+import warnings
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any
@@ -16,8 +18,9 @@ from google.adk.memory.memory_entry import MemoryEntry
 from google.adk.sessions import Session
 from google.genai.types import Content, Part
 
-from hive.client.adapters.collection import Collection, ScopeId, key_prefix_of
+from hive.client.adapters.collection import Collection, ScopeId, key_prefix_of, well_formed
 from hive.client.client import Client
+from hive.errors import NotYetDurable
 
 
 class HiveMemoryService(BaseMemoryService):
@@ -30,8 +33,10 @@ class HiveMemoryService(BaseMemoryService):
         *,
         scope_id: ScopeId = None,
         count: int = 10,
+        durability: str = "",
     ) -> None:
-        self._items, self._count = Collection(client, "adk.memory", namespace, scope_id), count
+        self._items = Collection(client, "adk.memory", namespace, scope_id, durability)
+        self._count = count
 
     async def add_session_to_memory(self, session: Session) -> None:
         """Stores the events that are new, and erases those that a rewind took back."""
@@ -67,7 +72,7 @@ class HiveMemoryService(BaseMemoryService):
             for event in events
             if event.content and not event.partial
         ]
-        await self._add(app_name, user_id, entries, custom_metadata, session_id)
+        await self._add(app_name, user_id, entries, custom_metadata, session_id, are_events=True)
 
     async def add_memory(
         self,
@@ -77,7 +82,8 @@ class HiveMemoryService(BaseMemoryService):
         memories: Sequence[MemoryEntry],
         custom_metadata: Mapping[str, object] | None = None,
     ) -> None:
-        await self._add(app_name, user_id, memories, custom_metadata, None)
+        """Stores the entries. One with a known or deleted id replaces what that id holds."""
+        await self._add(app_name, user_id, memories, custom_metadata, None, are_events=False)
 
     async def search_memory(
         self, *, app_name: str, user_id: str, query: str
@@ -90,9 +96,14 @@ class HiveMemoryService(BaseMemoryService):
         """Erases the text. An empty memory keeps the next add of its session from reviving it."""
         if not memory_id:
             return
-        key = key_prefix_of(app_name, user_id) + memory_id
-        if await to_thread.run_sync(self._items.forget, key):
-            await to_thread.run_sync(self._items.put, [{"key": key, "text": "", "indexed": False}])
+        await to_thread.run_sync(self._delete, key_prefix_of(app_name, user_id) + memory_id)
+
+    def _delete(self, key: str) -> None:
+        # The empty memory follows the forget in one log, so its put waits for both.
+        with suppress(NotYetDurable):
+            if not self._items.forget(key):
+                return
+        self._items.put([{"key": key, "text": "", "indexed": False, "if_absent": True}], once=True)
 
     async def _add(
         self,
@@ -101,11 +112,13 @@ class HiveMemoryService(BaseMemoryService):
         entries: Sequence[MemoryEntry],
         custom_metadata: Mapping[str, object] | None,
         session_id: str | None,
+        *,
+        are_events: bool,
     ) -> None:
         memories: dict[str, dict[str, Any]] = {}
         for entry in entries:
             shown = (part for part in entry.content.parts or () if not part.thought)
-            text = "\n".join(part.text for part in shown if part.text)
+            text = well_formed("\n".join(part.text for part in shown if part.text))
             id = entry.id or hashlib.sha256(text.encode()).hexdigest()[:32]
             metadata = {
                 "user_id": user_id,
@@ -121,9 +134,11 @@ class HiveMemoryService(BaseMemoryService):
                     "text": text,
                     "metadata": metadata,
                     "created_at_ms": _time_ms(entry.timestamp),
-                    "if_absent": True,
+                    "if_absent": are_events,
                 }
-        await to_thread.run_sync(partial(self._items.put, memories.values(), once=True))
+            elif not are_events:
+                warnings.warn(f"the memory {id} has no text, so it is not stored", stacklevel=3)
+        await to_thread.run_sync(partial(self._items.put, memories.values(), once=are_events))
 
     def _search(self, prefix: str, query: str) -> SearchMemoryResponse:
         entries = [

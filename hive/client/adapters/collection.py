@@ -9,27 +9,36 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import cached_property
 from typing import Any, Final
 
-from hive.api.results import Memory
-from hive.client.client import PAGE_COUNT, Client
-from hive.errors import ConfigError, NotFound
+from hive.api.results import Capabilities, Memory
+from hive.client.adapters.batches import Item, Writer
+from hive.client.client import Client
+from hive.errors import ConfigError, NotFound, NotYetDurable
 from hive.memory.parts import PART_SUFFIX, PARTS_FIELD, listed_parts, parts_prefix
 
 ScopeId = str | Sequence[str] | None
 
 TEXT_BYTES_MAX: Final = 64 * 1_024
 PART_CHARACTERS: Final = TEXT_BYTES_MAX // 4
-BATCH_CHARACTERS_MAX: Final = 256 * 1_024
-"""As JSON escapes, this many characters still fit an HTTP request."""
+QUERY_BYTES_MAX: Final = TEXT_BYTES_MAX // 3
+"""Unicode normalisation can triple the size of a text."""
+PREFIX_COUNT_MAX: Final = 1_000
 
 
 class Collection:
     """The items of one adapter and one organisation."""
 
-    def __init__(self, client: Client, name: str, namespace: str | None, scope_id: ScopeId) -> None:
+    def __init__(
+        self,
+        client: Client,
+        name: str,
+        namespace: str | None,
+        scope_id: ScopeId,
+        durability: str = "",
+    ) -> None:
         """`name` is the last segment. It contains a dot, so no scope id maps to it."""
         if not isinstance(client, Client):
             package = Client.__module__.removesuffix(".client")
@@ -38,7 +47,7 @@ class Collection:
                 f"{type(client).__name__}",
                 hint=f"pass the result of {package}.connect(...), also in async code",
             )
-        self._client, self._name = client, name
+        self._client, self._name, self._durability = client, name, durability
         self._parent = {"namespace": namespace, "scope_id": scope_id}
 
     @cached_property
@@ -46,24 +55,58 @@ class Collection:
         return f"{self._client.call('destination', **self._parent)['namespace']}/{self._name}"
 
     @cached_property
+    def _capabilities(self) -> Capabilities:
+        return self._client.capabilities()
+
+    @cached_property
+    def _writer(self) -> Writer:
+        return Writer(self._client, self.namespace, self._durability)
+
+    @cached_property
     def _own(self) -> dict[str, Any]:
         """The filter for these items. Another organisation may use the same keys."""
-        org = self._client.capabilities()["org_id"]
+        org = self._capabilities["org_id"]
         return {"namespace": self.namespace, "org": org, "kinds": [self._name]}
 
-    def put(self, items: Iterable[Mapping[str, Any]], *, once: bool = False) -> None:
-        """Stores items of `remember_many` in order; each has a `key`."""
-        batch: list[dict[str, Any]] = []
-        size = 0
-        for part in (part for item in items for part in self._split(item)):
-            part_size = len(part["text"]) + len(part["key"]) + len(str(part.get("metadata")))
-            if size + part_size > BATCH_CHARACTERS_MAX or len(batch) == PAGE_COUNT:
-                self._client.call("remember_many", items=batch, namespace=self.namespace, once=once)
-                batch, size = [], 0
-            batch.append(part)
-            size += part_size
-        if batch:
-            self._client.call("remember_many", items=batch, namespace=self.namespace, once=once)
+    def put(
+        self, items: Iterable[Item], *, once: bool = False, deleted: Sequence[str] = ()
+    ) -> None:
+        """Stores items of `remember_many` in order and forgets the keys in `deleted`, or neither.
+
+        Each item has a `key`. With `head_length`, only that many characters of it are searched.
+        """
+        parts, heads = list[Item](), list[Item]()
+        for item in items:
+            *further, head = self._split(item)
+            # The node would skip only the head, and the parts would bring back a deleted text.
+            if not (further and once and item.get("if_absent") and self.get(item["key"])):
+                parts += further
+                heads.append(head)
+        if len(deleted) == 1 and not heads:
+            self.forget(deleted[0])
+            return
+        erased = self.forgettable_ids(deleted)
+        with self._writer.undoing(heads) if len(heads) + bool(erased) > 1 else nullcontext():
+            self._writer.write([*parts, *heads], erased, once=once)
+
+    def marker(self, key: str) -> dict[str, Any]:
+        """An empty item that `list` leaves out, and that `forget_all` erases with `key`."""
+        return {"key": f"\0{key}", "text": "", "indexed": False, "kind": self._name + PART_SUFFIX}
+
+    def update(self, memory: Memory, **changes: Any) -> None:
+        """Changes fields other than the text; raises `StateError` if `memory` is outdated."""
+        self._writer.wait([self._client.update(memory["id"], if_current=True, **changes)])
+
+    def restore(self, version: Memory, current: Memory) -> None:
+        """Makes an earlier version the current one; raises `Conflict`."""
+        self._writer.restore(version, current["id"])
+
+    def versions(self, key: str, count: int) -> Sequence[Memory]:
+        """The latest versions, the current one first."""
+        try:
+            return self._client.history(key=key, namespace=self.namespace, count=count)["memories"]
+        except NotFound:
+            return ()
 
     def get(self, key: str) -> Memory | None:
         try:
@@ -88,38 +131,84 @@ class Collection:
         """The items, most recently written first."""
         return self._client.memories(key_prefix=key_prefix, **self._own, **options)
 
+    def key_prefixes(self, key_prefix: str, delimiter: str, count: int) -> Iterator[str]:
+        """The distinct starts of keys up to a delimiter, sorted. `count` sizes the first page."""
+        if "key_prefixes" not in self._capabilities["operations"]:  # a node of an earlier release
+            starts = {each["key"].partition(delimiter)[0] for each in self.list(key_prefix)}
+            yield from sorted((x + delimiter for x in starts), key=lambda x: x.split(delimiter[0]))
+            return
+        asked = {"namespace": self.namespace, "kinds": [self._name], "key_prefix": key_prefix}
+        count, last = min(count, PREFIX_COUNT_MAX), ""
+        while True:
+            page = self._client.call(
+                "key_prefixes", delimiter=delimiter, start_after=last, count=count, **asked
+            )["prefixes"]
+            yield from page
+            if len(page) < count:
+                return
+            count, last = PREFIX_COUNT_MAX, page[-1]
+
     def recall(self, query: str, key_prefix: str, **options: Any) -> Sequence[Any]:
-        """The best matches. Equal texts under different keys stay separate."""
+        """The best matches for the start of a query. Equal texts stay separate hits."""
         options |= {"key_prefix": key_prefix, "fold": False, **self._own}
-        return self._client.recall(query, **options)["hits"]
+        return self._client.recall(shortened(query, QUERY_BYTES_MAX), **options)["hits"]
+
+    def forgettable_ids(self, keys: Sequence[str]) -> Sequence[str]:
+        """What forgetting these keys would erase; raises `NotPermitted`."""
+        ids: list[str] = []
+        for key in keys:
+            plan = self._client.forget(key=key, namespace=self.namespace, dry_run=True)
+            ids += [*(each["id"] for each in plan["targets"]), *plan.get("pending_writes", ())]
+        return ids
 
     def forget(self, key: str, if_version: str | None = None) -> bool:
         """Erases every version. Of several concurrent callers on one node, one gets True."""
         done = self._client.forget(key=key, namespace=self.namespace, if_version=if_version)
-        # For parts without a head, and for nodes of earlier releases.
-        self._forget_matching(parts_prefix(key), self._name + PART_SUFFIX)
+        if "key_prefixes" not in self._capabilities["operations"]:
+            # A node of an earlier release leaves the parts.
+            self._forget_matching([(parts_prefix(key), self._name + PART_SUFFIX)])
+        self._writer.wait(done["forgets"])
         return "memory" in done
 
     def forget_all(self, key_prefix: str) -> None:
-        self._forget_matching(key_prefix, self._name)
-        self._forget_matching(f"\0{key_prefix}", self._name + PART_SUFFIX)
+        self._forget_matching(
+            [(key_prefix, self._name), (f"\0{key_prefix}", self._name + PART_SUFFIX)]
+        )
 
-    def _forget_matching(self, key_prefix: str, kind: str) -> None:
-        wanted: dict[str, Any] = self._own | {"key_prefix": key_prefix, "kinds": [kind]}
-        while self._client.list(count=1, **wanted)["memories"]:
-            if not self._client.forget_matching(**wanted)["targets"]:
-                raise ConfigError(
-                    f"this agent may not forget another agent's items in {self.namespace}",
-                    hint="issue it with `forget_any`",
-                )
+    def _forget_matching(self, prefixes_and_kinds: Sequence[tuple[str, str]]) -> None:
+        """Checks the agent's rights first and waits for replicas last, so as not to stop midway."""
+        forgets: list[Item] = []
+        late: list[str] = []
+        for key_prefix, kind in prefixes_and_kinds:
+            wanted: dict[str, Any] = self._own | {"key_prefix": key_prefix, "kinds": [kind]}
+            while self._client.list(count=1, **wanted)["memories"]:
+                plan = self._client.forget_matching(dry_run=True, **wanted)
+                if plan["skipped"]:
+                    raise ConfigError(
+                        f"this agent may not forget another agent's items in {self.namespace}",
+                        hint="issue it with `forget_any`",
+                    )
+                if not plan["targets"]:  # what is listed belongs to an item that was put meanwhile
+                    break
+                try:
+                    forgets += self._client.forget_matching(**wanted)["forgets"]
+                except NotYetDurable as error:
+                    late += error.ids
+        if late:
+            self._client.wait_durable(late, durability=self._durability)
+        self._writer.wait(forgets)
 
     def _split(self, item: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
         """The further parts, if any, then the memory under the key."""
-        head = {**item, "kind": self._name, "verbatim": True}
-        text = item["text"]
-        if len(content := text.encode()) > TEXT_BYTES_MAX:
+        text = well_formed(item["text"])
+        head = {"kind": self._name, **item, "text": text, "verbatim": True}
+        content, length = text.encode(), head.pop("head_length", None)
+        if length or len(content) > TEXT_BYTES_MAX:
+            # The key of a part depends on where the text is cut, so that no part ever changes.
+            content += b"\xff%d" % length if length else b""
+            length = length or PART_CHARACTERS
             prefix = f"{parts_prefix(item['key'])}{hashlib.sha256(content).hexdigest()[:32]}/"
-            starts = range(PART_CHARACTERS, len(text), PART_CHARACTERS)
+            starts = range(length, len(text), PART_CHARACTERS)
             for number, start in enumerate(starts, 1):
                 yield {
                     "key": f"{prefix}{number}",
@@ -129,9 +218,19 @@ class Collection:
                     "indexed": False,
                     "ttl_s": item.get("ttl_s"),
                 }
-            head["text"] = text[:PART_CHARACTERS]
+            head["text"] = text[:length]
             head["metadata"] = {**item.get("metadata", {}), PARTS_FIELD: [prefix, len(starts)]}
         yield head
+
+
+def well_formed(text: str) -> str:
+    """Replaces each lone surrogate, which a cut inside an emoji leaves, with U+FFFD."""
+    return text.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "replace")
+
+
+def shortened(text: str, bytes_max: int) -> str:
+    """The start of a text that fits this many bytes of UTF-8."""
+    return well_formed(text[:bytes_max]).encode()[:bytes_max].decode(errors="ignore")
 
 
 def key_prefix_of(*ids: str) -> str:

@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 import json
+import math
+import re
+import sys
+import warnings
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
-from itertools import chain, islice
+from itertools import chain, groupby, islice
 from typing import Any, Final
 
 import anyio.to_thread
@@ -26,12 +31,21 @@ from langgraph.store.base import (
 )
 
 from hive.api.results import Memory
-from hive.client.adapters.collection import PART_CHARACTERS, Collection, ScopeId
+from hive.client.adapters.batches import is_pending
+from hive.client.adapters.collection import TEXT_BYTES_MAX, Collection, ScopeId, shortened
 from hive.client.client import PAGE_COUNT, Client
-from hive.errors import ConfigError
+from hive.errors import ConfigError, HiveError, Refused, StateError
 from hive.memory.metadata import METADATA_BYTES_MAX, encode_metadata, is_json_value
+from hive.node.clocks import read as read_clock
 
 RANKED_COUNT_MAX: Final = 1_000
+SCORE_SCALE: Final = 10**6
+"""About the node's score for a good match."""
+REFRESH_SHARE: Final = 0.1
+"""A refresh is a write, so a read makes one only after this share of the TTL has passed."""
+REFRESHED_VERSION_COUNT: Final = 32
+_VALUE_BYTES_MAX: Final = METADATA_BYTES_MAX - 128
+"""Leaves room for the fields of a refresh."""
 _FILTERED_BYTES_MAX: Final = METADATA_BYTES_MAX // 2
 
 
@@ -51,10 +65,10 @@ class HiveStore(BaseStore):
         scope_id: ScopeId = None,
         fields: Sequence[str] | None = None,
         ttl: TTLConfig | None = None,
+        durability: str = "",
     ) -> None:
-        if ttl and ttl.get("refresh_on_read"):
-            raise ConfigError("a read cannot extend a memory's life", hint="put the item again")
-        self._items = Collection(client, "langgraph.store", namespace, scope_id)
+        self._items = Collection(client, "langgraph.store", namespace, scope_id, durability)
+        self._may_refresh = True
         self._fields, self.ttl_config = fields, ttl
 
     def batch(self, ops: Iterable[Op]) -> list[Result]:
@@ -64,10 +78,8 @@ class HiveStore(BaseStore):
             validate_op_namespace(op)
         results = [self._read(op) for op in ops]
         puts = {_key(op.namespace, op.key): op for op in ops if isinstance(op, PutOp)}
-        self._items.put([self._memory(key, op) for key, op in puts.items() if op.value is not None])
-        for key, op in puts.items():
-            if op.value is None:
-                self._items.forget(key)
+        stored = [self._memory(key, op) for key, op in puts.items() if op.value is not None]
+        self._items.put(stored, deleted=[key for key, op in puts.items() if op.value is None])
         return results
 
     async def abatch(self, ops: Iterable[Op]) -> list[Result]:
@@ -76,7 +88,7 @@ class HiveStore(BaseStore):
     def _read(self, op: Op) -> Result:
         if isinstance(op, GetOp):
             memory = self._items.get(_key(op.namespace, op.key))
-            found = self._items.whole([memory] if memory else [])
+            found = self._load([memory] if memory else [], 1, op.refresh_ttl)
             return next((Item(**self._fields_of(each)) for each in found), None)
         if isinstance(op, SearchOp):
             return self._search(op)
@@ -84,33 +96,77 @@ class HiveStore(BaseStore):
 
     def _search(self, op: SearchOp) -> list[SearchItem]:
         """Hits by relevance, then the other items that pass the filter, newest first."""
-        prefix, stop = _key_prefix(op.namespace_prefix), op.offset + op.limit
-        where = {"value": op.filter} if op.filter else None
         if op.limit <= 0:
             return []
-        hits: Sequence[Any] = ()
-        if op.query:
-            count = min(stop, RANKED_COUNT_MAX)
-            hits = self._items.recall(op.query, prefix, where=where, count=count)
-        scores = {hit["key"]: float(hit["score"]) for hit in hits}
-        listed = self._items.list(prefix, where=where, count=min(stop, PAGE_COUNT))
-        found = chain(hits, (memory for memory in listed if memory["key"] not in scores))
+        prefix = _key_prefix(op.namespace_prefix)
+        where = {"value": _with_json_numbers(op.filter)} if op.filter else None
+        if not op.query:
+            count = min(op.limit, PAGE_COUNT)
+            listed = self._items.list(prefix, where=where, offset=op.offset, count=count)
+            page = self._load(listed, op.limit, op.refresh_ttl)
+            return [SearchItem(**self._fields_of(each)) for each in page]
+        stop = op.offset + op.limit
+        hits = self._items.recall(op.query, prefix, where=where, count=min(stop, RANKED_COUNT_MAX))
+        scores = {hit["key"]: math.tanh(hit["score"] / SCORE_SCALE) for hit in hits}
+        listed = self._items.list(prefix, where=where, count=min(2 * stop + 16, PAGE_COUNT))
+        others = _indexed_first(memory for memory in listed if memory["key"] not in scores)
+        page = self._load(islice(chain(hits, others), op.offset, None), op.limit, op.refresh_ttl)
         return [
-            SearchItem(**self._fields_of(memory), score=scores.get(memory["key"]))
-            for memory in islice(self._items.whole(found), op.offset, stop)
+            SearchItem(
+                **self._fields_of(each),
+                score=scores.get(each["key"], 0.0) if each.get("indexed", True) else None,
+            )
+            for each in page
         ]
+
+    def _load(self, memories: Iterable[Memory], count: int, refreshes: bool) -> list[Memory]:
+        """The first `count` whole items. The last is refreshed first, which keeps their order."""
+        page = list(islice(self._items.whole(map(self._latest_put, memories)), count))
+        for memory in reversed(page) if refreshes else ():
+            self._refresh(memory)
+        return page
+
+    def _refresh(self, memory: Memory) -> None:
+        """Restarts an item's TTL."""
+        if not (expires_at_ms := memory.get("expires_at_ms")):
+            return
+        ttl_ms = memory["metadata"].get("ttl_ms", expires_at_ms - memory["hlc_ms"])
+        left_ms = expires_at_ms - read_clock().wall_us // 1_000
+        if self._may_refresh and left_ms < (1 - REFRESH_SHARE) * ttl_ms:
+            metadata = memory["metadata"] | {"ttl_ms": ttl_ms, "put_at_ms": _put_at_ms(memory)}
+            with self._writing_on_read():
+                self._items.update(memory, ttl_s=ttl_ms / 1_000, metadata=metadata)
+
+    def _latest_put(self, memory: Memory) -> Memory:
+        """A refresh on one node must not displace a concurrent put on another."""
+        if "put_at_ms" not in memory["metadata"]:
+            return memory
+        versions = self._items.versions(memory["key"], REFRESHED_VERSION_COUNT)
+        latest = max((memory, *versions), key=_put_at_ms)
+        if latest is not memory and self._may_refresh:
+            with self._writing_on_read():
+                self._items.restore(latest, memory)
+        return latest
+
+    @contextmanager
+    def _writing_on_read(self) -> Iterator[None]:
+        """A failed write must not fail the read."""
+        try:
+            with suppress(StateError):  # the item was replaced or erased meanwhile
+                yield
+        except HiveError as error:
+            if isinstance(error, Refused) and is_pending(error):
+                self._may_refresh = False  # every read would request another approval
+            warnings.warn(f"a read could not refresh an item's TTL: {error}", stacklevel=2)
 
     def _namespaces(self, op: ListNamespacesOp) -> list[tuple[str, ...]]:
         conditions = op.match_conditions or ()
         fixed = next((each.path for each in conditions if each.match_type == "prefix"), ())
         fixed = fixed[: fixed.index("*")] if "*" in fixed else fixed
-        used = {_address(memory["key"])[0] for memory in self._items.list(_key_prefix(fixed))}
-        found = {
-            labels[: op.max_depth]
-            for labels in used
-            if all(_matches(each, labels) for each in conditions)
-        }
-        return sorted(found)[op.offset : op.offset + op.limit]
+        stop = op.offset + max(op.limit, 0)
+        used = (_address(x)[0] for x in self._items.key_prefixes(_key_prefix(fixed), "..", stop))
+        found = (x[: op.max_depth] for x in used if all(_matches(each, x) for each in conditions))
+        return [labels for labels, _ in islice(groupby(found), op.offset, stop)]
 
     def _memory(self, key: str, op: PutOp) -> dict[str, Any]:
         """The value is the metadata. If it is too large, it is the text, as JSON."""
@@ -121,16 +177,24 @@ class HiveStore(BaseStore):
         value = json.loads(encoded)
         paths = self._fields if op.index is None else op.index
         lines = [text for path in paths or () for text in get_text_at_path(value, path)]
-        text = "\n".join(_lines(value) if paths is None else lines)[:PART_CHARACTERS]
+        text = shortened("\n".join(_lines(value) if paths is None else lines), TEXT_BYTES_MAX)
         memory = {"key": key, "indexed": bool(text.strip()), "ttl_s": op.ttl and op.ttl * 60}
-        if _fits(value, METADATA_BYTES_MAX):
+        if _fits(value, _VALUE_BYTES_MAX):
             return memory | {"text": text, "metadata": {"value": value}}
         small: dict[str, Any] = {}
         for name in sorted(value, key=lambda name: len(str(value[name]))):
+            if not is_json_value({"value": {name: value[name]}}):
+                continue
             if not _fits(small | {name: value[name]}, _FILTERED_BYTES_MAX):
                 break
             small[name] = value[name]
-        return memory | {"text": encoded, "metadata": {"value": small, "is_partial": True}}
+        if memory["indexed"] and value:
+            head = _searched_head(min(value, key=lambda x: (x not in (paths or ()), len(x))), text)
+            encoded, memory["head_length"] = head + encoded[1:], len(head)
+        return memory | {
+            "text": _escaped(encoded),
+            "metadata": {"value": small, "is_partial": True},
+        }
 
     def _fields_of(self, memory: Memory) -> dict[str, Any]:
         labels, key = _address(memory["key"])
@@ -141,8 +205,54 @@ class HiveStore(BaseStore):
             "key": key,
             "value": json.loads(text) if is_partial else memory["metadata"].get("value", {}),
             "created_at": datetime.fromtimestamp(memory["created_at_ms"] / 1_000, UTC),
-            "updated_at": datetime.fromtimestamp(memory["hlc_ms"] / 1_000, UTC),
+            "updated_at": datetime.fromtimestamp(_put_at_ms(memory) / 1_000, UTC),
         }
+
+
+def _with_json_numbers(wanted: Any, operator: str = "") -> Any:
+    """A filter without infinities and huge integers. NaN becomes a bound that no value meets."""
+    if isinstance(wanted, Mapping):
+        return {name: _with_json_numbers(each, name) for name, each in wanted.items()}
+    if isinstance(wanted, list | tuple):
+        return [_with_json_numbers(each) for each in wanted]
+    if not isinstance(wanted, int | float) or is_json_value(wanted):
+        return wanted
+    largest = sys.float_info.max
+    if isinstance(wanted, float) and math.isnan(wanted):
+        return -largest if operator in ("$lt", "$lte") else largest
+    return float(max(-largest, min(wanted, largest)))
+
+
+def _put_at_ms(memory: Memory) -> int:
+    return int(memory["metadata"].get("put_at_ms", memory["hlc_ms"]))
+
+
+def _searched_head(name: str, text: str) -> str:
+    """The start of a large value's JSON: a first member with the text that queries search.
+
+    The value's own member of that name follows, and replaces it when the JSON is parsed.
+    """
+    start = _escaped(f'{{{json.dumps(name, ensure_ascii=False)}: "')
+    words = re.sub(r'[\0-\x1f"\\]', " ", text)  # escapes would join the next word
+    return f'{start}{shortened(words, max(0, TEXT_BYTES_MAX - len(start.encode()) - 2))}",'
+
+
+def _escaped(encoded: str) -> str:
+    """JSON with its lone surrogates as escapes, so that they survive."""
+    return encoded.encode(errors="backslashreplace").decode()
+
+
+def _indexed_first(memories: Iterable[Memory]) -> Iterator[Memory]:
+    """Moves items without a score back, by up to one page."""
+    waiting: list[Memory] = []
+    for memory in memories:
+        if memory.get("indexed", True):
+            yield memory
+            continue
+        waiting.append(memory)
+        if len(waiting) > PAGE_COUNT:
+            yield waiting.pop(0)
+    yield from waiting
 
 
 def _key_prefix(labels: Sequence[str]) -> str:

@@ -4,6 +4,7 @@ import asyncio
 import sys
 
 from google.adk.events import Event, EventActions
+from google.adk.memory.memory_entry import MemoryEntry
 from google.adk.sessions import Session
 from google.genai.types import Content, Part
 from hive_client import connect
@@ -38,6 +39,12 @@ async def main(hive):
     session.events += [Event(author="user", actions=rewind), event("Pump nine", "last")]
     await memory.add_session_to_memory(session)
     assert (await found()).keys() == {"Pump nine"}
+    for text in ("Pump ten", "Pump \ud83d"):  # a deleted id, then a known one
+        entry = MemoryEntry(id=id, content=Content(parts=[Part(text=text)]))
+        await memory.add_memory(app_name="app", user_id="Alice", memories=[entry])
+        assert (await found()).keys() == {"Pump nine", text.replace("\ud83d", "\ufffd")}
+    response = await memory.search_memory(app_name="app", user_id="Alice", query="pump " * 14_000)
+    assert response.memories
 
 
 with connect(sys.argv[1]) as client:

@@ -10,7 +10,7 @@ from hive_client.adapters.langgraph import HiveStore
 from langgraph.store.base import GetOp, Item, ListNamespacesOp, MatchCondition, PutOp, SearchOp
 from langgraph.store.memory import InMemoryStore
 
-LABELS = ["Alice", "alice", "ann@example", "auth0|123", "蜂 /"]
+LABELS = ["Alice", "alice", "ann@example", "auth0|123", "蜂 /", "ann", "ann-2"]
 KEYS = ["k", "K", "", ".k", "a..b", "e\u0301", "\xe9"]
 TEXTS = ["pump seven", "valve nine", "e\u0301", ""]
 ALL = 1_000
@@ -84,7 +84,36 @@ with connect(sys.argv[1]) as hive:
     store.put(("a",), "empty", {})
     store.put(("a",), "brief", {"n": 1}, ttl=0.01)
     give_up_at = time.perf_counter() + 60
-    while store.get(("a",), "brief"):
+    while store.get(("a",), "brief", refresh_ttl=False):
         assert time.perf_counter() < give_up_at
         time.sleep(0.1)
     assert plain(store.search(("a",))) == [(("a",), "empty", {})]
+
+    store = HiveStore(hive, "home/large", durability="local")
+    values = {
+        "chosen": {"raw": "lorem ipsum " * 7_000, "summary": 'a\n"zebra"'},
+        "at the end": {"raw": "lorem ipsum " * 2_700, "summary": "zebra"},
+        "not chosen": {"raw": "zebra " * 14_000, "summary": "okapi"},
+        "cut": {"summary": "shipped \ud83d", "n": 3},
+    }
+    for key, value in values.items():
+        store.put(("a",), key, value, index=None if key == "at the end" else ["summary"])
+    hits = hive.search("zebra", namespace="home/large")["hits"]
+    assert {hit["key"] for hit in hits} == {"a..chosen", "a..at the end"}
+    store.put(("a",), "unindexed", {}, index=False)
+    *scored, unindexed = store.search(("a",), query="okapi " * 14_000)
+    assert {item.key: item.value for item in scored} == values
+    assert all(0 <= item.score <= scored[0].score <= 1 for item in scored)
+    assert unindexed.score is None
+    for bound, count in ((float("inf"), 1), (10**100, 1), (float("nan"), 0)):
+        assert len(store.search((), filter={"n": {"$lt": bound}})) == count
+
+    store.put(("t",), "k", values["chosen"], ttl=0.5)
+    place = {"key": "t..k", "namespace": "home/large/langgraph.store"}
+    first, item = hive.get(**place), store.get(("t",), "k", refresh_ttl=False)
+    while hive.get(**place)["expires_at_ms"] == first["expires_at_ms"]:
+        assert store.get(("t",), "k") == item
+        time.sleep(0.2)
+    assert store.search(("t",))[0].updated_at == item.updated_at
+    expiries = {x.get("expires_at_ms") for x in hive.memories(namespace="home/large")} - {None}
+    assert min(expiries) > first["expires_at_ms"], "its parts are refreshed too"

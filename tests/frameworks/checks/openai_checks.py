@@ -5,8 +5,21 @@ import sys
 from random import Random  # noqa: TID251 (seeded)
 
 from agents import Session, SQLiteSession
-from hive_client import connect
+from hive_client import Client, TransportError, connect
 from hive_client.adapters.openai_agents import HiveSession
+
+
+class Breaking:
+    """A link that breaks after its first write."""
+
+    def __init__(self, hive):
+        self.hive, self.is_broken = hive, False
+
+    def call(self, verb, arguments):
+        if self.is_broken:
+            raise TransportError("the connection broke")
+        self.is_broken = verb == "remember_many"
+        return self.hive.call(verb, **arguments)
 
 
 async def main(hive):
@@ -34,6 +47,16 @@ async def main(hive):
     assert await ours.get_items() == items
     popped = await asyncio.gather(*(HiveSession("", hive).pop_item() for _ in range(8)))
     assert sorted(popped, key=items.index) == items[-8:]
+    await ours.clear_session()
+    large = [{"role": "user", "content": "x" * 60_000}] * 40
+    broken = HiveSession("", Client(Breaking(hive))).add_items(large)
+    assert isinstance(*await asyncio.gather(broken, return_exceptions=True), TransportError)
+    assert (await ours.get_items(), await ours.pop_item()) == ([], None)
+    adding = asyncio.create_task(ours.add_items(large))
+    await asyncio.sleep(0)
+    adding.cancel()
+    await asyncio.gather(adding, return_exceptions=True)
+    assert await ours.get_items() == large
     await ours.clear_session()
     assert not hive.list(namespace="home/openai.session")["memories"], "no part is left"
 
