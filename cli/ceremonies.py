@@ -33,9 +33,18 @@ from hive.federation.ceremony import (
     sign_ceremony,
 )
 from hive.federation.file import REVOCATION, Founded, read_federation, read_revocation
+from hive.federation.founding_upgrade import (
+    combine_upgrade,
+    has_upgrade,
+    propose_upgrade,
+    read_upgrade,
+    sign_upgrade,
+    upgrade_block,
+)
+from hive.federation.governance_files import CharterFile, roots_of
 from hive.federation.requests import org_fingerprint
 from hive.node import clocks
-from hive.trust.armour import PAGED_ARMOUR_BYTES_MAX
+from hive.trust.armour import ARMOUR_BYTES_MAX, PAGED_ARMOUR_BYTES_MAX
 from hive.trust.envelope import sign_record
 from hive.trust.records import IssuerRecord, OrgRecord, RevocationRecord, RootKey, RootRecord
 from hive.trust.roots import Proposable, federation_of
@@ -82,13 +91,20 @@ def make_card_file(
 
 
 def propose_federation(
-    session: Session, cards: Sequence[Path], name: str, threshold: int, output: Path
+    session: Session,
+    cards: Sequence[Path],
+    name: str,
+    threshold: int,
+    output: Path,
+    *,
+    is_upgraded: bool = False,
 ) -> None:
     """A proposal; where the file is there already, for the same cards, it stays."""
     read = [_parsed(path, read_card) for path in cards]
 
     def make_at(now_ms: int) -> bytes:
-        return propose_founding(read, name=name, threshold=threshold, now_ms=now_ms)
+        proposal = propose_founding(read, name=name, threshold=threshold, now_ms=now_ms)
+        return proposal + upgrade_block(propose_upgrade(proposal) if is_upgraded else None)
 
     write_made_proposal(session, output, make_at)
 
@@ -123,10 +139,11 @@ def sign_file(
     _require_own(session, directory, records)
     _require_succession(keyring, directory, records)
     evidence = _parsed(proposal, lambda content: read_evidence(content, present_ms()))
-    session.say(outline(_proposal_shown(records, evidence)))
+    session.say(outline(_proposal_shown(records, evidence) | _upgrade_shown(untrusted)))
     if not is_agreed and sys.stdin.isatty():
         click.confirm("Sign this proposal?", abort=True, err=True)
-    write_made(session, output, sign_ceremony(untrusted, keyring), {"signed": str(proposal)})
+    signature = sign_ceremony(untrusted, keyring) + upgrade_block(sign_upgrade(untrusted, keyring))
+    write_made(session, output, signature, {"signed": str(proposal)})
 
 
 def _require_own(session: Session, directory: Path, records: Sequence[Proposable]) -> None:
@@ -259,9 +276,15 @@ def combine_files(
         )
     names = ", ".join(f"{n}: {path}" for n, path in enumerate(signatures, 1))
     try:
-        text = combine_ceremony(
-            _content(proposal), [_content(path) for path in signatures], present_ms(), founded
-        )
+        proposed, signed = _content(proposal), [_content(path) for path in signatures]
+        text = combine_ceremony(proposed, signed, present_ms(), founded)
+        if has_upgrade(proposed):
+            made = read_federation(text, present_ms())
+            text += upgrade_block(combine_upgrade(proposed, signed, made))
+        elif federation and founded and REVOCATION.encode() not in text:
+            upgrade = upgrade_block(read_upgrade(_content(federation), founded))
+            # Without room for it, new nodes learn of the upgrade from their first peer.
+            text += upgrade if len(text + upgrade) <= ARMOUR_BYTES_MAX else b""
     except HiveError as error:
         raise type(error)(str(error), hint=f"{error.hint} ({names})") from None
     write_made(session, output, text, _combined_shown(text))
@@ -271,7 +294,21 @@ def _combined_shown(text: bytes) -> dict[str, Any]:
     if REVOCATION.encode() in text:
         founded, revocation = read_revocation(text, present_ms())
         return revocation_shown(revocation.record, founded)
-    return _federation_shown(read_federation(text, present_ms()))
+    read_upgrade(text, founded := read_federation(text, present_ms()))
+    return _federation_shown(founded) | _upgrade_shown(text)
+
+
+def _upgrade_shown(text: bytes) -> dict[str, Any]:
+    return {"upgraded": "older releases cannot join"} if has_upgrade(text) else {}
+
+
+def founding_charter(path: Path) -> str:
+    """The upgrade that a federation's founders signed, as `hive upgrade` takes it; "" if none."""
+    if not has_upgrade(_content(path)):
+        return ""
+    founded = read_founded(path)
+    signed = _parsed(path, lambda content: read_upgrade(content, founded))
+    return CharterFile(signed, roots_of(founded.state)).to_text().decode() if signed else ""
 
 
 def show_file(session: Session, path: Path) -> None:
@@ -355,7 +392,7 @@ def _card_shown(card: Card) -> dict[str, Any]:
 
 def _proposal_file_shown(path: Path) -> dict[str, Any]:
     evidence = _parsed(path, lambda content: read_evidence(content, present_ms()))
-    return _proposal_shown(_parsed(path, read_ceremony), evidence)
+    return _proposal_shown(_parsed(path, read_ceremony), evidence) | _upgrade_shown(_content(path))
 
 
 def _proposal_shown(

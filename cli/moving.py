@@ -1,4 +1,4 @@
-"""`hive join --move`: shows the plan, asks, and runs the stages of `hive.moving`."""
+"""`hive join --move` and `hive init --move`: show the plan, ask, and run `hive.moving`."""
 
 from __future__ import annotations
 
@@ -21,10 +21,12 @@ from hive.memory.namespaces import COMMONS
 from hive.moving.plan import Offer, Plan
 from hive.moving.switch import KEPT_FOLDER, Switch
 from hive.moving.transfer import transfer
-from hive.node.home import first_settings
+from hive.node.home import first_settings, initialise
+from hive.transport.addresses import format_address
+from hive.trust.capability import ALL_ACTIONS
 
 from .detached import stop_node
-from .new_node import check_listen, start_node
+from .new_node import check_listen, start_node, upgrade_new_home
 from .output import outline
 from .progress import bar
 from .session import STORE_WAIT_S, Session
@@ -36,9 +38,10 @@ Join = Callable[[Path, str, Passphrase | None], bool]
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MoveOptions:
     into: str
-    listen: str
-    advertise: str
-    proxy: str
+    listen: str = ""
+    advertise: str = ""
+    proxy: str = ""
+    outbox: bool = False
     is_dry_run: bool
     is_confirmed: bool
     is_up: bool
@@ -50,14 +53,60 @@ def move_home(session: Session, invite: str, options: MoveOptions, join: Join) -
     if switch.is_committed or switch.old.settings().federation == offer.federation:
         _finish_again(session, switch, options)
         return
+    passphrase = _passphrase(session, switch)
+    _move(session, offer, _survey(session, passphrase), passphrase, options, join)
+
+
+def found_and_move(session: Session, typed: dict[str, Any], options: MoveOptions) -> None:
+    """Like `move_home`, into a new federation. `typed` has arguments for `initialise`."""
+    switch = Switch(session.home)
+    if switch.is_committed:
+        _finish_again(session, switch, options)
+        return
+    old, passphrase = switch.old.settings(), _passphrase(session, switch)
+    if (survey := _survey(session, passphrase))["is_personal"]:
+        _finish_again(session, switch, options, "a federation of its own")
+        return
+    kept = {"name": old.name, "org_name": survey["org"], "region": survey["region"]}
+    listen = format_address((old.listen, old.tls_port))
+    founding: dict[str, Any] = kept | {"listen": listen, "advertise": old.advertise} | typed
+    org, begun = founding["org_name"], switch.new.settings() if switch.new.exists else None
+    rights = tuple((name, ALL_ACTIONS) for name in founding["namespaces"] or (org, COMMONS))
+    is_same = begun and not begun.bootstrap and begun.namespace == rights[0][0]
+    federation = begun.federation if begun and is_same else ""
+
+    def found(path: Path, agent: str, passphrase: Passphrase | None) -> bool:
+        initialise(path, agent_name=agent, passphrase=passphrase, **founding)
+        return True
+
+    options = replace(
+        options, listen=founding["listen"], advertise=founding["advertise"], proxy=old.proxy
+    )
+    offer = Offer(federation, org, "", (), rights, (COMMONS,), is_new_org=True)
+    _move(session, offer, survey, passphrase, options, found)
+
+
+def _passphrase(session: Session, switch: Switch) -> Passphrase | None:
+    # Not as the home's keyring: that skips the prompt while the node runs.
+    return replace(session, home=switch.old.keys).passphrase(switch.old.keys)
+
+
+def _move(
+    session: Session,
+    offer: Offer,
+    survey: Survey,
+    passphrase: Passphrase | None,
+    options: MoveOptions,
+    join: Join,
+) -> None:
+    switch = Switch(session.home)
     agent = switch.old.settings().agent or "me"
     network = first_settings("node", agent, options.listen, options.advertise, ())
-    network = replace(network, proxy=options.proxy)
-    # Not as the home's keyring: that skips the prompt while the node runs.
-    passphrase = replace(session, home=switch.old.keys).passphrase(switch.old.keys)
-    into = options.into or switch.destination or offer.default_prefix(offer.node_name or agent)
+    network = replace(network, proxy=options.proxy, outbox=options.outbox)
+    below = (offer.node_name or agent) if survey["is_personal"] else ""
+    into = options.into or switch.destination or offer.default_prefix(below)
     switch.require_continuing(offer.federation, into)
-    plan = Plan(offer, _survey(session, passphrase), into, agent)
+    plan = Plan(offer, survey, into, agent)
     session.say(_described(plan, switch))
     if options.is_dry_run:
         session.emit({"dry_run": True, **_report(plan, switch)}, "Nothing was changed.")
@@ -68,7 +117,9 @@ def move_home(session: Session, invite: str, options: MoveOptions, join: Join) -
         switch.folder.mkdir(mode=0o700, exist_ok=True)
         if not (switch.new.exists or join(switch.new.path, agent, passphrase)):
             return
-    report = _report(plan, switch)
+        if not offer.addresses:  # it founded the federation
+            upgrade_new_home(replace(session, home=switch.new.path), passphrase)
+    report = _report(plan, switch) | {"federation": switch.new.settings().federation}
     with _locked(session.home):
         if was_running := session.is_node_running():
             stop_node(session, STORE_WAIT_S)
@@ -89,12 +140,19 @@ def move_home(session: Session, invite: str, options: MoveOptions, join: Join) -
     session.emit({"dry_run": False, **report}, outline(report))
     if "pid" not in report:
         session.say("Next: `hive up`, so that the organisation's nodes get every memory.")
+    if not (survey["is_personal"] or plan.is_following):
+        session.say(
+            "For each other node, one at a time: `hive invite NAME --writer` here, then "
+            "`hive join INVITE --move` there."
+        )
     session.say("Back up the new keys and data: earlier backups belong to the old federation.")
 
 
-def _finish_again(session: Session, switch: Switch, options: MoveOptions) -> None:
+def _finish_again(
+    session: Session, switch: Switch, options: MoveOptions, where: str = "the invite's federation"
+) -> None:
     if not (switch.is_committed or (session.home / KEPT_FOLDER).exists()):
-        raise StateError("this home is already in the invite's federation", hint="use it as it is")
+        raise StateError(f"this home is already in {where}", hint="use it as it is")
     started: dict[str, Any] = {}
     if not options.is_dry_run:
         with _locked(session.home):
@@ -108,7 +166,8 @@ def _finish_again(session: Session, switch: Switch, options: MoveOptions) -> Non
 def _survey(session: Session, passphrase: Passphrase | None) -> Survey:
     with connect(session.home, passphrase) as client:
         try:
-            return cast("Survey", client.call("move_survey"))
+            if "is_personal" in (survey := client.call("move_survey")):
+                return cast("Survey", survey)
         except ConfigError as error:
             if "unknown operation" not in str(error):
                 raise
@@ -142,6 +201,16 @@ def _described(plan: Plan, switch: Switch) -> str:
         "agents can change or forget them, and its policies can share them.",
         "The move cannot be undone. To keep a memory out, forget it first.",
     ]
+    if plan.is_following:
+        lines.append(f"This node follows {org}: it adds only the entries that are missing there.")
+    if not survey["is_personal"]:
+        lines.append(
+            f"Only what {survey['org']} wrote moves, as far as this node holds it. Other "
+            f"organisations' entries ({survey['foreign_count']:,}) are deleted here. Policies, "
+            "including their limits on reading, do not move."
+        )
+    if count := survey["pending_count"]:
+        lines.append(f"Writes that await approval ({count}) are lost: see `hive policy pending`.")
     if COMMONS in aliases:
         lines.append(f"On this node, `{COMMONS}` will mean your own tree, not the federation's.")
     if left := [each["name"] for each in survey["agents"] if each["name"] not in plan.agents]:

@@ -12,7 +12,7 @@ import click
 
 from hive.errors import ConfigError, HiveError
 
-from .inputs import ADDRESS
+from .inputs import ADDRESS, NAMESPACE
 from .output import FAILED, USAGE, Failure
 from .session import Session
 from .views import emit_made
@@ -38,6 +38,24 @@ ADVERTISE = click.option(
     help="The IP address or DNS name that peers should use.  [default: from --listen]",
 )
 UP = click.option("--up", "is_up", is_flag=True, help="Then start the node in the background.")
+UPGRADED = click.option(
+    "--upgraded",
+    "is_upgraded",
+    is_flag=True,
+    help="Start on the current formats, as after `hive upgrade`. Older releases cannot join.",
+)
+OUTBOX = click.option(
+    "--outbox", is_flag=True, help="Queue writes while the node is offline, as a laptop should."
+)
+INTO = click.option(
+    "--into",
+    type=NAMESPACE,
+    help="With --move: the namespace that receives the memories.  [default: a private one]",
+)
+DRY_RUN = click.option(
+    "--dry-run", is_flag=True, help="With --move: show the plan and change nothing."
+)
+YES = click.option("--yes", is_flag=True, help="With --move: do not ask for confirmation.")
 
 
 def is_loopback(address: str) -> bool:
@@ -80,20 +98,27 @@ def check_listen(
         session.say(f'Note: {problem}. Set listen = "{wanted}" in config.toml before `hive up`.')
 
 
-def upgrade_new_home(session: Session, passphrase: Passphrase | None) -> None:
-    """Switches a federation that has only this node to the current formats."""
+def upgrade_new_home(session: Session, passphrase: Passphrase | None, charter: str = "") -> None:
+    """Switches a new home to the current formats, with its own root key or a signed charter."""
     from hive.client.client import connect
 
     try:
         with connect(session.home, passphrase) as client:
-            client.call("upgrade")
+            absent = client.call("upgrade_status")["orgs_without_known_nodes"]
+            client.call("upgrade", charter=charter, without=absent)
     except HiveError as error:
         error.hint += f"; the home is complete, so go on with `hive upgrade --home {session.home}`"
         raise
 
 
 def finish(
-    session: Session, made: Made, passphrase: Passphrase | None, *, is_up: bool, **more: Any
+    session: Session,
+    made: Made,
+    passphrase: Passphrase | None,
+    *,
+    is_up: bool,
+    outbox: bool = False,
+    **more: Any,
 ) -> None:
     """Reports a new home, after starting its node if asked to."""
     from hive.node import config
@@ -101,6 +126,8 @@ def finish(
     from hive.transport.addresses import is_numeric, parse_advertised
 
     path = Home(session.home).config_file
+    if outbox:
+        config.amend(path, outbox=True)
     kept = config.load(path, environment={})
     host = parse_advertised(kept.advertise)[0] if kept.advertise else ""
     if (

@@ -10,6 +10,7 @@ from ..command import command, group
 from ..custody import CUSTODY
 from ..grants import assertion_option
 from ..inputs import NAME, NAMESPACE, NEW_FILE, OLD_FILE
+from ..new_node import UPGRADED
 from ..session import Session
 
 FOUNDER = click.option(
@@ -160,9 +161,15 @@ def card(
     required=True,
     help="Number of founders required to sign a decision.",
 )
+@UPGRADED
 @OUTPUT
 def propose(
-    session: Session, cards: tuple[Path, ...], name: str, threshold: int, output: Path
+    session: Session,
+    cards: tuple[Path, ...],
+    name: str,
+    threshold: int,
+    output: Path,
+    is_upgraded: bool = False,
 ) -> None:
     """Propose a federation from the founders' CARDS.
 
@@ -170,7 +177,7 @@ def propose(
     """
     from ..ceremonies import propose_federation
 
-    propose_federation(session, cards, name, threshold, output)
+    propose_federation(session, cards, name, threshold, output, is_upgraded=is_upgraded)
 
 
 @command(

@@ -3,15 +3,28 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any
 
 import click
 
 from ..command import command
 from ..custody import CUSTODY
-from ..flags import warn_ignored
+from ..flags import refuse_flags, typed_flags, warn_ignored
 from ..grants import assertion_option
 from ..inputs import CELL, NAME, NAMESPACE, OLD_FILE, SEED
-from ..new_node import ADVERTISE, LISTEN, UP, check_listen, finish, upgrade_new_home
+from ..new_node import (
+    ADVERTISE,
+    DRY_RUN,
+    INTO,
+    LISTEN,
+    OUTBOX,
+    UP,
+    UPGRADED,
+    YES,
+    check_listen,
+    finish,
+    upgrade_new_home,
+)
 from ..session import Session
 
 
@@ -53,12 +66,16 @@ from ..session import Session
     help="Read the founder's passphrase from this file descriptor.",
 )
 @CUSTODY
+@UPGRADED
+@OUTBOX
 @click.option(
-    "--upgraded",
-    "is_upgraded",
+    "--move",
     is_flag=True,
-    help="Start on the current formats, as after `hive upgrade`. Older releases cannot join.",
+    help="Take this home's organisation out of its federation, into a new one.",
 )
+@INTO
+@DRY_RUN
+@YES
 def init(
     session: Session,
     name: str,
@@ -78,12 +95,20 @@ def init(
     is_up: bool = False,
     custody: str = "",
     is_upgraded: bool = False,
+    outbox: bool = False,
+    move: bool = False,
+    into: str | None = None,
+    dry_run: bool = False,
+    yes: bool = False,
 ) -> None:
     """Start a federation, or create the first node of an organisation that was enrolled offline.
 
     By default this creates a federation with one organisation, which holds the root. Use it alone,
     or add nodes and organisations with `hive invite`. With --founder and --federation it creates
     the first node of an organisation set up with `hive found` or `hive org`.
+
+    With --move, an existing home founds the federation and takes its organisation's memories and
+    its agents along. That needs nobody's consent. Names, region and addresses stay unless given.
 
     --custody applies to the root, organisation, issuer and agent keys; with --founder, only the
     agent's is new. The node's own key is always a file.
@@ -98,30 +123,45 @@ def init(
     if founder and assertions:
         raise click.UsageError("with --founder, the assertions come from the federation file")
     if founder and is_upgraded:
-        raise click.UsageError("with --founder, the root's holders decide: use `hive upgrade`")
+        raise click.UsageError(
+            "with --founder, the root's holders decide: use `hive upgrade`, "
+            "or `hive found propose --upgraded`"
+        )
     if founder is None:
         warn_ignored("without --founder", "--founder-passphrase-fd")
     from hive.node.home import initialise, require_vacant
 
+    founding: dict[str, Any] = {
+        "name": name,
+        "org_name": org,
+        "namespaces": namespaces,
+        "assertions": assertions,
+        "region": region,
+        "zone": zone,
+        "cell": cell,
+        "listen": listen,
+        "advertise": advertise,
+        "custody": custody,
+    }
+    if move:
+        from ..moving import MoveOptions, found_and_move
+
+        refuse_flags("with --move", "--agent", "--bootstrap", "--founder")
+        for kept in ("name", "org_name", "region", "listen", "advertise"):
+            if not typed_flags("--" + kept.removesuffix("_name")):
+                del founding[kept]
+        options = MoveOptions(
+            into=into or "", is_dry_run=dry_run, is_confirmed=yes, is_up=is_up, outbox=outbox
+        )
+        found_and_move(session, founding, options)
+        return
+    refuse_flags("without --move", "--into", "--dry-run", "--yes")
     require_vacant(session.home)  # before anybody thinks of a passphrase
     check_listen(session, listen, bootstrap if founder else (), is_up=is_up)
     if founder is None or federation is None:
         passphrase = session.new_passphrase()
         made = initialise(
-            session.home,
-            name=name,
-            org_name=org,
-            namespaces=namespaces,
-            assertions=assertions,
-            agent_name=agent,
-            region=region,
-            zone=zone,
-            cell=cell,
-            listen=listen,
-            advertise=advertise,
-            bootstrap=bootstrap,
-            passphrase=passphrase,
-            custody=custody,
+            session.home, agent_name=agent, bootstrap=bootstrap, passphrase=passphrase, **founding
         )
         if is_upgraded:
             upgrade_new_home(session, passphrase)
@@ -133,6 +173,9 @@ def init(
     else:
         from hive.node.first_node import initialise_member
 
+        from ..ceremonies import founding_charter
+
+        charter = founding_charter(federation)
         founder_passphrase = session.passphrase(founder, founder_passphrase_fd)
         passphrase = session.new_passphrase()
         made = initialise_member(
@@ -151,6 +194,8 @@ def init(
             passphrase=passphrase,
             custody=custody,
         )
+        if charter:
+            upgrade_new_home(session, passphrase, charter)
         if org != made.org:
             warn_ignored(f"with --founder, whose keyring belongs to {made.org}", "--org")
-    finish(session, made, passphrase, is_up=is_up)
+    finish(session, made, passphrase, is_up=is_up, outbox=outbox)

@@ -17,8 +17,8 @@ from hive.errors import ConfigError, MalformedFrame, StateError
 from ..command import HiveCommand, command
 from ..custody import CUSTODY
 from ..flags import refuse_flags, typed_flags, warn_ignored
-from ..inputs import CELL, INVITE_BYTES_MAX, NAME, NAMESPACE, read_file_bounded
-from ..new_node import ADVERTISE, LISTEN, UP, check_listen, finish
+from ..inputs import CELL, INVITE_BYTES_MAX, NAME, read_file_bounded
+from ..new_node import ADVERTISE, DRY_RUN, INTO, LISTEN, OUTBOX, UP, YES, check_listen, finish
 from ..output import unbroken
 from ..session import Session
 
@@ -42,6 +42,7 @@ _NODE_FLAGS: Final = (
     "--advertise",
     "--proxy",
     "--up",
+    "--outbox",
 )
 
 
@@ -97,16 +98,11 @@ class _JoinCommand(HiveCommand):
 @click.option(
     "--no-wait", is_flag=True, help="Exit if an organisation is not approved yet; run again later."
 )
-@click.option(
-    "--move", is_flag=True, help="Turn this personal home into the new node, memories included."
-)
-@click.option(
-    "--into",
-    type=NAMESPACE,
-    help="With --move: the namespace that receives them.  [default: the invite's, or ORG/NODE]",
-)
-@click.option("--dry-run", is_flag=True, help="With --move: show the plan and change nothing.")
-@click.option("--yes", is_flag=True, help="With --move: do not ask for confirmation.")
+@click.option("--move", is_flag=True, help="Turn this home into the new node, memories included.")
+@INTO
+@DRY_RUN
+@YES
+@OUTBOX
 def join(
     session: Session,
     invite: str,
@@ -125,6 +121,7 @@ def join(
     into: str | None = None,
     dry_run: bool = False,
     yes: bool = False,
+    outbox: bool = False,
 ) -> None:
     """Create a node's home and join a federation with an invite.
 
@@ -134,8 +131,9 @@ def join(
     With an organisation's invite, this prints a fingerprint and waits for the root's holders to
     approve it. After an interruption, run the same command again.
 
-    With --move, an existing personal home joins and takes its memories, agents and tokens along.
+    With --move, an existing home joins and takes its memories, agents and tokens along.
     It first says who will be able to read them. Old ids and namespace names keep working.
+    An organisation moves with an organisation's invite; its other nodes follow with a writer's.
 
     --custody applies to the root, organisation, issuer and agent keys, but not to the node's own.
     """
@@ -164,6 +162,7 @@ def join(
             is_dry_run=dry_run,
             is_confirmed=yes,
             is_up=is_up,
+            outbox=outbox,
         )
         move_home(session, text, options, join_in)
         return
@@ -172,11 +171,11 @@ def join(
         try:
             require_vacant(session.home)
         except StateError as error:
-            error.hint += "; to take a personal home's memories along, add --move"
+            error.hint += "; to take this home's memories along, add --move"
             raise
     if joined := _enrol(session, text, node, lambda: _passphrase(session), is_up=is_up):
         made, passphrase, more = joined
-        finish(session, made, passphrase, is_up=is_up, **more)
+        finish(session, made, passphrase, is_up=is_up, outbox=outbox, **more)
 
 
 def _enrol(

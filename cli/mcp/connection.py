@@ -76,10 +76,12 @@ class LocalNode:
             os.close(lock)
 
     def _create(self, agent: str) -> None:
-        from hive.node.home import initialise
+        from hive.node import config
+        from hive.node.home import Home, initialise
 
         secret, path = self._session.new_passphrase(), self._home
         initialise(path, agent_name=agent, listen="127.0.0.1:0", passphrase=secret)
+        config.amend(Home(path).config_file, outbox=True)
         self._session.say(f"Created a hive home in {path}.")
 
     def _start(self) -> None:

@@ -2,6 +2,10 @@
 
 The new store indexes each copy under its original's id, so a repeated run writes only what is
 missing. It also forgets the copies of what the old home has erased since an earlier run.
+
+An organisation's further nodes follow the same way, and take the first node's copies as their own.
+Forgotten ids are forgotten again in the new federation, so that a node which missed a forget does
+not bring the memory back.
 """
 
 from __future__ import annotations
@@ -18,7 +22,8 @@ from hive.api.arguments import ITEM_COUNT_MAX
 from hive.api.call import OPERATOR, Call, SharedState
 from hive.api.drafts import forgetting
 from hive.api.durability import await_durable
-from hive.errors import NotPermitted, NotYetDurable, Refused, StateError
+from hive.errors import ConfigError, NotPermitted, NotYetDurable, Refused, StateError
+from hive.federation.file import orgs_of
 from hive.memory.authoring import Draft
 from hive.memory.delta import ACTION_OF, PERMANENT_KINDS, Delta, Header, Kind
 from hive.memory.expiry import expires_at_ms, has_expired
@@ -31,7 +36,9 @@ from hive.node.monitoring.writes import write_refusal
 from hive.node.node import Node
 from hive.policy.decisions import ALLOW
 from hive.protocol import refusals
-from hive.wire.ids import DeltaId, Inception
+from hive.trust.capability import covers_namespace
+from hive.trust.revocation import RETIRED
+from hive.wire.ids import DeltaId, Inception, RecordId
 
 BATCH_COUNT: Final = 256
 READY_WAIT_S: Final = 60
@@ -66,6 +73,8 @@ class Copier:
         """The id of each copy, by its original's id and by its original's blinded id."""
         self._expired: dict[DeltaId, tuple[DeltaId, ...]] = {}
         """For each expired, uncopied version: the old ids that the next version's copy inherits."""
+        self._missed: set[DeltaId] = set()
+        """The originals whose forget had not reached the old home."""
         self._batch: dict[DeltaId, tuple[Delta, Draft]] = {}
         self._place: tuple[Call, str] | None = None
 
@@ -94,6 +103,43 @@ class Copier:
         # A policy refuses before the lease is checked, although it may have been replaced.
         has_lease = self._new.access.gate.has_lease(namespace, clocks.read())
         return "" if has_lease else "the voters have not confirmed its policies"
+
+    async def wait_for_copies(self) -> None:
+        """Waits until this node has what its organisation has moved. Raises a `HiveError`."""
+        new, deadline, row = self._new, 0.0, -1
+        org = next(x.record for x in orgs_of(new.trust) if x.record.inception == new.own.org)
+        while True:
+            found = await new.head_collector.collect(org, RETIRED)
+            is_behind = any(covers_namespace(self._plan.into, x.namespace) for x in found.heads)
+            if not is_behind and any(each.org == new.own.org for each in found.answered):
+                break
+            if row != (row := new.store.last_row()):
+                deadline = trio.current_time() + READY_WAIT_S
+            if trio.current_time() > deadline:
+                hint = "check that the node which moved first runs, and replicates the destination"
+                raise StateError("the organisation's copies did not arrive", hint=hint)
+            await trio.sleep(10 * POLL_S)
+        self._require_same_move()
+
+    def _require_same_move(self) -> None:
+        """A writer's invite must not carry an organisation's memories into a different one."""
+        has_colleagues_content = False
+        for delta in self._originals():
+            name = self._plan.namespace(delta.header.namespace)
+            if (copy := self._copy_of(delta)) and copy.delta.header.namespace == name:
+                return
+            if copy:
+                raise ConfigError(
+                    f"{delta.header.namespace} was moved to {copy.delta.header.namespace}",
+                    hint="give the same --into as on the node that moved first",
+                )
+            is_own = delta.header.writer == self._old.own.inception
+            has_colleagues_content |= not is_own and self._is_content(delta)
+        if has_colleagues_content or self._plan.offer.org != self._inventory.survey["org"]:
+            raise StateError(
+                f"{self._inventory.survey['org']} has not moved to {self._plan.into}",
+                hint="move one node first, with `hive init --move` or an organisation's invite",
+            )
 
     async def require_allowed(self) -> None:
         """Raises `NotPermitted` if a policy would stop a copy, or hide it from its owner.
@@ -145,10 +191,13 @@ class Copier:
 
     async def run(self, advance: Callable[[int], object]) -> None:
         """Copies what is missing. `advance` is told how many deltas each step dealt with."""
+        inventory = self._inventory
+        # What has expired under this node's own retention rules may still be wanted elsewhere.
+        to_forget = inventory.forgotten if self._plan.is_following else inventory.erased
         for delta in self._originals():
             if copy := self._copy_of(delta):
                 self._note(delta, copy.delta)
-                if delta.id in self._inventory.erased:
+                if delta.id in to_forget:
                     await self._forget(copy, delta.header)
             elif self._is_content(delta):
                 await self._queue(delta)
@@ -157,6 +206,30 @@ class Copier:
             advance(1)
             await trio.lowlevel.checkpoint()
         await self._flush()
+        if not inventory.survey["is_personal"]:
+            await self._repeat_forgets()
+
+    async def _repeat_forgets(self) -> None:
+        call = await self._call(self._plan.default_agent)
+        ids = (id for id in sorted(self._inventory.forgotten) if not self._is_forgotten_there(id))
+        targets = list(filter(None, map(self._old.store.delta, ids)))
+        for _, draft in forgetting(targets, "forgotten before a move"):
+            await call.write(self._plan.into, [draft])
+
+    def _is_forgotten_there(self, original: DeltaId) -> bool:
+        return any(each.org == self._new.own.org for each in self._new.store.forgets_of(original))
+
+    def _builds_on_forgotten(self, delta: Delta) -> bool:
+        """Whether the organisation has forgotten this version, or one before it, elsewhere."""
+        if not self._plan.is_following:
+            return False
+        copy = self._copy_of(delta)
+        is_gone = copy.state is State.FORGOTTEN if copy else _previous(delta.header) in self._missed
+        if delta.id not in self._inventory.erased and (
+            is_gone or self._is_forgotten_there(delta.id)
+        ):
+            self._missed.add(delta.id)
+        return delta.id in self._missed
 
     async def wait_until_durable(self) -> None:
         """Waits until the copies, also those of an earlier run, meet their durability class.
@@ -179,18 +252,23 @@ class Copier:
             if (held := self._old.store.delta(id)) is None:
                 raise StateError(f"{id.hex()[:12]} can no longer be read", hint="run `hive repair`")
             yield held.delta
+        yield from self._inventory.queued
 
     def _is_content(self, delta: Delta) -> bool:
         is_erased = delta.id in self._inventory.erased or not delta.body
+        is_erased = is_erased or self._builds_on_forgotten(delta)
         return not is_erased and delta.header.kind not in PERMANENT_KINDS
 
     def _copy_of(self, original: Delta) -> Held | None:
-        """The copy that this node wrote, if any. Other nodes' claims to a copy are not trusted."""
+        """The copy that this node wrote, or when it follows, that its organisation wrote."""
         store = self._new.store
         for held in filter(None, map(store.delta, store.copies_of(original.id))):
             header = held.delta.header
-            is_own = header.writer == self._new.own.inception and held.state is not State.VOID
-            if is_own and origins_of(header)[-1].id == original.id:
+            is_own = header.writer == self._new.own.inception or (
+                self._plan.is_following
+                and self._new.trust.org_of(RecordId(header.leaf)) == self._new.own.org
+            )
+            if is_own and held.state is not State.VOID and origins_of(header)[-1].id == original.id:
                 return held
         return None
 

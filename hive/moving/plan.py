@@ -1,4 +1,4 @@
-"""Decides where a personal home's namespaces go, and which rights its agents get there."""
+"""Decides where a home's namespaces go, and which rights its agents get there."""
 
 from __future__ import annotations
 
@@ -68,7 +68,9 @@ class Offer:
         if not prefix:
             hint = "ask for an invite with a private namespace"
             raise ConfigError("the invite offers only shared namespaces", hint=hint)
-        return prefix if self.is_new_org or "/" in prefix else f"{prefix}/{node_name}"
+        return (
+            prefix if self.is_new_org or "/" in prefix or not node_name else f"{prefix}/{node_name}"
+        )
 
 
 class Plan:
@@ -95,6 +97,11 @@ class Plan:
         }
         """The agents to issue again. No capabilities means all that the invite offers."""
         self._require_distinct_names()
+
+    @property
+    def is_following(self) -> bool:
+        """Whether another node has moved the organisation, so that most copies exist."""
+        return not (self.survey["is_personal"] or self.offer.is_new_org)
 
     def namespace(self, old: str) -> str:
         """The new name. A tree that is already named like the destination keeps its names."""
@@ -133,7 +140,9 @@ class Plan:
 
     def _require_distinct_names(self) -> None:
         taken: dict[str, str] = {}
-        for old in (*self.survey["namespaces"], *self.survey["owned"]):
+        moved = self.aliases("")  # an unused `commons` takes no name
+        owned = (name for name in self.survey["owned"] if _root(name) in moved)
+        for old in (*self.survey["namespaces"], *owned):
             new = self.namespace(old)
             if not is_namespace(new):
                 raise ConfigError(

@@ -80,6 +80,8 @@ class Switch:
         if self.new.exists:
             if self.old.keys.exists():
                 _rename(self.old.keys, self._kept / self.old.keys.name)
+            for each in self.old.originals:  # of an earlier move
+                _rename(each, self._kept / each.name)
             for pattern in (*_OLD_STATE, *(each.name for each in self.new.path.iterdir())):
                 for each in home.glob(pattern):
                     _remove(each)

@@ -79,11 +79,13 @@ async def transfer(
             copier = Copier(old, new, plan, inventory)
             await copier.wait_until_ready(*plan.destinations)
             _require_private(new, plan)
+            if plan.is_following:
+                await copier.wait_for_copies()
             await copier.require_allowed()
             copier.require_retained()
             switch.fix_destination(plan.into)
             await _issue_agents(new, plan)
-            with shown(len(inventory.ids)) as advance:
+            with shown(len(inventory.ids) + len(inventory.queued)) as advance:
                 await copier.run(advance)
             await copier.wait_until_durable()
             copier.require_retained()  # a policy may have arrived meanwhile
@@ -105,15 +107,18 @@ def _models(old: Node) -> Path | str:
 
 def _write_settings(old: Home, new: Home, plan: Plan, network: NodeConfig) -> None:
     before, joined = (config.load(each.config_file, environment={}) for each in (old, new))
+    earlier = (each.partition("=") for each in before.namespace_aliases)
+    aliases = plan.aliases(before.namespace) | {old: plan.namespace(x) for old, _, x in earlier}
     settings = replace(
         joined,
         listen=network.listen,
         advertise=network.advertise,
         proxy=network.proxy,
+        outbox=before.outbox or network.outbox,
         udp_port=network.udp_port,
         tls_port=network.tls_port,
         namespace=plan.namespace(before.namespace) if before.namespace else plan.into,
-        namespace_aliases=tuple(map("=".join, plan.aliases(before.namespace).items())),
+        namespace_aliases=tuple(map("=".join, aliases.items())),
         retention=tuple(
             f"{plan.namespace(prefix)}={life_ms // config.DAY_MS}"
             for prefix, life_ms in before.lives_ms.items()

@@ -12,7 +12,7 @@ import trio
 from hive.api.call import Call
 from hive.client.client import Client, connect
 from hive.client.embedded import Embedded
-from hive.errors import NotFound, StateError, StoreError
+from hive.errors import NotFound, StoreError
 from hive.moving import copying, switch, transfer
 from hive.node import clocks
 from hive.node.config import NodeConfig
@@ -262,8 +262,8 @@ def test_a_home_becomes_an_organisation_and_nothing_moves_to_what_it_shares(
     company.call("org_approve", name="ann", fingerprint=fingerprint)
     assert laptop.ask(*command)["into"] == "ann"
     assert laptop.ask("show", id)["namespace"] == "ann/commons"
-    with connect(laptop.home) as moved, pytest.raises(StateError, match="not a personal home"):
-        moved.call("move_survey")
+    with connect(laptop.home) as moved:
+        assert not moved.call("move_survey")["is_personal"]
 
     other = Laptop(tmp_path / "other")
     other.ask("init")

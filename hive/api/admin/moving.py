@@ -1,4 +1,4 @@
-"""Operator operations before and after `hive join --move`; `hive.moving` does the move."""
+"""Operator operations before and after a move; `hive.moving` does the move."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from hive.api.cut_off.restoring import restored_as
 from hive.api.operation import operation
 from hive.api.pacing import paced_map, to_base64
 from hive.errors import DAMAGED_HINT, MalformedFrame, NotFound, StateError, StoreDamaged, StoreError
+from hive.federation.file import orgs_of
 from hive.lazy_dataclass import dataclass
 from hive.memory.bundle import parse_bundle_untrusted, write_bundle
 from hive.memory.delta import ACTION_OF, PERMANENT_KINDS, Delta, Kind
@@ -30,8 +31,8 @@ from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol.ports import is_dropped
 from hive.trust.links import keys_of
-from hive.trust.records import OrgRecord, RootRecord
-from hive.wire.ids import DeltaId
+from hive.trust.records import RootRecord
+from hive.wire.ids import DeltaId, RecordId
 
 AGENT_PAGE_COUNT: Final = 1_000
 
@@ -44,17 +45,25 @@ class Survey(TypedDict):
     kinds: Annotated[dict[str, int], "The same entries by kind."]
     actions: Annotated[int, "The capability bits that writing them needs."]
     agents: list[View]
+    org: str
+    region: str
+    is_personal: Annotated[bool, "The home holds the root of a federation of one organisation."]
+    foreign_count: Annotated[int, "Other organisations' entries, which stay behind."]
+    pending_count: Annotated[int, "Writes that await approval, which are lost."]
 
 
 @dataclass(frozen=True, slots=True)
 class Inventory:
-    """The deltas of a personal home."""
+    """The deltas that a home's organisation wrote."""
 
     ids: list[DeltaId]
     """All of them, oldest first."""
     erased: set[DeltaId]
     """Those that are forgotten or expired, even if a sweep has yet to remove their bodies."""
     survey: Survey
+    queued: Sequence[Delta] = ()
+    """The outbox, oldest first. Its forgets count in `forgotten`."""
+    forgotten: frozenset[DeltaId] = frozenset()
 
 
 @operation(read_only=True)
@@ -66,10 +75,20 @@ async def move_survey(call: Call) -> Survey:
 async def take_inventory(call: Call) -> Inventory:
     """Reads every delta. Raises a `HiveError` if a move would lose something."""
     node = call.node
-    owned = await _require_personal(call)
+    await node.outbox.review()
+    await _require_movable(call)
+    outbox, foreign_count = list(node.outbox.entries.values()), 0
+    forgotten = {DeltaId(id) for each in outbox for id in getattr(each.body, "targets", ())}
     found: dict[DeltaId, tuple[int, str, int]] = {}
     erased, updates = set[DeltaId](), set[DeltaId]()
     for head in (head for name in node.store.namespaces() for head in node.store.heads(name)):
+        last = node.store.delta(head.delta)
+        org = node.trust.org_of(RecordId(last.delta.header.leaf)) if last else node.own.org
+        if org is None:
+            raise StoreDamaged(f"an author in {head.namespace} is unknown", hint=DAMAGED_HINT)
+        if org != node.own.org:
+            foreign_count += head.sequence
+            continue
         count = 0
         for count, held in enumerate(views.log_of(node.store, head), 1):
             if not count % 128:
@@ -83,7 +102,9 @@ async def take_inventory(call: Call) -> Inventory:
             if header.kind == Kind.SUPERSEDE:
                 updates.add(id)
             is_over = node.retention.has_ended(header) or is_dropped(node.store, held)
-            if held.state is not State.LIVE or is_over:
+            if held.state is State.FORGOTTEN:
+                forgotten.add(id)
+            if id in forgotten or is_over:
                 erased.add(id)
             elif views.body_of(held.delta) is None:
                 raise StoreDamaged(
@@ -96,15 +117,28 @@ async def take_inventory(call: Call) -> Inventory:
         erased.update(set(life.stored_ids).difference(life.history()))
         updates.difference_update(each.id for each in life.versions)
     moving = [found[id] for id in found if id not in erased and found[id][2] not in PERMANENT_KINDS]
+    queued = [each.held.delta for each in outbox if each.write.kind != Kind.FORGET]
+    erased.update(each.id for each in queued if node.retention.has_ended(each.header))
+    moving += [(0, x.header.namespace, x.header.kind) for x in queued if x.id not in erased]
+    orgs = [each.record for each in orgs_of(node.trust) if each.record.inception == node.own.org]
+    carried = {each.write.action for each in outbox}
     kinds = Counter(Kind(kind) for _, _, kind in moving)
     survey = Survey(
-        owned=owned,
+        owned=list(dict.fromkeys(name for each in orgs for name in each.namespaces)),
         namespaces=dict(Counter(namespace for _, namespace, _ in moving)),
         kinds={kind.name.lower(): count for kind, count in sorted(kinds.items())},
         actions=sum(ACTION_OF[kind] for kind in kinds),
         agents=await all_agents(node),
+        org=orgs[-1].name,
+        region=node.own.region,
+        is_personal=_is_personal(node),
+        foreign_count=foreign_count,
+        pending_count=sum(
+            bool(bodies) and id not in carried for id, _, bodies in node.approvals.held_writes()
+        ),
     )
-    return Inventory(sorted(found, key=lambda id: (found[id][0], id)), erased, survey)
+    ids = sorted(found, key=lambda id: (found[id][0], id))
+    return Inventory(ids, erased, survey, queued, frozenset(forgotten))
 
 
 async def all_agents(node: Node) -> list[View]:
@@ -116,16 +150,18 @@ async def all_agents(node: Node) -> list[View]:
     return agents
 
 
-async def _require_personal(call: Call) -> list[str]:
-    """Returns the organisation's prefixes."""
-    node = call.node
+def _is_personal(node: Node) -> bool:
     root_keys = [key for each in node.trust.records_of(RootRecord) for key in keys_of(each.record)]
     has_root = ROOT in node.keyring.names() and node.keyring.signer(ROOT).public in root_keys
-    if node.trust.org_count > 1 or not has_root:
+    return has_root and node.trust.org_count == 1
+
+
+async def _require_movable(call: Call) -> None:
+    node = call.node
+    if any(each.write.refusal for each in node.outbox.entries.values()):
         raise StateError(
-            "this is not a personal home: its federation has other organisations, or the root's "
-            "key is elsewhere",
-            hint="join with another --home, then use `hive export -o FILE.jsonl` and `hive import`",
+            "the outbox has refused writes, which a move would erase",
+            hint="save them with `hive outbox list --json`, then `hive outbox discard` them",
         )
     if node.settings.postgres_url:
         raise StateError(
@@ -137,9 +173,6 @@ async def _require_personal(call: Call) -> list[str]:
             "this home keeps cut-off entries, which a move would erase",
             hint="see `hive cut-off list`, then `hive cut-off restore` or `hive cut-off drop` them",
         )
-    records = (signed.record for signed in node.trust.records_of(OrgRecord))
-    owned = (name for each in records if isinstance(each, OrgRecord) for name in each.namespaces)
-    return list(dict.fromkeys(owned))
 
 
 @operation(read_only=True)

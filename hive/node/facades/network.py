@@ -34,6 +34,11 @@ class Network:
         return bool(self._core.connected) and not self._peer.discovery.is_joining()
 
     @property
+    def is_comparing(self) -> bool:
+        """True until this node has compared its replica with those of its new peers."""
+        return bool(self._peer.replication.reconciler.uncompared)
+
+    @property
     def versions(self) -> Versions:
         """The wire protocols that this node accepts."""
         return self._core.formats.versions

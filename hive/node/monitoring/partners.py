@@ -11,6 +11,9 @@ from hive.node.views import View
 from hive.trust.records import DAY_MS
 
 WARNING_MS: Final = 30 * DAY_MS
+WAY_OUT: Final = (
+    "If it is gone for good, `hive init --move` takes an organisation to a new federation."
+)
 
 
 def expiring(node: Node, now_ms: int) -> dict[str, int]:
@@ -64,7 +67,7 @@ def advice(node: Node) -> list[str]:
             f"{voters[0]} is the only voter. While it is down, writes under a policy are refused. "
             "Name three voters: `hive governance voters --voter ORG/NODE …`."
         )
-    return found
+    return [f"{each} {WAY_OUT}" for each in found]
 
 
 def _root_holders(node: Node) -> list[str]:

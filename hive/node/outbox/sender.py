@@ -22,6 +22,7 @@ from hive.memory.life_cycle import Version
 from hive.memory.moved import with_new_ends
 from hive.memory.reissue import first_signed_ms, reissue_draft
 from hive.node import clocks
+from hive.node.facades.network import Network
 from hive.node.facades.writes import Writes
 from hive.node.held_review import Reviewing
 from hive.node.outbox.queue import Outbox
@@ -62,6 +63,7 @@ class Sending(Reviewing, Protocol):
 
     access: AccessPolicy
     writes: Writes
+    network: Network
     outbox: Outbox
     is_copy: bool
 
@@ -134,11 +136,11 @@ class OutboxSender:
         return "" if is_known or is_revoked else refusals.NO_LEASE.code
 
     async def _catch_up(self) -> None:
-        """Waits for a pause in replication, so that the checks see what the node has missed."""
+        """Waits for reconciliation, so that the checks see what the node has missed."""
         for _ in range(CATCH_UP_POLL_COUNT_MAX):
             row = self._node.store.last_row()
             await trio.sleep(POLL_S)
-            if row == self._node.store.last_row():
+            if row == self._node.store.last_row() and not self._node.network.is_comparing:
                 return
 
     async def _follow_approval(self, batch: Sequence[Queued]) -> None:
