@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
@@ -153,3 +154,21 @@ def test_a_wrong_founder_is_told(proposal: Path) -> None:
     assert (done.exit_code, "has no key that can sign" in done.stderr) == (1, True)
     empty = typed("found sign proposal --dir nobody -o nobody.sig")
     assert (empty.exit_code, "is not a keyring" in empty.stderr) == (6, True)
+
+
+def test_the_founders_can_sign_the_upgrade_in_the_same_round() -> None:
+    for name in ("acme", "bell"):
+        card(name)
+    typed(f"{PROPOSE} --upgraded")
+    for name in ("acme", "bell"):
+        signed = typed(f"found sign proposal --dir {name}-founder -o {name}.sig")
+        assert "older releases cannot join" in signed.stderr
+    Path("old.sig").write_text(Path("bell.sig").read_text().split("-----BEGIN HIVE UPGRADE")[0])
+    assert "upgrade is not signed" in typed("found combine proposal acme.sig old.sig -o f").stderr
+    assert typed("found combine proposal acme.sig bell.sig -o f").exit_code == 0
+
+    Path("cut").write_text(Path("f").read_text()[:-40])
+    assert "truncated" in typed("init --home b --founder bell-founder --federation cut").stderr
+    assert not Path("b").exists()
+    assert typed("init --home b --founder bell-founder --federation f").exit_code == 0
+    assert json.loads(typed("upgrade --dry-run --json --home b").stdout)["upgraded"]
