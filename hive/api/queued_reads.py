@@ -55,6 +55,14 @@ async def listed_with_queued(
     return [x[1] for x in sorted(positions, reverse=True) if before is None or x < before]
 
 
+async def queued_keys(call: Call, namespace: str, wanted: RecallFilter) -> list[str]:
+    """The keys of the matching queued memories in exactly this namespace."""
+    queued = [x for x in _queued(call, namespace, wanted) if x.delta.header.namespace == namespace]
+    ids = await passing(call, queued, replace(wanted, include_superseded=True)) if queued else ()
+    contents = (each.content for each in filter(None, map(call.in_outbox, ids)))
+    return [each.key for each in contents if each and each.key is not None]
+
+
 async def recalled_with_queued(call: Call, stored: Recalled, asked: Recall) -> Recalled:
     """Ranks the queued memories among the stored hits, which keep their order and scores."""
     hidden = hidden_ids(call, asked.filter)

@@ -17,7 +17,7 @@ from hive.api.governance import past
 from hive.api.graph.evidence import add_evidence, mark_memories
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
-from hive.api.queued_reads import hidden_ids, listed_with_queued, recalled_with_queued
+from hive.api.queued_reads import hidden_ids, listed_with_queued, queued_keys, recalled_with_queued
 from hive.api.queueing import queued_memory
 from hive.api.reach.gathering import TIMEOUT_S, Reach, Timeout
 from hive.api.reach.recall import recall_everywhere
@@ -42,6 +42,7 @@ from hive.memory.scopes import id_of
 from hive.node.views import View
 from hive.protocol import commands
 from hive.protocol.commands import Recall, Recalled
+from hive.search.backend import key_order, key_order_end
 from hive.search.dates import read_dates
 from hive.trust.capability import RECALL, covers_namespace
 from hive.wire.ids import DeltaId, RecordId
@@ -330,7 +331,7 @@ class KeyPrefixes(TypedDict):
     prefixes: list[str]
 
 
-@operation(agents=True, read_only=True, needs=RECALL)
+@operation(agents=True, read_only=True, needs=RECALL, outbox=True)
 async def key_prefixes(
     call: Call,
     namespace: Namespace = None,
@@ -346,9 +347,13 @@ async def key_prefixes(
     if not call.may_read(name):
         return {"prefixes": []}
     call.disclose(name)
-    wanted = replace(wanted, orgs=(call.node.own.org,))
-    found = await call.node.indexer.key_prefixes(name, wanted, delimiter, start_after, count)
-    return {"prefixes": found}
+    stored = replace(wanted, orgs=(call.node.own.org,), hidden=frozenset(hidden_ids(call, wanted)))
+    found = await call.node.indexer.key_prefixes(name, stored, delimiter, start_after, count)
+    first = key_order_end(start_after) if start_after else b""
+    for key in await queued_keys(call, name, wanted):
+        if delimiter in key and key_order(key) >= first:
+            found.append(key.partition(delimiter)[0] + delimiter)
+    return {"prefixes": sorted(set(found), key=key_order)[:count]}
 
 
 @operation(agents=True, read_only=True, tool="memory_get_taxonomy", needs=RECALL)

@@ -14,6 +14,7 @@ import pytest
 
 from examples import two_organisations
 from hive import connect
+from hive.testbed.loopback import free_addresses
 from tests.compatibility.release import PROTOCOL_7, running, since, unpack
 from tests.custody.key_stores import require
 
@@ -137,6 +138,19 @@ def test_the_adapters_read_and_delete_the_items_of_a_release(python, commit, tmp
 def test_released_adapters_work_with_the_current_node(python, home, release):
     client = str(release.client_package())
     run(python, RELEASED_PROGRAM, home, "write", "read", "delete", PYTHONPATH=client)
+
+
+def test_adapters_on_two_nodes_lose_no_write_in_silence(python, tmp_path):
+    one, two = tmp_path / "one", tmp_path / "two"
+    first, second = free_addresses(2)
+    try:
+        run(*HIVE, "init", "--home", one, "--org", "acme", "--listen", first, "--up")
+        invite = run(*HIVE, "invite", "two", "--writer", "--home", one).strip()
+        run(*HIVE, "join", invite, "--home", two, "--listen", second, "--up")
+        run(python, Path(__file__).with_name("checks") / "two_nodes_checks.py", one, two)
+    finally:
+        for home in (two, one):
+            subprocess.run([*HIVE, "down", "--home", home], capture_output=True)
 
 
 def test_agents_of_two_organisations_share_a_finding(python, tmp_path):

@@ -58,8 +58,11 @@ def is_pending(error: HiveError) -> bool:
 class Writer:
     """Writes to one namespace with one durability class."""
 
-    def __init__(self, client: Client, namespace: str, durability: str) -> None:
+    def __init__(
+        self, client: Client, namespace: str, durability: str, *, has_outbox: bool
+    ) -> None:
         self._client, self._namespace, self._durability = client, namespace, durability
+        self._unqueued: dict[str, Any] = {"queue": False} if has_outbox else {}
 
     def write(self, items: Sequence[Item], erased: Sequence[str] = (), *, once: bool) -> None:
         """Stores the items, then forgets the ids in `erased`, which cannot be taken back.
@@ -71,10 +74,14 @@ class Writer:
             steps.append(partial(self._erase, erased))
         is_repeatable = once or not any(x.get("if_absent") or x.get("if_version") for x in items)
         pending: list[HiveError] = []
+        has_queued = False
         for step in steps:
             try:
-                _run(step, attempt_count=2 if is_repeatable and steps[1:] else 1)
+                done = _run(step, attempt_count=2 if is_repeatable and steps[1:] else 1)
+                has_queued |= done.get("queued", False)
             except HiveError as error:
+                if has_queued:  # the change feed does not show these, so they are not taken back
+                    error.args = (f"{error}; part of the batch is in the outbox, so repeat it",)
                 if not is_pending(error):
                     raise
                 pending.append(error)
@@ -115,33 +122,48 @@ class Writer:
             raise
 
     def _undo(self, items: Mapping[str, Item], cursor: str) -> None:
-        stored: dict[str, Item] = {}
+        stored: list[str] = []
         read = partial(self._client.changes, namespace=self._namespace)
         while changes := (page := read(cursor=cursor))["changes"]:
-            own = (each for each in changes if not each["foreign"] and each.get("key") in items)
-            stored |= {each["id"]: items[each["key"]] for each in own}
+            for each in changes:
+                is_own_memory = each["kind"] in ("memory", "supersede") and not each["foreign"]
+                if is_own_memory and ("key" not in each or each["key"] in items):
+                    stored.append(each["id"])
             cursor = page["cursor"]
-        for id, item in reversed(stored.items()):
+        for id in reversed(stored):
             # Another agent may have changed the key since. A stored undo replicates by itself.
             with suppress(Conflict, NotFound, NotYetDurable):
                 current, *earlier = self._client.history(id, count=2)["memories"]
-                if not _is_version_of(item, current):
+                item = items.get(current.get("key", ""))
+                if item is None or not _is_version_of(item, current):
                     continue
                 if earlier:
                     self.restore(earlier[0], id)
                 else:
                     self._client.forget(key=item["key"], namespace=self._namespace, if_version=id)
 
-    def _store(self, items: Sequence[Item], once: bool) -> None:
+    def forget(self, verb: str, **arguments: Any) -> dict[str, Any]:
+        """Runs a forget operation. One that must reach replicas does not go to the outbox."""
+        return self._client.call(verb, **arguments, **(self._unqueued if self._durability else {}))
+
+    def update(self, id: str, changes: Item) -> None:
+        """Changes the current version at once; raises `StateError` if that is no longer `id`."""
+        self.wait([self._client.update(id, if_current=True, **changes, **self._unqueued)])
+
+    def _store(self, items: Sequence[Item], once: bool) -> dict[str, Any]:
         options = {"namespace": self._namespace, "durability": self._durability, "once": once}
-        for text in self._client.call("remember_many", items=items, **options).get("warnings", ()):
+        done = self._client.call("remember_many", items=items, **options)
+        for text in done.get("warnings", ()):
             warnings.warn(text, stacklevel=2)
+        return done
 
-    def _erase(self, ids: Sequence[str]) -> None:
-        self.wait(self._client.forget(ids)["forgets"])
+    def _erase(self, ids: Sequence[str]) -> dict[str, Any]:
+        done = self.forget("forget", ids=ids)
+        self.wait(done["forgets"])
+        return done
 
 
-def _run(step: Callable[[], None], attempt_count: int) -> None:
+def _run(step: Callable[[], dict[str, Any]], attempt_count: int) -> dict[str, Any]:
     for _ in range(attempt_count - 1):
         with suppress(TransportError):
             return step()

@@ -58,9 +58,16 @@ class Collection:
     def _capabilities(self) -> Capabilities:
         return self._client.capabilities()
 
+    @property
+    def _is_old_node(self) -> bool:
+        """Earlier releases list no key prefixes, have no outbox, and forget no parts with a key."""
+        return "key_prefixes" not in self._capabilities["operations"]
+
     @cached_property
     def _writer(self) -> Writer:
-        return Writer(self._client, self.namespace, self._durability)
+        return Writer(
+            self._client, self.namespace, self._durability, has_outbox=not self._is_old_node
+        )
 
     @cached_property
     def _own(self) -> dict[str, Any]:
@@ -95,7 +102,7 @@ class Collection:
 
     def update(self, memory: Memory, **changes: Any) -> None:
         """Changes fields other than the text; raises `StateError` if `memory` is outdated."""
-        self._writer.wait([self._client.update(memory["id"], if_current=True, **changes)])
+        self._writer.update(memory["id"], changes)
 
     def restore(self, version: Memory, current: Memory) -> None:
         """Makes an earlier version the current one; raises `Conflict`."""
@@ -133,7 +140,7 @@ class Collection:
 
     def key_prefixes(self, key_prefix: str, delimiter: str, count: int) -> Iterator[str]:
         """The distinct starts of keys up to a delimiter, sorted. `count` sizes the first page."""
-        if "key_prefixes" not in self._capabilities["operations"]:  # a node of an earlier release
+        if self._is_old_node:
             starts = {each["key"].partition(delimiter)[0] for each in self.list(key_prefix)}
             yield from sorted((x + delimiter for x in starts), key=lambda x: x.split(delimiter[0]))
             return
@@ -163,9 +170,10 @@ class Collection:
 
     def forget(self, key: str, if_version: str | None = None) -> bool:
         """Erases every version. Of several concurrent callers on one node, one gets True."""
-        done = self._client.forget(key=key, namespace=self.namespace, if_version=if_version)
-        if "key_prefixes" not in self._capabilities["operations"]:
-            # A node of an earlier release leaves the parts.
+        done = self._writer.forget(
+            "forget", key=key, namespace=self.namespace, if_version=if_version
+        )
+        if self._is_old_node:
             self._forget_matching([(parts_prefix(key), self._name + PART_SUFFIX)])
         self._writer.wait(done["forgets"])
         return "memory" in done
@@ -191,7 +199,7 @@ class Collection:
                 if not plan["targets"]:  # what is listed belongs to an item that was put meanwhile
                     break
                 try:
-                    forgets += self._client.forget_matching(**wanted)["forgets"]
+                    forgets += self._writer.forget("forget_matching", **wanted)["forgets"]
                 except NotYetDurable as error:
                     late += error.ids
         if late:

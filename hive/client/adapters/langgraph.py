@@ -128,7 +128,7 @@ class HiveStore(BaseStore):
 
     def _refresh(self, memory: Memory) -> None:
         """Restarts an item's TTL."""
-        if not (expires_at_ms := memory.get("expires_at_ms")):
+        if memory.get("queued") or not (expires_at_ms := memory.get("expires_at_ms")):
             return
         ttl_ms = memory["metadata"].get("ttl_ms", expires_at_ms - memory["hlc_ms"])
         left_ms = expires_at_ms - read_clock().wall_us // 1_000

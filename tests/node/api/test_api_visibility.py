@@ -49,6 +49,19 @@ def test_an_unreadable_write_counts_as_absent(in_world):
             assert found["prefixes"] == prefixes
 
 
+def test_key_prefixes_reflect_queued_puts_and_forgets(in_world):
+    @in_world
+    async def _(world):
+        call = partial(world.call, "acme-2", **HERE)
+        await call("remember_many", items=[{"key": key, "text": "x"} for key in ("a/1", "c/1")])
+        world.partition("acme-2")
+        await world.advance(120)
+        assert (await call("remember", text="x", key="b/1", queue=True))["queued"]
+        await call("forget", key="a/1", queue=True)
+        assert (await call("key_prefixes"))["prefixes"] == ["b/", "c/"]
+        assert (await call("key_prefixes", start_after="b/"))["prefixes"] == ["c/"]
+
+
 class WorldLink:
     def __init__(self, world, node):
         self.world, self.node, self.is_down = world, node, False
