@@ -87,20 +87,25 @@ class OutboxSender:
             await self.send_due(is_online)
 
     async def send_due(self, is_online: bool) -> None:
-        """Makes one attempt for each log. A failure is logged, and the writes stay queued."""
+        """Sends all that can be sent. A failure is logged, and the writes stay queued."""
         try:
             await self._outbox.review()
-            if not self._node.is_copy:
-                await self._send_batches(is_online)
+            has_caught_up = not is_online
+            # New writes queue behind the old ones, so a pause here would keep the outbox in use.
+            while not self._node.is_copy and (before := set(self._outbox.entries)):
+                await self._send_batches(is_online, has_caught_up)
+                if before <= self._outbox.entries.keys():
+                    break
+                has_caught_up = True
         except HiveError as error:
             self._node.log.write("error", "outbox_not_sent", reason=str(error))
 
-    async def _send_batches(self, is_online: bool) -> None:
+    async def _send_batches(self, is_online: bool, has_caught_up: bool) -> None:
         node, batches = self._node, dict[int, list[Queued]]()
         for each in self._outbox.entries.values():
             if not each.write.refusal:
                 batches.setdefault(each.write.batch, []).append(each)
-        waiting_for, has_caught_up = dict[tuple[Inception, str], str](), not is_online
+        waiting_for: dict[tuple[Inception, str], str] = {}
         for _, batch in sorted(batches.items()):
             write = batch[0].write
             log = write.author, write.namespace
@@ -218,6 +223,8 @@ class OutboxSender:
                     return []
                 raise _Conflict(_changed(current.id))
             base = current.id
+        elif base and queued.content and not current:
+            await self._require_unreplaced(queued, base)
         self._require_expirable(queued, current)
         draft = reissue_draft(
             queued.held.delta, lambda id: base if base and id == queued.base else real_id(id)
@@ -235,6 +242,12 @@ class OutboxSender:
         if content and content.supersedes:
             return (await node.lives.of(self._outbox.real_id(content.supersedes))).current
         return None
+
+    async def _require_unreplaced(self, queued: Queued, base: DeltaId) -> None:
+        """An update must not undo an expiry that another version has set meanwhile."""
+        version = (await self._node.lives.of(base)).get(base)
+        if version and version.replaced_hlc >> 16 > queued.write.overwrites_until_ms:
+            raise _Conflict("conflict: the memory has changed, and has expired since")
 
     def _require_expirable(self, queued: Queued, current: Version | None) -> None:
         """Ingress accepts any expiry, but a policy may have restricted forgets meanwhile."""

@@ -244,3 +244,33 @@ def test_an_agent_that_was_revoked_meanwhile_gets_nothing_in(run):
         (kept,) = (await laptop("outbox_list"))["entries"]
         assert (kept["state"], kept["content"]["text"]) == ("refused", "From the thief")
         assert await texts(office) == ["Before"]
+
+
+@pytest.mark.integration
+def test_an_update_postpones_its_own_expiry_but_not_one_that_was_set_elsewhere(run):
+    @run
+    async def _(world, laptop, office):
+        shared = await office("remember", text="Ended in the office")
+        await disconnect(world)
+        await laptop("update", id=shared["id"], tags=["kept"])
+        await office("update", id=shared["id"], ttl_s=5)
+        own = await laptop("remember", text="Extended on the laptop", ttl_s=5)
+        await laptop("update", id=own["id"], ttl_s=86_400)
+        await world.advance(30)
+        await reconnect(world)
+        assert await texts(office) == ["Extended on the laptop"]
+        assert await states(laptop) == {"refused": 1}
+
+
+@pytest.mark.integration
+def test_an_agent_that_keeps_writing_leaves_the_outbox_and_keeps_its_order(run):
+    @run
+    async def _(world, laptop, office):
+        await disconnect(world)
+        assert (await laptop("remember", text="0"))["queued"]
+        await world.settle()
+        for number in range(1, 30):
+            last = await laptop("remember", text=str(number))
+            await world.advance(0.5)
+        assert "queued" not in last
+        assert await texts(office, count=50) == [str(each) for each in reversed(range(30))]
