@@ -21,7 +21,6 @@ from hive.federation.file import (
     issuers_of,
     newest,
     orgs_of,
-    require_living_org,
     require_living_root,
 )
 from hive.federation.rights import with_gains
@@ -109,7 +108,6 @@ def renewed_issuer(founded: Founded, keyring: Keyring, now_ms: int) -> Signed[Is
             f"{org.record.name} requires {org.record.threshold} keys to sign an issuer",
             hint="propose it to its keepers: `hive org propose --renew NAME --issuers-only`",
         )
-    require_living_org(founded, org, now_ms)
     for issuer in newest(founded.issuers):
         if issuer.record.key == key and issuer.record.org == org.record.inception:
             wider = with_gains(issuer, org.record, founded.orgs)
@@ -141,8 +139,6 @@ def propose_renewal(founded: Founded, names: Sequence[str], now_ms: int) -> byte
 def propose_issuers(founded: Founded, names: Sequence[str], now_ms: int) -> bytes:
     """Issuers alone under new dates, for the keepers of their organisations' keys."""
     orgs = _named(founded, names)
-    for org in orgs:
-        require_living_org(founded, org, now_ms)
     records = [record for org in orgs for record in _issuers(founded, org, now_ms)]
     if not records:
         raise StateError("there is no issuer to renew", hint="renew the organisation as well")

@@ -38,6 +38,7 @@ ADDRESSES_MAX: Final = 4
 """The most addresses in a peer record."""
 DAYS_DIGITS_MAX: Final = 5
 DAY_MS: Final = 86_400_000
+OFFLINE_RECALL_DAYS_MAX: Final = 3_650
 CUT_OFF_KEEP_S_MAX: Final = 3_650 * 86_400
 ERASE_WITHIN_S_MAX: Final = 365 * 86_400
 MIB: Final = 1 << 20
@@ -127,6 +128,9 @@ class NodeConfig:
     cut_off_keep_s: int = 2_592_000
     """Seconds for which entries that a revocation or a fork cut off are kept, hidden, so that
     `hive cut-off restore` can bring them back. From 1 to ten years; the default is 30 days."""
+    offline_recall_days: int = 90
+    """Days for which the organisation's nodes still recall after their records have expired, from 0
+    to 3,650. Set it on each issuer node, which writes it into the node records that it signs."""
     residency: tuple[str, ...] = ()
     """`prefix=region+region` rules. Only nodes in those regions receive the contents or ids. If
     prefixes nest, all rules apply. Set the same rules on every node before anyone writes there:
@@ -221,6 +225,9 @@ class NodeConfig:
         if not 1 <= self.cut_off_keep_s <= CUT_OFF_KEEP_S_MAX:
             hint = f"use 1 to {CUT_OFF_KEEP_S_MAX}; the default is 2592000 (30 days)"
             raise ConfigError(f"cut_off_keep_s is out of range: {self.cut_off_keep_s}", hint=hint)
+        if not 0 <= (days := self.offline_recall_days) <= OFFLINE_RECALL_DAYS_MAX:
+            hint = f"use 0 to {OFFLINE_RECALL_DAYS_MAX}; the default is 90"
+            raise ConfigError(f"offline_recall_days is out of range: {days}", hint=hint)
         for name in QUOTAS:
             if getattr(self, name) < 1:
                 raise ConfigError(f"{name} is too small", hint="a quota must be at least 1")

@@ -132,7 +132,7 @@ class Node:
         core = self.peer.core
         self.federation, self.own = core.federation, core.own
         self.trust, self.access = core.trust, core.access
-        vouching = Vouching(core, self.peer.governance.log)
+        vouching = Vouching(core, self.peer.governance.log, settings.offline_recall_days)
         self.issuer_service = IssuerService(
             core.trust, core.own, self.signers, store, self.metrics.counts, vouching
         )

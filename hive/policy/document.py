@@ -235,6 +235,7 @@ SETTINGS: Final[dict[str, Reader]] = {
     "approval": _approval,
     "custody": _custody,
     "audit_reads": Value.flag,
+    "keep_without_voters": Value.flag,
     "retired": Value.flag,
     "rules": Value.text,
     "aggregates": _aggregates,

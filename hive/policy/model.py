@@ -22,7 +22,7 @@ from hive.policy.grants import Grant
 from hive.policy.regions import intersect
 from hive.trust.records import DAY_MS
 from hive.wire.ids import Inception
-from hive.wire.version import AGGREGATES, EXTENSIONS, RECOVERY
+from hive.wire.version import AGGREGATES, EXTENSIONS, OWN_AUTHORITY, RECOVERY
 
 ACTION_NAMES: Final[dict[int, str]] = {
     Kind.MEMORY: "remember",
@@ -52,6 +52,7 @@ NEWER_SETTINGS: Final = {
     "aggregates": AGGREGATES,
     "custody": AGGREGATES,
     "audit_reads": RECOVERY,
+    "keep_without_voters": OWN_AUTHORITY,
     "retired": RECOVERY,
 }
 """The wire protocol that introduced each setting, if policies are older."""
@@ -127,6 +128,7 @@ class Policy:
     aggregates: tuple[Grant, ...] = ()
     custody: tuple[str, ...] = ()
     audit_reads: bool = False
+    keep_without_voters: bool = False
     retired: bool = False
 
     tests: tuple[Expectation, ...] = ()
@@ -193,6 +195,11 @@ class EffectivePolicy:
     def readers(self) -> tuple[Inception, ...]:
         """The organisations that any policy lets read the namespace."""
         return tuple(each.org_ids[name] for each in self.policies for name in each.readers)
+
+    @cached_property
+    def needs_lease(self) -> bool:
+        """Whether even a private namespace needs a lease. If not, a change awaits every writer."""
+        return not all(each.keep_without_voters for each in self.policies)
 
     def is_private_to(self, org: bytes) -> bool:
         """Whether no policy lets another organisation hold or read the namespace."""

@@ -66,6 +66,7 @@ from hive.protocol.state.access_policy import AccessPolicy
 from hive.protocol.state.contacts import Contacts
 from hive.protocol.state.cut_check import CutCheck
 from hive.protocol.state.freshness import Freshness
+from hive.protocol.state.lapsed_writes import LapsedWrites
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
 from hive.trust.archive import RecordArchive
@@ -196,6 +197,7 @@ class Assembly:
                 policies,
                 lambda now: self.policy.leases.is_behind(now),
                 lambda now: self.policy.leases.knows_own_policies(now),
+                LapsedWrites(ports.reader),
             ),
             stream=Stream(seed, "peer", own.peer),
         )

@@ -59,6 +59,7 @@ def changes(call: Call, proposal: Proposal) -> Changes:
         "warnings": [
             *(f"{each}; {each.hint}" for each in dead_rules.mistakes(new)),
             *(_retirement if new.retired else _warnings)(call, new),
+            *_dependence_on_voters(call, new),
             *_unobtainable(call, new, proposal),
             *_asserted(call, new),
             *_grants(call, new),
@@ -106,6 +107,24 @@ def _warnings(call: Call, new: Policy) -> Iterator[str]:
     life_ms, former_ms = after.active.retention_ms, node.access.rules.retention_ms(name)
     if life_ms and (not former_ms or life_ms < former_ms):
         yield f"memories older than {life_ms // DAY_MS} days will be erased permanently"
+
+
+def _dependence_on_voters(call: Call, new: Policy) -> Iterator[str]:
+    node, name = call.node, new.namespace
+    after, org = node.access.policies.with_policy(new).of(name).active, node.own.org
+    is_private = node.access.holders.is_sole_owner(org, name) and after.is_private_to(org)
+    voters = node.governance.status().voters
+    stops = f"writes and forgets in {name} will stop while a quorum of voters is unreachable"
+    if is_private and not after.needs_lease:
+        yield f"later changes to this policy will wait for every node that may write to {name}"
+    elif new.keep_without_voters and not is_private:
+        yield f"{stops}: keep_without_voters applies only to private namespaces"
+    elif new.keep_without_voters or (any(each.org != org for each in voters) and not new.retired):
+        others = ", ".join(
+            each.namespace for each in after.policies if not each.keep_without_voters
+        )
+        advice = f"; to avoid that, set `keep_without_voters = true` in the policy of {others}"
+        yield stops + (advice if is_private else "")
 
 
 def _grants(call: Call, new: Policy) -> Iterator[str]:

@@ -27,7 +27,7 @@ from hive.trust.records import FreshnessRecord, IssuerRecord
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import Digest, Inception, PeerId, RecordId
 from hive.wire.schema import Record
-from hive.wire.version import RECOVERY
+from hive.wire.version import OWN_AUTHORITY
 
 Say: TypeAlias = Callable[[PeerId, bytes], SendFrame | SendDatagram]
 """Builds the effect that sends a payload, on a stream or as a datagram."""
@@ -239,7 +239,7 @@ class FreshnessGossip(Component):
 
     def _takes_internal(self, peer: PeerId) -> bool:
         contacts = self.core.contacts
-        return contacts.org_of(peer) == self.core.own.org and contacts.speaks(peer, RECOVERY)
+        return contacts.org_of(peer) == self.core.own.org and contacts.speaks(peer, OWN_AUTHORITY)
 
     # Subscriptions.
 

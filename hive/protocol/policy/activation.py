@@ -5,7 +5,8 @@ allow, and confirms that in the governance log. The leader activates the policy 
 may write to the namespace has confirmed, or when all older leases have expired. Writes without a
 policy need no lease, so waiting is not enough for a namespace's first policy: each writer must
 confirm, or be *fenced* (its record expired or was revoked). `vouching` covers the writers that are
-not on the roster, the log's list of nodes.
+not on the roster, the log's list of nodes. The same holds for the successor of a policy with
+`keep_without_voters`.
 """
 
 from __future__ import annotations
@@ -14,7 +15,6 @@ from collections.abc import Callable, Iterable
 
 from hive.policy.actions import ACTIVATE, CONFIRM, Action
 from hive.policy.approvals import Approvals
-from hive.policy.epochs import FIRST_EPOCH
 from hive.protocol.consensus.application import Validation
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.consensus.members import Member
@@ -23,6 +23,7 @@ from hive.protocol.policy.leases import LEASE_WAIT_US
 from hive.protocol.policy.proposals import binding, newest_orgs
 from hive.protocol.state.write_gate import Ticket
 from hive.trust.chain import Chain
+from hive.trust.departures import departures
 from hive.trust.records import RevocationRecord
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import Inception, RecordId
@@ -79,12 +80,28 @@ class Activation:
 
     def is_safe(self, action: Action, check: Validation) -> bool:
         """Whether no node can acknowledge a write that ignores the prepared policy."""
-        is_first = self._core.policies.of(action.proposal.namespace).epochs[0] == FIRST_EPOCH
-        if not is_first and self.is_wait_over(action, check.now):
+        is_leased = self._core.policies.of(action.proposal.namespace).active.needs_lease
+        if is_leased and self.is_wait_over(action, check.now):
             return True
+        if self._is_sole_owner_away(action, check):
+            return False
         if check.is_leader and not self._log.members.is_complete(check.now):
             return False
         return bool(action.confirmed) and not self.awaited(action, check)
+
+    def _is_sole_owner_away(self, action: Action, check: Validation) -> bool:
+        """Whether the only owner's nodes have expired on the roster before its issuer confirmed.
+
+        Expiry does not fence them, because they go on writing to private namespaces (P19).
+        """
+        owners = [each.party.org for each in action.proposal.orgs if each.is_owner]
+        if len(owners) != 1 or owners[0] in departures(check.trust):
+            return False
+        return not any(
+            each.not_after_ms >= check.at_ms or (each.may_issue and each.node in action.confirmed)
+            for each in self._log.members.nodes.values()
+            if each.org == owners[0]
+        )
 
     def awaited(self, action: Action, check: Validation) -> list[Member]:
         """The nodes that may write under the policy and have neither confirmed nor been fenced."""

@@ -283,7 +283,9 @@ class HeldWrites(Component):
             action, proposal = self._approvals.actions.get(id), entry.write.proposal
             if action is None:
                 is_old = at_ms - proposal.at_ms > 2 * PROPOSAL_AGE_MS_MAX
-                is_closed = is_old and self.core.access.gate.has_lease(proposal.namespace, now)
+                gate, name = self.core.access.gate, proposal.namespace
+                is_current = gate.is_leased(now) or not gate.policies.of(name)
+                is_closed = is_old and is_current and gate.has_lease(name, now)
             else:
                 is_closed = not action.is_open(at_ms)
             if is_closed:

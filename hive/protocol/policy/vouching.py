@@ -24,6 +24,7 @@ from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Core
 from hive.protocol.policy.proposals import binding, live_orgs
 from hive.trust.capability import REGION_COUNT_MAX
+from hive.trust.offline_recall import RECALL_DAYS, with_recall_days
 from hive.trust.records import NodeRecord
 from hive.wire.clock import Now
 from hive.wire.ids import RecordId
@@ -56,12 +57,13 @@ def private_epoch(record: NodeRecord) -> tuple[int, int]:
 class Vouching:
     """What an issuer node must do when it signs a node record."""
 
-    def __init__(self, core: Core, log: GovernanceLog) -> None:
-        self._core, self._log = core, log
+    def __init__(self, core: Core, log: GovernanceLog, recall_days: int = RECALL_DAYS) -> None:
+        self._core, self._log, self._recall_days = core, log, recall_days
 
     def tagged(self, backends: Sequence[str], not_before_ms: int) -> tuple[str, ...]:
         """The `storage_backends` of a new record. Pass the signed record to `signed`."""
         log, own = self._log, self._core.trust.signed(self._core.own.record)
+        backends = with_recall_days(backends, self._recall_days)
         tags = ENFORCES_POLICIES, READS_NEW_FORMATS
         kept = [b for b in backends if b not in tags and not _ANY_EPOCH_TAG.fullmatch(b)]
         told = vouched_epoch(own.record) if own and isinstance(own.record, NodeRecord) else None

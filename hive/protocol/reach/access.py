@@ -102,6 +102,8 @@ class ReadAccess:
         is_wanted = any(covers_namespace(each, prefix) for each in self._interest())
         if not is_wanted or not core.access.may_hold(core.own.peer, prefix):
             return "not_held"
+        if is_remote and not (core.freshness.is_fresh(now) or core.access.is_private(prefix)):
+            return "stale"
         return "no_lease" if is_remote and not core.access.gate.has_lease(prefix, now) else ""
 
     def _permitted(self, reader: Reader, prefix: str, stored: list[str]) -> tuple[str, list[str]]:

@@ -171,7 +171,9 @@ class Holder(Component):
             return _nothing("agent_not_valid")
         if abs(at_ms - request.at_ms) > SIGNATURE_LIFE_MS:
             return _nothing("clock_skew")
-        if not core.freshness.is_fresh(now):  # a revocation may have been missed (P4)
+        freshness, is_own = core.freshness, agent.org == core.own.org
+        is_fresh = freshness.is_fresh_within_org(now) if is_own else freshness.is_fresh(now)
+        if not is_fresh:  # a revocation may have been missed (P4)
             return _nothing("stale")
         reader, selection = Reader(agent, region, at_ms), dict(question.selection)
         share = self._kinds[request.kind].share(reader, selection, now, is_remote=True)

@@ -21,6 +21,7 @@ from hive.protocol.refusals import Refusal
 from hive.protocol.state import access
 from hive.protocol.state.contacts import Contacts
 from hive.protocol.state.holders import Holders
+from hive.protocol.state.lapsed_writes import LapsedWrites
 from hive.protocol.state.rule_table import RuleTable, narrow
 from hive.protocol.state.write_gate import WriteGate
 from hive.trust.capability import covers_namespace
@@ -29,12 +30,13 @@ from hive.trust.departures import departures
 from hive.trust.state import TrustState
 from hive.wire.clock import Now
 from hive.wire.ids import Inception, PeerId
+from hive.wire.version import OWN_AUTHORITY
 
 
 class AccessPolicy:
     """The access decisions of one node. The two callbacks are methods of `Leases`."""
 
-    __slots__ = ("_contacts", "_own", "_trust", "gate", "holders", "policies", "rules")
+    __slots__ = ("_contacts", "_own", "_trust", "gate", "holders", "lapsed", "policies", "rules")
 
     def __init__(
         self,
@@ -44,14 +46,13 @@ class AccessPolicy:
         policies: PolicyTable,
         is_behind: Callable[[Now], bool],
         knows_own_policies: Callable[[Now], bool] = lambda now: False,
+        lapsed: LapsedWrites | None = None,
     ) -> None:
         self._contacts, self._own, self._trust = contacts, contacts.own, trust
-        self.policies = policies
+        self.policies, self.lapsed = policies, lapsed
         self.rules = RuleTable(settings, policies)
         self.holders = Holders(trust, self.rules)
-        self.gate = WriteGate(
-            policies, is_behind, lambda name, now: self.is_private(name) and knows_own_policies(now)
-        )
+        self.gate = WriteGate(policies, is_behind, self.is_private, knows_own_policies)
 
     # Private namespaces (P19).
 
@@ -97,7 +98,13 @@ class AccessPolicy:
         is_governed = peer != self._own.peer and policies.of(namespace)
         if is_governed and not self._contacts.speaks(peer, policies.protocol):
             return False  # it would enforce no policy, and store later epochs as void
+        if self.lapsed and self._refuses_lapsed(peer) and namespace in self.lapsed:
+            return False
         return self.may_reside(peer, namespace, residency)
+
+    def _refuses_lapsed(self, peer: PeerId) -> bool:
+        contact = self._contacts.get(peer)
+        return contact is not None and 0 < contact.version < OWN_AUTHORITY
 
     def holding_key(self, peer: PeerId) -> Hashable:
         """Every input of `may_hold` for this peer, except the regions in a namespace's headers.
@@ -111,6 +118,7 @@ class AccessPolicy:
             (policies.revision, policies.is_incomplete(), len(policies.retired)),
             (contacts.org_of(peer), contacts.region_of(peer)),
             contacts.speaks(peer, policies.protocol),
+            self.lapsed.revision if self.lapsed and self._refuses_lapsed(peer) else None,
         )
 
     def may_reside(self, peer: PeerId, namespace: str, residency: tuple[str, ...] = ()) -> bool:

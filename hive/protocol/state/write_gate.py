@@ -4,6 +4,9 @@ A write under a policy needs a lease when it is signed, when it goes to the disk
 acknowledged. A change becomes active only after this node has confirmed it or its lease has run
 out, and the node confirms only after all writes that were checked against the old epoch alone have
 been committed.
+
+A private namespace whose policies all set `keep_without_voters` needs no lease, because a change to
+them always waits for this node's confirmation (P19).
 """
 
 from __future__ import annotations
@@ -36,26 +39,36 @@ class WriteGate:
         self,
         policies: PolicyTable,
         is_behind: Callable[[Now], bool] = lambda now: False,
-        has_own_authority: Callable[[str, Now], bool] = lambda namespace, now: False,
+        is_private: Callable[[str], bool] = lambda namespace: False,
+        knows_own_policies: Callable[[Now], bool] = lambda now: False,
     ) -> None:
         self.policies = policies
-        self.lease = 0
-        """The governance log index that the last lease renewal read."""
+        self.lease = 1
+        """The governance log index that the last lease renewal read. Never 0, which in a header
+        means that no policy applies."""
         self.lease_until_us = 0
         self.is_unavailable = False
         """Whether the last renewal failed. Writes then fail at once instead of waiting."""
         self.is_behind = is_behind
         """Whether there may be active policies that this node has never heard of."""
-        self._has_own_authority = has_own_authority
-        """Whether a namespace is private, and this node knows every policy that its issuer does."""
+        self._is_private, self._knows_own_policies = is_private, knows_own_policies
 
     def has_lease(self, namespace: str, now: Now) -> bool:
         """Whether this node is sure that it knows every active policy of the namespace."""
         if self.policies.is_syncing():
             return False
-        if self.policies.of(namespace):
-            return now.monotonic_us < self.lease_until_us
-        return not self.is_behind(now) or self._has_own_authority(namespace, now)
+        policy = self.policies.of(namespace)
+        is_confirmed = self.is_leased(now) if policy else not self.is_behind(now)
+        return is_confirmed or self._has_own_authority(namespace, policy.epochs[-1], now)
+
+    def is_leased(self, now: Now) -> bool:
+        """Whether the voters have recently confirmed that this node's log is current."""
+        return now.monotonic_us < self.lease_until_us and not self.policies.is_syncing()
+
+    def _has_own_authority(self, namespace: str, epoch: int, now: Now) -> bool:
+        if self.policies.of(namespace).at(epoch).needs_lease or not self._is_private(namespace):
+            return False
+        return self._knows_own_policies(now) or not self.is_behind(now)
 
     def is_current(self, header: Header) -> bool:
         """Whether a write was checked against every policy epoch that is in force here."""
@@ -67,5 +80,7 @@ class WriteGate:
 
     def lease_holds_at_ack(self, ticket: Ticket, now: Now) -> bool:
         """Whether the write's lease is still valid. A renewal counts only if no epoch was added."""
+        if self._has_own_authority(ticket.header.namespace, ticket.header.epochs[-1], now):
+            return True
         is_covered = self.is_current(ticket.header)
         return now.monotonic_us < (self.lease_until_us if is_covered else ticket.lease_until_us)
