@@ -50,6 +50,10 @@ from .times import moment
 
 if TYPE_CHECKING:
     from hive.client.client import Client
+PRIVATE_ONLY = (
+    "for private namespaces only: the organisation's record has expired, and the root's holders "
+    "renew it with `hive org propose --renew`"
+)
 
 
 def renew_at_node(
@@ -66,7 +70,9 @@ def renew_at_node(
         _admit(client, [issuer.to_bytes()])
         data = _issuer_shown(issuer, founded)
         text = f"renewed until {data['until']}"
-        if is_unattended:
+        if not data["is_member"]:
+            text = f"renewed until {data['private_until']}, {PRIVATE_ONLY}"
+        elif is_unattended:
             later = postdated_issuers(founded, keyring, issuer)
             records = [base64.b64encode(each.to_bytes()).decode("ascii") for each in later]
             client.call("issuer_schedule", records=records)
@@ -110,6 +116,8 @@ def renew_in_file(
         session.say("The file already exists and is unchanged.")
         return
     issuer = renewed_issuer(founded, keyring, present_ms())
+    if not _issuer_shown(issuer, founded)["is_member"]:
+        session.say(f"The issuer is renewed {PRIVATE_ONLY}.")
     write_made(
         session,
         output,
@@ -232,7 +240,7 @@ def _admitted(client: Client, envelopes: Sequence[bytes]) -> dict[str, Any]:
 
 
 def _issuer_shown(issuer: Signed[IssuerRecord], founded: Founded) -> dict[str, Any]:
-    """No issuer outlives the record of its organisation that it rests on."""
+    """`until` is for shared namespaces, which also need the organisation's record."""
     record = issuer.record
     org = founded.state.chain_of(RecordId(record.org_record))
     end_ms = min(record.not_after_ms, org.not_after_ms if org else 0)
@@ -240,4 +248,6 @@ def _issuer_shown(issuer: Signed[IssuerRecord], founded: Founded) -> dict[str, A
         "issuer": record.inception.hex(),
         "record": issuer.id.hex(),
         "until": moment(end_ms),
+        "private_until": moment(record.not_after_ms),
+        "is_member": end_ms >= record.not_before_ms,
     }

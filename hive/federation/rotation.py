@@ -52,7 +52,7 @@ def propose_issuer_rotation(
     founded: Founded, keyring: FileKeyring, custody: str, now_ms: int
 ) -> bytes:
     """The issuer's next generations, for the organisation's keepers to sign."""
-    org, key = _own_org(founded, keyring, now_ms), keyring.signer(ISSUER_KEY).public
+    org, key = _own_org(founded, keyring), keyring.signer(ISSUER_KEY).public
     issuer = next((each for each in newest(founded.issuers) if each.record.key == key), None)
     if issuer is None:
         hint = "use the keyring that made the organisation's card, and the newest federation file"
@@ -83,7 +83,8 @@ def propose_org_rotation(
 
     `extended` is another keeper's proposal, whose new keys are kept.
     """
-    org = _own_org(founded, keyring, now_ms)
+    org = _own_org(founded, keyring)
+    require_living_org(founded, org, now_ms)
     place = org.record.keys.index(keyring.signer(ORG_KEY).public)
     count = 2 if len(org.record.keys) > 1 else 0  # any later keeper may be moving
     drafts = [each for each in extended if isinstance(each, OrgRecord)]
@@ -137,10 +138,9 @@ def rotate_sole_root(
     return made
 
 
-def _own_org(founded: Founded, keyring: FileKeyring, now_ms: int) -> Signed[OrgRecord]:
+def _own_org(founded: Founded, keyring: FileKeyring) -> Signed[OrgRecord]:
     follow_rotations(keyring, founded.state)
     org = founded.org_of(keyring)
-    require_living_org(founded, org, now_ms)
     _require_room(founded, org)
     return org
 

@@ -22,6 +22,7 @@ from hive.memory.bundle import (
     verify_bundle,
 )
 from hive.memory.delta import Delta, Kind
+from hive.memory.own_authority import is_valid_in
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.chain import Chain
 from hive.trust.envelope import parse_untrusted
@@ -143,7 +144,7 @@ def _exporter(
     node = trust.chain_of(RecordId(manifest.node_record))
     if node is None or node.kind != "node" or trust.is_revoked(node):
         return None
-    return node if node.is_valid_at(manifest.at_ms) else None
+    return node if is_valid_in(trust, node, manifest.prefix, manifest.at_ms) else None
 
 
 def _gaps(spans: Sequence[Span], deltas: Sequence[Delta]) -> Iterator[str]:

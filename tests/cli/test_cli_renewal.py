@@ -22,7 +22,6 @@ from hive.federation.file import Founded, issuers_of, newest, read_federation, w
 from hive.federation.renewal import (
     ending,
     is_ending,
-    propose_issuers,
     propose_renewal,
     propose_succession,
     renewed_issuer,
@@ -76,12 +75,14 @@ def test_an_issuer_that_ended_is_revived(
     assert chain.is_valid_at(later_ms)
 
 
-def test_no_issuer_outlives_its_org_and_the_remedy_is_named(
+def test_an_issuer_renewed_under_an_expired_org_is_valid_only_within_it(
     keyrings: dict[str, FileKeyring], founded: Founded
 ) -> None:
-    with pytest.raises(StateError, match="record has expired") as caught:
-        renewed_issuer(founded, keyrings["acme"], NOW_MS + ORG_LIFE_MS + 1)
-    assert "hive org propose --renew" in caught.value.hint
+    at_ms = NOW_MS + ROOT_LIFE_MS + 1
+    issuer = renewed_issuer(founded, keyrings["acme"], at_ms)
+    renewed = read_federation(write_federation(founded, [issuer.to_bytes()], at_ms), at_ms)
+    chain = renewed.state.chain_of(issuer.id)
+    assert (chain.is_valid_at(at_ms), chain.is_valid_within_org_at(at_ms)) == (False, True)
 
 
 def test_two_of_three_renew_orgs_with_the_issuers_of_those_that_sign(
@@ -171,20 +172,16 @@ def test_an_org_ends_with_the_root_that_signed_it_and_who_renews_it_is_told_in_t
     ended_ms = NOW_MS + ROOT_LIFE_MS
     (record, end_ms), *_ = ending(founded.state, founded.issuers[0].id, ended_ms - 5 * DAY_MS)
     assert (record.LABEL, end_ms) == (OrgRecord.LABEL, ended_ms)
-    with pytest.raises(StateError, match="record has expired"):
-        renewed_issuer(founded, keyrings["acme"], ended_ms + 1)
 
 
-def test_under_a_root_that_ended_nothing_is_proposed_but_its_successor(
+def test_under_a_root_that_ended_no_organisation_is_enrolled_or_renewed(
     keyrings: dict[str, FileKeyring], founded: Founded
 ) -> None:
     at_ms = NOW_MS + ROOT_LIFE_MS + 1
     dora = make_card(keyrings["dora"], name="dora", namespaces=("dora",))
     for propose in (
         lambda: propose_renewal(founded, NAMES, at_ms),
-        lambda: propose_issuers(founded, NAMES, at_ms),
         lambda: propose_enrolment(dora, founded, at_ms),
-        lambda: renewed_issuer(founded, keyrings["acme"], at_ms),
     ):
         with pytest.raises(StateError, match=r"the root has expired: R\(0\)") as caught:
             propose()

@@ -1,14 +1,19 @@
 """P19 on whole nodes: `bell` uses its private namespace while the founder, `acme`, is away."""
 
+import json
 from functools import partial
 
 import pytest
 
 from hive.errors import HiveError
 from hive.trust.records import FreshnessRecord
+from simulations.nodes import operators
+from simulations.nodes.disk import SimulatedHome
+from simulations.nodes.machine import Machine
 
 NAMES = ("acme-1", "bell-1", "bell-2")
 BELL = NAMES[1:]
+KEEP = "keep_without_voters = true"
 
 pytestmark = pytest.mark.integration
 
@@ -31,6 +36,12 @@ async def refusal(call):
     with pytest.raises(HiveError) as caught:
         await call
     return getattr(caught.value, "reason", str(caught.value))
+
+
+def configure(world, node, **settings):
+    path = world.machines[node].home.config_file
+    kept = [line for line in path.read_text().splitlines() if line.split(" ")[0] not in settings]
+    path.write_text("\n".join([*(f"{k} = {json.dumps(v)}" for k, v in settings.items()), *kept]))
 
 
 async def skip_days(world, days):
@@ -69,12 +80,12 @@ def test_the_own_issuer_keeps_only_private_namespaces_fresh(run):
         assert await refusal(write(world, "bell-2", "note")) == "not_fresh"
 
 
-@pytest.mark.parametrize("is_upgraded", [True, False])
-def test_private_memory_outlives_the_organisation_record_and_the_root(run, is_upgraded):
+def test_private_memory_outlives_the_organisation_record_and_the_root(run):
+    @run
     async def scenario(world):
         await world.stop("acme-1")
         kept = set()
-        for days in (2, 89, 20, 700):
+        for days in (91, 700):
             await skip_days(world, days)
             kept |= await use_private_memory(world, f"after {days} days")
             assert await refusal(write(world, "bell-1", "note", "commons"))
@@ -89,5 +100,129 @@ def test_private_memory_outlives_the_organisation_record_and_the_root(run, is_up
         await write(world, "bell-2", "note for all", "commons", durability="quorum:3")
         for node in BELL:
             assert await texts(world, node) == kept
+        await set_policy(world, 'holders = ["acme"]\nreaders = ["acme"]')
+        await world.settle()
+        assert await texts(world, "acme-1") == kept
 
-    run(scenario, is_upgraded=is_upgraded)
+
+async def set_policy(world, settings, namespace="bell"):
+    source = f'namespace = "{namespace}"\n{settings}\n'
+    return await world.call("bell-1", "policy_propose", source=source, approve=True)
+
+
+def test_a_lapsed_organisation_enrols_rotates_and_revokes(run):
+    @run
+    async def scenario(world):
+        await write(world, "bell-1", "note for all", "commons")
+        await world.stop("acme-1")
+        await skip_days(world, 500)
+        kept = await use_private_memory(world, "before")
+        assert await texts(world, "bell-1", "") == kept  # the window for `commons` has ended
+        assert await refusal(write(world, "bell-1", "note", "commons")) in (
+            "leaf_not_valid",
+            "no_lease",
+        )
+        first = world.machines["bell-1"]
+        home = SimulatedHome(first.home.path.with_name("bell-3"), world._environment)
+        world.machines["bell-3"] = Machine(home, world._network, "127.9.0.1", first._nursery)
+        await operators.enrol_node(first, world.machines["bell-3"])
+        await world.call("bell-2", "rotate", name="node")
+        await world.advance(30)
+        assert await texts(world, "bell-3") == kept
+        await write(world, "bell-2", "note with a new key", durability="quorum:3")
+        await world.call("bell-3", "agent_issue", name="scribe")
+        await write(world, "bell-3", "note by scribe", agent="scribe", durability="quorum:3")
+        revoked = await world.revoke_agent("bell-3", "scribe")
+        assert not [each for each in revoked["holders_unanswered"] if "bell" in each["name"]]
+        await world.advance(2)
+        assert await refusal(write(world, "bell-3", "note", agent="scribe")) == "revoked"
+        assert "note by scribe" in await texts(world, "bell-2")
+
+
+def test_a_policy_stays_in_force_without_the_voters_if_its_owner_chooses(run):
+    rule = '@id("keep") forbid (principal, action == Hive::Action::"forget", resource);'
+    no_forgets = f"rules = '{rule}'"
+
+    @run
+    async def scenario(world):
+        diff = await world.call("bell-1", "policy_diff", source='namespace = "bell/leased"')
+        assert "keep_without_voters = true" in " ".join(diff["warnings"])
+        await set_policy(world, f"{KEEP}\naudit_reads = true")
+        await set_policy(world, f"{KEEP}\n{no_forgets}", "bell/archive")
+        await set_policy(world, "", "bell/leased")
+        await set_policy(world, f'{KEEP}\nreaders = ["acme"]', "bell/shared")
+        await world.stop("acme-1")
+        await world.crash("bell-2")
+        await world.restart("bell-2")
+        await world.advance(15)
+        for name in ("bell/leased", "bell/shared"):
+            assert await refusal(write(world, "bell-2", "note", name)) == "no_lease"
+        kept = await use_private_memory(world, "at once")
+        await skip_days(world, 200)
+        kept |= await use_private_memory(world, "later")
+        id = await write(world, "bell-2", "note to archive", "bell/archive")
+        assert await refusal(world.call("bell-2", "forget", ids=[id])) == "law_denied"
+        await world.restart("acme-1")
+        await world.advance(5)
+        await world.settle()
+        assert await texts(world, "bell-1") == {*kept, "note to archive"}
+
+
+def test_a_change_to_a_kept_policy_waits_for_a_writer_that_is_cut_off(run):
+    @run
+    async def scenario(world):
+        await set_policy(world, KEEP)
+        world.partition("bell-2")
+        await set_policy(world, "retention_days = 3650")
+        await world.advance(15)
+        policies = world.node("acme-1").access.policies
+        assert len(policies.of("bell").epochs) == 2
+        await world.settle()
+        await world.advance(5)
+        assert len(policies.of("bell").epochs) == 1
+
+
+def test_the_issuer_sets_the_offline_recall_window(run):
+    @run
+    async def scenario(world):
+        await write(world, "bell-2", "note")
+        for node, days in (("bell-1", 3), ("bell-2", 1000)):
+            await world.stop(node)
+            configure(world, node, offline_recall_days=days)
+            await world.restart(node)
+        await skip_days(world, 0.6)
+        world.partition("bell-2")
+        await world.jump(3)
+        assert await texts(world, "bell-2") == {"note"}
+        await world.jump(2)
+        assert await refusal(texts(world, "bell-2")) == "leaf_not_valid"
+
+
+def test_a_policy_is_not_activated_while_its_only_owner_is_away(run):
+    @run
+    async def scenario(world):
+        await world.stop("bell-2")
+        await set_policy(world, KEEP)
+        world.partition(*BELL)
+        await skip_days(world, 130)
+        policies = world.node("acme-1").access.policies
+        assert len(policies.of("bell").epochs) == 2
+        await write(world, "bell-1", "note")
+        await world.settle()
+        await world.advance(30)
+        assert len(policies.of("bell").epochs) == 1
+        assert await texts(world, "bell-2") == {"note"}
+
+
+def test_a_node_with_a_strict_interest_queries_its_own_organisation(run):
+    @run
+    async def scenario(world):
+        await world.stop("bell-2")
+        for name in ("bell/large", "commons"):
+            await write(world, "bell-1", f"note in {name}", name)
+        await world.stop("acme-1")
+        configure(world, "bell-2", interest=("bell/small",), strict_interest=True)
+        await world.restart("bell-2")
+        await world.advance(60)
+        found = await world.call("bell-2", "recall", text="note", reach="federation")
+        assert [hit["text"] for hit in found["hits"]] == ["note in bell/large"]

@@ -233,7 +233,10 @@ def known_nodes(core: Core, members: Members) -> list[Member]:
     found: dict[Inception, Member] = dict(members.nodes)
     for signed in core.trust.records_of(NodeRecord):
         chain = core.trust.chain_of(signed.id)
-        if chain and (member := Member.of(chain)).replaces(found.get(chain.identity)):
+        if chain is None:
+            continue
+        member = replace(Member.of(chain), not_after_ms=core.trust.accepted_until_ms(chain))
+        if member.replaces(found.get(chain.identity)):
             found[member.node] = member
     return list(found.values())
 

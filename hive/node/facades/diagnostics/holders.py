@@ -1,4 +1,4 @@
-"""Doctor checks for a forked governance log, and for problems caused by nodes of wire protocol 4.
+"""Doctor checks for a forked governance log, and for problems caused by nodes of older releases.
 
 Those are data that this organisation may not hold, outdated nodes and disputed forgets.
 """
@@ -11,7 +11,7 @@ from hive.node.facades.history import foreign_data
 from hive.node.views import View
 from hive.protocol.peer import Peer
 from hive.protocol.persistence.legacy_forgets import LegacyForgets
-from hive.wire.version import EXTENSIONS
+from hive.wire.version import EXTENSIONS, OWN_AUTHORITY
 
 NAMESPACES_SHOWN: Final = 8
 IDS_SHOWN: Final = 32
@@ -58,6 +58,17 @@ def findings(peer: Peer) -> list[View]:
                 ", ".join(outdated),
             )
         )
+    if withheld := _without_lapsed_writes(peer):
+        found.append(
+            _warning(
+                "lapsed_writes_withheld",
+                "Some namespaces were written while their organisation's record had expired. Nodes "
+                f"before protocol {OWN_AUTHORITY} refuse those writes, so they are sent nothing of "
+                "these namespaces, not even forgets.",
+                "Upgrade these nodes. They then catch up.",
+                ", ".join(withheld),
+            )
+        )
     legacy = peer.legacy_forgets
     assert isinstance(legacy, LegacyForgets)
     if disputed := legacy.disputed():
@@ -72,6 +83,17 @@ def findings(peer: Peer) -> list[View]:
             )
         )
     return found
+
+
+def _without_lapsed_writes(peer: Peer) -> list[str]:
+    """The names of the older contacts that may hold a namespace with lapsed writes."""
+    access = peer.core.access
+    older = [x.chain for _, x in peer.handshakes.known.items() if 0 < x.version < OWN_AUTHORITY]
+    if not older or access.lapsed is None or access.lapsed.revision is None:
+        return []
+    names = (name for name in peer.core.reader.namespaces() if name in access.lapsed)
+    orgs = {org for name in names for org in access.holders.of(name)}
+    return sorted(each.name for each in older if each.org in orgs)
 
 
 def _warning(code: str, cause: str, remedy: str, detail: str) -> View:
