@@ -50,5 +50,5 @@ NEW_FORMATS: Final = 7
 OWN_AUTHORITY: Final = 8
 """The first version in which private namespaces work without the rest of the federation."""
 
-OWN: Final = Versions(4, 7)
+OWN: Final = Versions(4, 8)
 """The versions that this code speaks."""
