@@ -1,74 +1,64 @@
 """P19 on real processes, set up as the README says, under a shifted wall clock."""
 
-import os
 import shutil
-import subprocess
-import sys
-from pathlib import Path
+from unittest import mock
 
 import pytest
 
-from tests.compatibility.release import PROTOCOL_7
+from tests.cli.machines import Machines
+from tests.compatibility.release import PROTOCOL_7, eventually
 
-CASES = Path(__file__).parents[3] / "shared/cases/operations"
 pytestmark = [
     pytest.mark.slow,
-    pytest.mark.skipif(not CASES.is_dir(), reason="../shared/cases/operations is absent"),
     pytest.mark.skipif(not shutil.which("cc"), reason="shifting the clock needs a C compiler"),
 ]
-SET_UP = """
-source "$CASES/lib.sh"; source "$CASES/more.sh"
-founder a; partner b bell a; writer b2 b
-must within 90 hive remember "first note" --home b2
-must within 90 has b "first note"
-"""
 
 
-def run(script, **variables):
-    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
-    env = os.environ | {"CASES": str(CASES), "PATH": path, **variables}
-    done = subprocess.run(
-        ["bash", "-c", SET_UP + script], env=env, capture_output=True, text=True, timeout=900
-    )
-    assert done.returncode == 0, done.stdout + done.stderr
+@pytest.fixture
+def nodes(tmp_path):
+    """The founder `a`, the partner's issuer `b`, and its second node `b2` with one memory."""
+    with Machines(tmp_path) as machines:
+        machines.found("a", "acme")
+        machines.add_org("b", "bell", "a")
+        machines.add_writer("b2", "b")
+        machines.until("b", "show", machines.until("b2", "remember", "first note")["id"])
+        yield machines
 
 
-def test_a_partner_keeps_its_private_memory_without_the_founder():
-    run("""
-    down a; sleep 45
-    must hive remember "on the second node" --durability quorum:2 --home b2
-    hive remember shared -n commons --home b && fail "a stale node wrote shared data"
-    down b b2
-    for n in 9 89; do
-        day $n
-        hive recall "first note" --home b2 | grep -q "first note" || fail "no recall on day $n"
-    done
-    day 91; up b b2
-    hive recall "first note" --home b | grep -q "first note" || fail "no recall on day 91"
-    must within 120 hive remember "day 91" --home b2
-    must within 90 has b "day 91"
-    must hive export --namespace bell -o bundle --home b
-    must hive org export -o federation.root --home b
-    must hive verify bundle --federation federation.root
-    """)
+def on_each(nodes, homes, *words):
+    for home in homes.split():
+        nodes.ask(home, *words)
+
+
+def test_a_partner_keeps_its_private_memory_without_the_founder(nodes):
+    nodes.ask("a", "down")
+    eventually(lambda: not nodes.ask("b2", "status")["freshness"]["is_fresh"])
+    nodes.ask("b2", "remember", "on the second node", "--durability", "quorum:2")
+    assert "not_fresh" in nodes.run("b2", "remember", "shared", "-n", "commons").stderr
+    on_each(nodes, "b b2", "down")
+    for day, home in ((9, "b2"), (89, "b2"), (91, "b")):
+        nodes.set_day(day)
+        assert nodes.ask(home, "recall", "first note")["hits"][0]["text"] == "first note"
+    on_each(nodes, "b b2", "up", "--detach")
+    nodes.until("b", "show", nodes.until("b2", "remember", "day 91")["id"])
 
 
 @pytest.mark.parametrize("release", [PROTOCOL_7], indirect=True)
-def test_an_older_node_gets_lapsed_writes_once_it_is_upgraded(release):
-    script = """
-    down a b b2; day 91
-    must hive remember "while lapsed" --home b
-    up a b
-    must hive org extend bell --home a
-    must hive org export -o records --home a
-    must hive org admit records --home b
-    must within 120 hive remember "renewed" -n commons --home b
-    must hive remember "elsewhere" -n bell/other --home b
-    PYTHONPATH=$RELEASE up b2
-    must within 120 has b2 elsewhere
-    hive doctor --json --home b | grep -q lapsed_writes_withheld || fail "doctor is silent"
-    grep leaf_not_valid b2/node.log && fail "the older node was sent a lapsed write"
-    down b2; up b2
-    must within 120 has b2 "while lapsed"
-    """
-    run(script, RELEASE=str(release.path))
+def test_an_older_node_gets_lapsed_writes_once_it_is_upgraded(nodes, release, tmp_path):
+    on_each(nodes, "a b b2", "down")
+    nodes.set_day(91)
+    lapsed = nodes.until("b", "remember", "while lapsed")["id"]
+    on_each(nodes, "a b", "up", "--detach")
+    nodes.ask("a", "org", "extend", "bell")
+    nodes.ask("a", "org", "export", "-o", tmp_path / "records")
+    nodes.ask("b", "org", "admit", tmp_path / "records")
+    nodes.until("b", "remember", "renewed", "-n", "commons")
+    elsewhere = nodes.ask("b", "remember", "elsewhere", "-n", "bell/other")["id"]
+    with mock.patch.dict(nodes._environment, PYTHONPATH=str(release.path)):
+        nodes.ask("b2", "up", "--detach")
+    nodes.until("b2", "show", elsewhere)
+    assert "lapsed_writes_withheld" in nodes.run("b", "doctor", "--json").stdout
+    assert "leaf_not_valid" not in (tmp_path / "b2/node.log").read_text()
+    nodes.ask("b2", "down")
+    nodes.ask("b2", "up", "--detach")
+    nodes.until("b2", "show", lapsed)

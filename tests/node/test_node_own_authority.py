@@ -226,3 +226,7 @@ def test_a_node_with_a_strict_interest_queries_its_own_organisation(run):
         await world.advance(60)
         found = await world.call("bell-2", "recall", text="note", reach="federation")
         assert [hit["text"] for hit in found["hits"]] == ["note in bell/large"]
+        await skip_days(world, 100)
+        id = await write(world, "bell-1", "lapsed", "bell/large")
+        found = await world.call("bell-2", "recall", text="lapsed", reach="federation")
+        assert found["hits"][0]["id"] == id

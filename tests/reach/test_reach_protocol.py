@@ -188,6 +188,8 @@ def test_a_holder_that_may_have_missed_a_policy_or_revocation_declines(world, mo
     assert outcomes(gathered)["acme-us"] == "no_lease"
     assert not found(gathered)
     monkeypatch.setattr(type(world.us.peer.core.freshness), "is_fresh", lambda *_: False)
+    assert world.put(world.thin, holder=world.us).reasons == (("acme", "ok"), ("acme/x", "stale"))
+    monkeypatch.setattr(type(world.us.peer.core.freshness), "own_statements", lambda _: [])
     assert world.put(world.thin, holder=world.us) == refusal("stale")
 
 
