@@ -268,6 +268,12 @@ class NodeConfig:
         if self.embedder == ENDPOINT and not _is_http_url(self.embedder_url):
             hint = "write it like http://localhost:11434/v1, without a user or password"
             raise ConfigError("embedder_url is missing or not valid", hint=hint)
+        if self.embedder_url and self.embedder != ENDPOINT:
+            hint = 'set embedder = "endpoint", or remove embedder_url'
+            raise ConfigError(f"embedder {self.embedder!r} does not use embedder_url", hint=hint)
+        if self.embedder_model and self.embedder not in CUSTOM:
+            hint = 'set embedder to "endpoint" or "folder", or remove embedder_model'
+            raise ConfigError(f"embedder {self.embedder!r} does not use embedder_model", hint=hint)
         for prefix in (*self.embedder_allow_foreign, *self.embedder_allow_residency):
             if not is_namespace(prefix):
                 raise ConfigError(f"{prefix!r} is not a valid namespace prefix", hint=GRAMMAR_HINT)

@@ -93,7 +93,8 @@ def test_writes_and_recall_go_on_through_every_fault(home, server, flags, monkey
 @pytest.mark.integration
 def test_a_new_model_embeds_old_memories_once_and_no_text_blocks_it(home, server, flags):
     async def main():
-        async with living(home, is_online=False, **{**flags, "embedder": "wordllama"}) as node:
+        default = {**flags, "embedder": "wordllama", "embedder_url": "", "embedder_model": ""}
+        async with living(home, is_online=False, **default) as node:
             for text in ("poison", "violin concert " * 200, DOCTOR, CAR):
                 await node.call("remember", text=text)
             assert (await node.call("recall", text="physician"))["exact"]
@@ -182,6 +183,12 @@ def test_a_bad_url_is_refused_without_being_quoted(url):
     with pytest.raises(ConfigError) as caught:
         NodeConfig(embedder="endpoint", embedder_model="test", embedder_url=url)
     assert KEY not in str(caught.value)
+
+
+@pytest.mark.parametrize("name", ["embedder_url", "embedder_model"])
+def test_a_setting_that_the_embedder_would_ignore_is_refused(name):
+    with pytest.raises(ConfigError, match=f"does not use {name}"):
+        NodeConfig(**{name: "http://localhost:11434/v1"})
 
 
 @pytest.mark.slow
