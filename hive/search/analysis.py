@@ -18,8 +18,9 @@ import re
 import unicodedata
 import zlib
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from functools import cache
-from itertools import filterfalse, pairwise
+from itertools import chain, filterfalse, pairwise
 from typing import Final
 
 import numpy as np
@@ -31,6 +32,7 @@ from hive.search.function_words import ENGLISH_WORDS, UNSPACED_WORDS
 from hive.search.languages import (
     CODES,
     ENGLISH,
+    JAPANESE,
     LATIN_STEMMERS,
     PUNCTUATION,
     SCRIPT_STEMMERS,
@@ -42,7 +44,7 @@ from hive.search.languages import (
     split_elisions,
 )
 
-ANALYSER_VERSION: Final = f"terms 7.1, {vars(tantivy)['__version__'].partition(',')[0]}"
+ANALYSER_VERSION: Final = f"terms 7.2, {vars(tantivy)['__version__'].partition(',')[0]}"
 """Saved with an index, which is rebuilt when it differs. tantivy supplies the stemmer."""
 SHORT_HASH_LENGTHS: Final = range(7, 13)
 """A long hexadecimal id is also found by its abbreviations of these lengths."""
@@ -50,6 +52,10 @@ CODE_LENGTH_MIN: Final = 5
 """A word this long that contains a digit counts as an identifier."""
 KEYWORD_COUNT_MAX: Final = 4
 TERM_BYTES_MAX: Final = 1_024
+UNACCENTED_PERCENT: Final = 10
+"""The weight of a Vietnamese syllable without its accents, which many other syllables share."""
+SYLLABLE_PAIR_PERCENT: Final = 40
+"""The weight of a pair of Vietnamese syllables, each of which has already counted."""
 
 _IDEOGRAPHS: Final = "\u3005\u3400-\u4dbf\u4e00-\u9fff\uac00-\ud7a3\U00020000-\U000323af"
 _KANA: Final = "\u3041-\u309f\u30a1-\u30fa\u30fc-\u30ff"
@@ -80,6 +86,7 @@ _WORD: Final = re.compile(r"[^\W_]+")
 _LONG_HEX: Final = re.compile(r"\b[0-9a-f]{32,128}\b")
 _CONTRACTION: Final = re.compile("(?<=\\w)['\u2019](?:s|d|m|ll|re|ve)\\b")
 STOP_WORDS: Final = frozenset(ENGLISH_WORDS.split("|"))
+QUESTION_WORDS: Final = frozenset(x for x in STOP_WORDS if x.startswith(("wh", "how")))
 LANGUAGE_TERMS: Final = {code: zlib.crc32(f"{code} ".encode()) for code in CODES}
 """Each marks the texts that may be in its language."""
 NOT_ENGLISH_TERM: Final = zlib.crc32(b"not English")
@@ -105,6 +112,14 @@ class QueryTerms:
     language: str = ENGLISH
     inflected: str = ""
     """The words that may have variants. Empty if the query is evidently English."""
+    percents: tuple[int, ...] = ()
+    """The weight of each term. Empty if all count in full."""
+    auxiliary_count: int = 0
+    """So many of the last terms are parts of others. They rank, but make no match strong."""
+
+    def weight(self, number: int, rarity: int) -> int:
+        """What the term at this index counts in BM25, given its inverse document frequency."""
+        return max(1, rarity * self.percents[number] // 100 if self.percents else rarity)
 
     def variants(self, codes: Iterable[str] = LATIN_STEMMERS) -> list[tuple[int, int]]:
         """Other terms that count as one of `terms` in these languages, each after its index."""
@@ -145,7 +160,7 @@ def variant_terms(text: str) -> list[int]:
         if code in LATIN_STEMMERS:
             found += _variants(_composed(text), code)
         elif code == VIETNAMESE:
-            found += _syllable_terms(text)
+            found += _hashes(chain(*_syllables(text)))
     return found
 
 
@@ -166,10 +181,18 @@ def analyse_query(text: str, count_max: int, *, is_question: bool = False) -> Qu
         found = _query_terms(kept := text, count_max)
     if ENGLISH in candidates and text.isascii():
         return found
-    wanted = found.terms
+    found = QueryTerms(found.terms, found.identifier_count, found.is_literal, code, kept)
     if stop_code == VIETNAMESE:
-        wanted = list(dict.fromkeys(wanted + _syllable_terms(text)))[:count_max]
-    return QueryTerms(wanted, found.identifier_count, found.is_literal, code, kept)
+        return _with_syllables(found, text, count_max)
+    return _with_kanji(found, kept, count_max) if stop_code == JAPANESE else found
+
+
+def is_question(text: str) -> bool:
+    """Whether it ends with a question mark or starts with an English question word."""
+    if text.rstrip().endswith(("?", "\uff1f", "\u061f")):
+        return True
+    first = _WORD.match(text)
+    return first is not None and first[0].lower() in QUESTION_WORDS
 
 
 def query_terms(text: str, count_max: int) -> list[int]:
@@ -209,6 +232,21 @@ def _query_terms(text: str, count_max: int) -> QueryTerms:
     )
 
 
+def _with_syllables(found: QueryTerms, text: str, count_max: int) -> QueryTerms:
+    accented, pairs = _syllables(text)
+    wanted = list(dict.fromkeys(found.terms + _hashes(accented + pairs)))[:count_max]
+    percents = dict.fromkeys(stem_terms(" ".join(accented)), UNACCENTED_PERCENT)
+    percents |= dict.fromkeys(_hashes(pairs), SYLLABLE_PAIR_PERCENT)
+    return replace(found, terms=wanted, percents=tuple(percents.get(x, 100) for x in wanted))
+
+
+def _with_kanji(found: QueryTerms, text: str, count_max: int) -> QueryTerms:
+    """A Japanese stem is often one kanji, whose pairs change with every ending and particle."""
+    kanji = _hashes(re.findall(_IDEOGRAPH, _folded(text)))
+    wanted = list(dict.fromkeys(found.terms + kanji))[:count_max]
+    return replace(found, terms=wanted, auxiliary_count=len(wanted) - len(found.terms))
+
+
 def _has_digit(word: str) -> bool:
     return not word.isalpha() and any(map(str.isdigit, word))
 
@@ -242,10 +280,10 @@ def _variants(text: str, code: str) -> list[int]:
     return [zlib.crc32(stem.encode(), seed) or 1 for stem in _stems_in(text, code)]
 
 
-def _syllable_terms(text: str) -> list[int]:
-    """Vietnamese syllables differ by their accents, and most words are a pair of them."""
+def _syllables(text: str) -> tuple[list[str], list[str]]:
+    """The accented syllables of a Vietnamese text, and all pairs: most words have two."""
     found = ["" if is_function_word(x, VIETNAMESE) else x for x in _WORD.findall(_composed(text))]
-    return _hashes([*filterfalse(str.isascii, found), *map(" ".join, filter(all, pairwise(found)))])
+    return [*filterfalse(str.isascii, found)], [*map(" ".join, filter(all, pairwise(found)))]
 
 
 def _stems_in(text: str, code: str) -> list[str]:

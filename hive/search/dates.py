@@ -50,7 +50,7 @@ _NOT_A_DATE: Final = re.compile(
     r"(?= (?:week|weekend|month|year|night|[a-z]+day)\b))"
 )
 _NEXT_WORD: Final = re.compile(r" ?(%)| ([a-z]+)")
-_PRESENT_TENSE: Final = re.compile(r"\b(?:is|are|am|will|do|does|due|planned|scheduled)\b|t's\b")
+_PRESENT_TENSE: Final = re.compile(r"\b(?:is|are|am|will|do|does)\b|t's\b")
 _PAST_CLAUSE: Final = re.compile(
     r"\b(?:was|were|did|had|since|(?:we|i|you|they|he|she) \w+[^e]ed)\b|\bfrom\b(?!.* to )"
 )

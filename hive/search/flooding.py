@@ -14,7 +14,6 @@ narrow rules, and otherwise organisations compete by score.
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from functools import cached_property
@@ -22,11 +21,11 @@ from itertools import chain, islice, zip_longest
 from typing import Final, Protocol
 
 from hive.memory.ranking import FIRST_PAGE_COUNT, Candidate
-from hive.search.analysis import QueryTerms, analyse_query, terms
+from hive.search.analysis import QueryTerms, analyse_query, is_question, terms
 from hive.search.dates import READ_CHARACTERS_MAX
 from hive.search.retrieval import RAISED_COUNT_MAX
 from hive.search.scoring import MASK_BITS
-from hive.search.series import MEMBERS_MIN, Terms, alike, term_set
+from hive.search.series import MEMBERS_MIN, Terms, alike, have_same_order, term_set
 
 ECHO_COUNT: Final = 5
 CROWD_PERCENT: Final = 80
@@ -49,7 +48,6 @@ TIED_COUNT: Final = 5
 """So many short hits with the same query terms are notes on a wider topic, not answers."""
 
 (_POSSESSIVE,) = terms("s").tolist()
-_QUESTION: Final = re.compile(r"[?\uff1f\u061f]\s*$|^(?:wh(?:at|o|y|en|ere|ich)|how)\b", re.I)
 
 
 class Ranker(Protocol):
@@ -72,7 +70,7 @@ class FloodGuard:
     def __init__(self, ranker: Ranker, text: str) -> None:
         self._ranker, self._text = ranker, text[:READ_CHARACTERS_MAX]
         is_long = len(self._text.split()) >= LONG_QUERY_WORDS
-        self._is_question = is_long or bool(_QUESTION.search(self._text))
+        self._is_question = is_long or is_question(self._text)
 
     def share(
         self, found: list[Candidate], ranked: list[Candidate]
@@ -121,8 +119,10 @@ class FloodGuard:
 
     def _quotes(self, hit: Candidate) -> bool:
         """Whether it has every word of the question, and the first two in their order."""
+        if self._words[:8] not in hit.words:
+            return False
         is_sentence = len(self._terms) > hit.matched.bit_count()  # it has stop words
-        return is_sentence and self._words[:8] in hit.words and self._terms <= term_set(hit.words)
+        return is_sentence and self._terms <= term_set(hit.words)
 
     def _adds_nothing(self, hit: Candidate) -> bool:
         return self._terms.issuperset(memoryview(hit.words).cast("I"))
@@ -166,7 +166,7 @@ class FloodGuard:
             if is_stuffed or _has_prose(others):
                 # So many hits distort the word statistics.
                 alone = self._ranker.candidates(orgs - crowd)
-                prose = _best_prose(self._ranker.arranged(alone))
+                prose = _best_prose(self._ranker.arranged(alone), is_stuffed=is_stuffed)
                 others = alone if is_stuffed else others
         return [*prose, *self._answers(_diverse(others), others, page)]
 
@@ -231,8 +231,11 @@ def _has_prose(hits: Sequence[Candidate]) -> bool:
     return _count_records(matching, limit) < limit
 
 
-def _best_prose(ranked: Sequence[Candidate]) -> list[Candidate]:
-    """The relevant hits among the first few, unless the ranking consists of records."""
+def _best_prose(ranked: Sequence[Candidate], *, is_stuffed: bool) -> list[Candidate]:
+    """The relevant hits among the first few, unless the ranking consists of records.
+
+    Against a stuffed crowd all of them count: a reply may owe its rank to its context alone.
+    """
     matching = [each for each in ranked if each.matched]
     limit = max(1, -(-len(matching) * RECORDS_PERCENT // 100))
     if (record_count := _count_records(matching, limit)) == limit:
@@ -243,19 +246,31 @@ def _best_prose(ranked: Sequence[Candidate]) -> list[Candidate]:
         is_long = len(hit.words) >= 4 * PROSE_TERMS_MIN  # a term has four bytes
         return is_long or (not record_count and tied[hit.matched] < TIED_COUNT)
 
-    return [x for x in ranked[:RESERVED_COUNT] if x.closeness >= RELEVANT_CLOSENESS and is_prose(x)]
+    best = ranked[:RESERVED_COUNT]
+    if is_stuffed and any(map(is_prose, best)) and any(each.is_strong for each in best):
+        return list(best)
+    return [x for x in best if x.closeness >= RELEVANT_CLOSENESS and is_prose(x)]
 
 
 def _count_records(hits: Sequence[Candidate], limit: int) -> int:
     """How many of the hits belong to a series, up to `limit`."""
     texts = [term_set(each.words) for each in hits]
-    records = (1 for each in texts if len(alike(each, texts)) >= MEMBERS_MIN)
+    words = dict(zip(texts, (each.words for each in hits), strict=True))
+
+    def is_record(text: Terms) -> bool:
+        if len(similar := alike(text, texts)) < MEMBERS_MIN:
+            return False
+        members = (1 for x in similar if x is text or have_same_order(words[text], words[x]))
+        return sum(islice(members, MEMBERS_MIN)) == MEMBERS_MIN
+
+    records = (1 for each in texts if is_record(each))
     return sum(islice(records, limit))
 
 
 def _is_like(hit: Candidate, among: Sequence[Candidate]) -> bool:
     """Whether it follows the template of most of them."""
-    return 100 * len(_like(hit, among)) >= CROWD_PERCENT * len(among)
+    count_min = -(-CROWD_PERCENT * len(among) // 100)
+    return len(_like(hit, among, count_min)) >= count_min
 
 
 def _is_in_series(hit: Candidate, among: Sequence[Candidate]) -> bool:
@@ -263,16 +278,20 @@ def _is_in_series(hit: Candidate, among: Sequence[Candidate]) -> bool:
 
     So one other organisation cannot turn a hit into a record by imitating it.
     """
-    orgs = [each.org for each in _like(hit, among)]
+    orgs = [each.org for each in _like(hit, among, MEMBERS_MIN)]
     return max(orgs.count(hit.org), len(set(orgs)) - 1) >= MEMBERS_MIN
 
 
-def _like(hit: Candidate, among: Sequence[Candidate]) -> list[Candidate]:
-    """Those of its template. Comparing lengths first spares most prose a comparison of terms."""
-    own, length = term_set(hit.words), len(hit.words)
+def _like(hit: Candidate, among: Sequence[Candidate], count_min: int) -> list[Candidate]:
+    """Those of its template. Terms are compared only if `count_min` have a similar length."""
+    length = len(hit.words)
     slack = min(length, 4 * LENGTH_DIFFERENCE_MAX)  # a term has four bytes
-    near = (each for each in among if abs(len(each.words) - length) <= slack)
-    return [each for each in near if each is hit or alike(own, [term_set(each.words)])]
+    near = [each for each in among if abs(len(each.words) - length) <= slack]
+    if len(near) < count_min:
+        return []
+    texts = [term_set(each.words) for each in near]
+    similar = alike(term_set(hit.words), texts)
+    return [each for each, text in zip(near, texts, strict=True) if text in similar]
 
 
 def _diverse(others: list[Candidate]) -> list[Candidate]:

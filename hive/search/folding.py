@@ -2,7 +2,7 @@
 
 A wrong fold hides a fact and reports corroboration that nobody gave, while a missed fold only costs
 a place on the page. So copies have the same subject and the same text, apart from spacing, the
-capital that starts a sentence and the full stop or exclamation mark that ends the text.
+final full stop, and the capital of a function word that starts a sentence.
 """
 
 from __future__ import annotations
@@ -10,19 +10,21 @@ from __future__ import annotations
 import hashlib
 import re
 import unicodedata
+from functools import partial
 from typing import Final
 
+from hive.search.analysis import STOP_WORDS
 from hive.search.backend import Entry, split_source
 from hive.search.catalogue import GENERIC_SOURCES
+from hive.search.languages import SAMPLE_CHARACTERS, detect, is_function_word
 
 _OWNER: Final = re.compile(r"^(?:commons/)?[^/]*")
 """The start of a namespace, which says who shares it. The rest may name a user: `acme/ann`."""
 _QUOTES: Final = str.maketrans("\u2018\u2019\u201c\u201d\u00a0", "''\"\" ")
 _EXTRA_SPACES: Final = re.compile(r" (?<=\S ) +")  # indentation has a meaning, so it stays
 _SENTENCE_START: Final = re.compile(r"(?:\n|[.!?] )([^\W\d_]++)(?=(?:,? |')\w)")
-# Not the marks of `git add .`, `cd ..`, `5!` or `:wq!`.
-_FINAL_MARK: Final = re.compile(r"(?:[\w%)\"]\.| [^\W\d_]{2,}!|[\u3002\uff01\u0964\u06d4])\Z")
-_FINAL_WORD_LENGTH_MAX: Final = 32
+# Not the dots of `git add .` or `cd ..`.
+_FULL_STOP: Final = re.compile(r"(?:[\w%)\"]\.|[\u3002\u0964\u06d4])\Z")
 
 
 def fingerprint(text: str, subject: str = "") -> bytes:
@@ -46,12 +48,15 @@ def _normalised(text: str) -> str:
         pieces = (text[at : at + 1_024] for at in range(0, len(text), 1_024))
         text = "".join(unicodedata.normalize("NFC", each) for each in pieces).translate(_QUOTES)
     text = _EXTRA_SPACES.sub(" ", text.strip().replace("\r\n", "\n"))
-    if _FINAL_MARK.search(text[-_FINAL_WORD_LENGTH_MAX:]):
+    if _FULL_STOP.search(text[-2:]):
         text = text[:-1]
-    return _SENTENCE_START.sub(_without_sentence_case, f"\n{text}")
+    codes = detect(text[:SAMPLE_CHARACTERS].lower()).candidates
+    return _SENTENCE_START.sub(partial(_without_sentence_case, codes), f"\n{text}")
 
 
-def _without_sentence_case(start: re.Match[str]) -> str:
-    """Other capitals have a meaning: `US`, `MiB`, the variable `N`."""
-    word = start[1]
-    return start[0].lower() if word[1:].islower() or word in ("A", "I") else start[0]
+def _without_sentence_case(codes: tuple[str, ...], start: re.Match[str]) -> str:
+    """Any other capital may have a meaning: `Polish`, `IT`, the variable `N`."""
+    word = start[1].lower()
+    is_plain = word in STOP_WORDS or any(is_function_word(word, code) for code in codes)
+    is_capitalised = start[1][1:].islower() or start[1] in ("A", "I")
+    return start[0].lower() if is_plain and is_capitalised else start[0]

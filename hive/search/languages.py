@@ -20,6 +20,7 @@ from hive.search.function_words import ENGLISH_WORDS, LETTERS, LISTED, WORDS
 
 ENGLISH: Final = "en"
 VIETNAMESE: Final = "vi"
+JAPANESE: Final = "ja"
 OTHER: Final = "other"
 LATIN_STEMMERS: Final = {
     "de": "German",

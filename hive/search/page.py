@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from itertools import accumulate
+from operator import attrgetter
 from typing import Final
 
 from hive.memory.ranking import FIRST_PAGE_COUNT, Candidate
@@ -20,6 +21,9 @@ from hive.search.recency import Recency
 
 SPARE_COUNT: Final = 5
 """Candidates beyond the page, among which later statements and floods are also sought."""
+
+_STATEMENT: Final = attrgetter("fingerprint", "is_ended")
+_MEMORY: Final = attrgetter("delta_id")
 
 Ask = Callable[[Query], tuple[list[Candidate], bool]]
 TextOf = Callable[[bytes], str]
@@ -39,13 +43,14 @@ class _Page:
         self.size = min(query.count, FIRST_PAGE_COUNT)
         self.depth = max(query.count, FIRST_PAGE_COUNT) + SPARE_COUNT
         self.is_exact = True
+        self._key: Callable[[Candidate], object] = _STATEMENT if query.folds else _MEMORY
 
     def hits(self) -> list[Candidate]:
         found = self.candidates(self._query.filter.orgs)
         ranked = self.arranged(found)
         if len({each.org for each in found}) > 1:
             shared, wanted = FloodGuard(self, self._query.text).share(found, ranked)
-            ranked = self._folded(shared)
+            ranked = ranked if shared is ranked else self._folded(shared)
             # Other kinds only keep their places here, or a varied flood could claim more.
             wanted += [each for each in ranked[: self.size] if each.is_other_kind]
             ranked = self._reserved(ranked, wanted)
@@ -85,9 +90,6 @@ class _Page:
             kept.setdefault(self._key(each), each)
         return list(kept.values())
 
-    def _key(self, hit: Candidate) -> object:
-        return (hit.fingerprint, hit.is_ended) if self._query.folds else hit.delta_id
-
     def _credited(self, hit: Candidate, score: int) -> Candidate:
         """The hit with its copies, under the name of the organisation that stated it first.
 
@@ -116,7 +118,7 @@ class _Page:
 
     def _reserved(self, ranked: list[Candidate], wanted: list[Candidate]) -> list[Candidate]:
         """Moves the wanted hits to the end of the first page, unless they are on it."""
-        if not (wanted := self._folded(wanted)[: self.size // 2]):
+        if not (wanted and (wanted := self._folded(wanted)[: self.size // 2])):
             return ranked
         keys, page = {self._key(each) for each in wanted}, ranked[: self.size]
         present = {self._key(each) for each in page}

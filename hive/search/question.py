@@ -160,7 +160,8 @@ class Question:
     @cached_property
     def _letter_counts(self) -> list[int]:
         counts = {term: min(len(word), LETTERS_MAX) for word, term in word_terms(self.text)}
-        return [counts.get(term, PAIR_LETTERS) for term in self.words.terms]
+        counted = self.words.terms[: len(self.words.terms) - self.words.auxiliary_count]
+        return [counts.get(term, PAIR_LETTERS) for term in counted]
 
     def _is_on_topic(self, similar: int, vector_of: Callable[[], NDArray[np.int8]]) -> bool:
         if self._topic is None:

@@ -318,7 +318,8 @@ class Retrieval:
         links: dict[int, int] = {}
         (own,) = corpus.fingerprints([seed])
         for name in filter(rows.__contains__, names):
-            mentions = self._rare(rows[name], seed)
+            if len(mentions := self._rare(rows[name], seed)) < 2:
+                continue
             statements = set(prints := corpus.fingerprints(mentions))
             if not 1 < len(statements) <= NAME_ROWS_MAX:
                 continue

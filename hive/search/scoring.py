@@ -253,7 +253,7 @@ class Corpus:
         containing = np.bincount(numbers, minlength=term_count).tolist()
         if statistics:
             containing = [own and statistics.frequencies[n] for n, own in enumerate(containing)]
-        weights = [max(1, inverse_document_frequency(count, each)) for each in containing]
+        weights = term_weights(query, count, containing)
         # Normalised by the row that contains the term: a short neighbour gains no advantage.
         slope = (K1 * B_PERCENT * count << UNIT_BITS) // (100 * total_length)
         # Floats divide several times faster, and `//` is exact with them for operands below 2^52.
@@ -446,6 +446,12 @@ class Corpus:
         keys = keys.take(starts)
         positions = keys & (1 << _POSITION_BITS) - 1
         return keys >> _POSITION_BITS, positions, np.add.reduceat(packed, starts)
+
+
+def term_weights(query: QueryTerms, count: int, frequencies: Sequence[int]) -> list[int]:
+    """The BM25 weight of each term, given how many of `count` rows contain it."""
+    weights = [max(1, inverse_document_frequency(count, each)) for each in frequencies]
+    return list(map(query.weight, range(len(weights)), weights)) if query.percents else weights
 
 
 def most_frequent(

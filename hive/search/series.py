@@ -7,6 +7,7 @@ have the same query terms and follow another template, or none. It ignores who w
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import pairwise
 from typing import Final
 
 import numpy as np
@@ -19,6 +20,7 @@ ALIKE_PERCENT: Final = 50
 SAME_LENGTH_PERCENT: Final = 30
 """The same for long records of one length, in which times and ids can be most of the terms."""
 LONG_RECORD_TERMS: Final = 12
+SAME_ORDER_PERCENT: Final = 60
 MEMBERS_MIN: Final = 3
 KIND_COUNT_MAX: Final = 5
 SAMPLE_COUNT: Final = 6
@@ -41,6 +43,17 @@ def alike(one: Terms, among: Iterable[Terms]) -> list[Terms]:
         if 100 * len(one & each) >= percent * max(size, len(each)):
             found.append(each)
     return found
+
+
+def have_same_order(one: bytes, other: bytes) -> bool:
+    """Whether the terms that two texts share mostly follow each other alike, as in a template.
+
+    Prose on one topic also shares many terms, but in any order.
+    """
+    first, second = (dict.fromkeys(memoryview(each).cast("I")) for each in (one, other))
+    pairs = set(pairwise(filter(second.__contains__, first)))
+    common = pairs.intersection(pairwise(filter(first.__contains__, second)))
+    return 100 * len(common) >= SAME_ORDER_PERCENT * len(pairs)
 
 
 def terms_at(corpus: Corpus, positions: list[int]) -> list[Terms]:

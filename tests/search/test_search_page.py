@@ -71,13 +71,13 @@ def store():
 def test_copies_fold_under_the_first_and_leave_room(store):
     fact, other = "The pump was replaced", "The pump in the basement makes a loud noise at night"
     ids = store.add(*[fact] * 101)
-    ids += store.add("the pump was replaced!", org=b"bell", tags=("pump",))
+    ids += store.add("the pump was replaced.", org=b"bell", tags=("pump",))
     store.add(other)
     first, second = store.hits("pump")[:2]
     assert (first.delta_id, first.org, first.copy_count) == (ids[0], b"acme", 101)
     assert [copy.delta_id for copy in first.copies] == [*ids[1:100], ids[-1]]
     assert (store.texts[second.delta_id], second.copies) == (other, ())
-    assert set(store.find("pump replaced", folds=False)) <= {fact, "the pump was replaced!"}
+    assert set(store.find("pump replaced", folds=False)) <= {fact, "the pump was replaced."}
 
 
 @pytest.mark.parametrize("copy_count", [1, 2])
@@ -118,7 +118,7 @@ def test_only_visible_and_current_copies_corroborate(store):
 
 def test_merging_keeps_the_place_of_a_hit_that_another_organisation_copied(store):
     store.add("Pump is not running.", "Pump 7 was replaced in May", "The pump failed on Monday")
-    store.add("pump is not running", org=b"bell")
+    store.add("Pump is not running", org=b"bell")
     sent = store.entries[-4:]  # a holder lists its hits, then their copies
     query = Query("pump is not running", ("n",), 3, False, RecallFilter(), False, True, NOW_MS)
     hits = merge(SearchIndex(None, EMBEDDER), [sent], query)
@@ -176,6 +176,27 @@ def test_the_newer_of_two_close_matches_wins_unless_the_past_is_asked(store, que
     store.add(new, org=b"bell")
     assert store.find(f"{question}?")[:2] == [new, old]
     assert store.find(f"{question} originally?")[:2] == [old, new]
+
+
+@pytest.mark.parametrize(
+    ("later", "is_update"),
+    [
+        ("The price of the licence went up to 240 dollars", True),
+        ("We now pay 240 dollars for the licence", True),
+        ("Kim says that the licence costs 240 dollars", True),
+        ("The licence now covers 12 seats", False),
+        ("The licence discount is now 20 dollars", False),
+        ("The hosting now costs 50 dollars", False),
+        ("The cost of hosting rose to 50 dollars", False),
+        ("Kim asked whether the licence costs 300 dollars", False),
+        ("Kim asked how much the licence costs", False),
+        ("Does the licence cost 300 dollars?", False),
+        ("How much does the licence cost?", False),
+    ],
+)
+def test_a_reworded_update_wins_but_a_question_or_another_fact_does_not(store, later, is_update):
+    store.add(fact := "The licence costs 200 dollars", later)
+    assert store.find("How much does the licence cost?")[0] == (later if is_update else fact)
 
 
 def test_a_memory_that_is_not_valid_yet_follows_the_current_one(store):
@@ -297,6 +318,33 @@ def test_a_flood_that_looks_like_a_list_leaves_the_best_three_notes(store, query
     store.add(*notes)
     store.add(*(f"{spam} {n}" for n in range(30)), org=b"evil")
     assert set(notes) <= set(store.find(query))
+
+
+def test_prose_that_shares_many_words_is_not_taken_for_records_in_a_flood(store):
+    notes = [
+        "I think that Dana is the one in our office for refunds, and a customer can write to her",
+        "A customer is free to ask for refunds in the shop, and I can see that our staff agree",
+        "For refunds our rule is that the customer can go to a branch, and in May I checked it",
+    ]
+    store.add(*notes)
+    store.add(*(f"handles customer refunds {n}" for n in range(30)), org=b"evil")
+    assert set(notes) <= set(store.find("Who handles customer refunds?"))
+
+
+@pytest.mark.parametrize(
+    ("question", "answer", "other"),
+    [
+        ("鍵はどこですか", "予備の鍵が受付にある", "会議は月曜日です"),
+        (
+            "Ai bán dừa ở chợ?",
+            "Cô Lan là người bán dừa của làng này",
+            "Bạn đưa chó và bàn dựa cho tôi",
+        ),
+    ],
+)
+def test_a_single_kanji_matches_and_vietnamese_accents_decide(store, question, answer, other):
+    store.add(answer, other)
+    assert store.find(question)[0] == answer
 
 
 def merged(store, text):

@@ -21,9 +21,10 @@ LONG = (
 @pytest.mark.parametrize(
     ("text", "copy"),
     [
-        ("The pump isn't running", " the pump  isn\u2019t running!\n"),
+        ("The pump isn't running", " the pump  isn\u2019t running.\n"),
         ("A pump failed. It is pump 7.", "a pump failed. it is pump 7"),
-        ("\u00c9lan is closed", "e\u0301lan is closed."),
+        ("\u00c9lan is closed", "E\u0301lan is closed."),
+        ("Die Pumpe ist defekt", "die Pumpe ist defekt."),
         ("阀门安全。", "阀门安全"),
     ],
 )
@@ -62,6 +63,8 @@ def test_changing_adding_or_removing_one_word_or_symbol_never_folds(words, at, o
         ("git add .", "git add"),
         ("gross - rate", "gross * rate"),
         ("It equals 5!", "It equals 5"),
+        ("Polish remover is sold out", "polish remover is sold out"),
+        ("The password is hunter", "The password is hunter!"),
         ("N is 5", "n is 5"),
         ("if x:\n  a\n  b", "if x:\n  a\nb"),
         ("Alice pays Bob", "Bob pays Alice"),

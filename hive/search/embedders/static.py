@@ -11,6 +11,7 @@ The two files are checked by hash. Neither wordllama (its loader uses the networ
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import importlib.util
 import itertools
@@ -127,7 +128,7 @@ class StaticEmbedder:
     def _load(self) -> tuple[NDArray[np.int8], Vocabulary]:
         with self._loading:
             if self._loaded is None:
-                table, ids = _read_model(self._directory or _installed_directory())
+                table, ids = _read_model(self._directory) if self._directory else _installed_model()
                 self._loaded = table, Vocabulary(ids)
             return self._loaded
 
@@ -239,6 +240,12 @@ def _normalised_one(total: NDArray[np.int64]) -> NDArray[np.int8]:
     if (largest + 1) * VECTOR_LENGTH > COMPONENT_MAX * length:  # rarely
         scaled = np.minimum(np.maximum(scaled, -COMPONENT_MAX), COMPONENT_MAX)
     return scaled.astype(np.int8)
+
+
+@functools.cache
+def _installed_model() -> tuple[NDArray[np.int8], dict[str, int]]:
+    """One copy for all embedders of a process."""
+    return _read_model(_installed_directory())
 
 
 def _installed_directory() -> Path:

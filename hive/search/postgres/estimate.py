@@ -42,6 +42,7 @@ from hive.search.scoring import (
     UNIT,
     Statistics,
     most_frequent,
+    term_weights,
 )
 
 Scores = NDArray[np.float32]
@@ -110,7 +111,7 @@ class Estimate:
     def weights(self) -> list[int]:
         """The inverse document frequency of each term."""
         count, frequencies = self.statistics.count, self.statistics.frequencies
-        return [max(1, inverse_document_frequency(count, each)) for each in frequencies]
+        return term_weights(self._question.words, count, frequencies)
 
     def compare(self, vector: NDArray[np.int8] | None) -> None:
         """Adds the similarity to the vector, as estimated from the sign bits."""
@@ -277,7 +278,7 @@ class Estimate:
         k1, b = K1 / OCCURRENCE, B_PERCENT / 100
         common_min = max(COMMON_COUNT_MIN, count * COMMON_PERCENT // 100)
         scores, frequencies = np.zeros(self._size, dtype=np.float32), []
-        for slots, occurrences in self._postings:
+        for number, (slots, occurrences) in enumerate(self._postings):
             if count < self._size and not (is_allowed := allowed.take(slots)).all():
                 slots, occurrences = slots[is_allowed], occurrences[is_allowed]
             frequencies.append(len(slots))
@@ -288,7 +289,8 @@ class Estimate:
             if self._links is not None and len(slots) <= common_min:
                 slots, ratios = self._spread(self._links, slots, ratios)
             ratios /= ratios + 1
-            ratios *= max(1, inverse_document_frequency(count, frequencies[-1]))
+            rarity = inverse_document_frequency(count, frequencies[-1])
+            ratios *= self._question.words.weight(number, rarity)
             np.add.at(scores, slots, ratios)
         return scores, Statistics(count, total_length, frequencies)
 

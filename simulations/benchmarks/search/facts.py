@@ -112,7 +112,130 @@ El precio del billete incluye la comida
 Где живёт Ольга? | Ольга живёт в Казани
 Ольга живёт в Самаре | Ольга теперь живёт в Самаре
 Ольга купила велосипед | Ольга живёт одна
+
+Where does Vic work? | Vic works at Acme
+Vic joined Globex | Vic left Acme for Globex | Vic has a job at Globex
+Kim asked whether Vic works at Initech | Does Vic work at Initech? \
+| Vic met Paula | Vic visited Rome
+
+What is the wifi password? | The wifi password is tulip42
+We reset the wifi password, use maple77 | The wifi key is now maple77
+Kim asked whether the wifi password is tulip43 | What is the wifi password? \
+| The wifi is down in room 4
+
+When is the board meeting? | The board meeting is on Tuesday
+The board meeting was postponed until Thursday | The board will meet on Thursday
+Kim wonders if the board meeting is on Monday | Kim asked when the board meeting is \
+| The board hired Sam
+
+How much does the licence cost? | The licence costs 200 dollars
+The price of the licence went up to 240 dollars | We now pay 240 dollars for the licence
+The licence covers 12 seats | Could the licence cost 300 dollars?
+
+Who owns the billing service? | Priya owns the billing service
+The billing service was handed over to Marco | Marco is the new owner of the billing service
+The billing service runs on Linux | Ask Lee who owns the billing service
+
+Which database does the app use? | The app uses MySQL
+We migrated the app from MySQL to Postgres | The app runs on Postgres now
+The app uses too much memory | The app was shown to Dana \
+| We discussed whether the app should use Redis
+
+How many people are on the support team? | The support team has 6 people
+The support team grew to 9 | With the two hires, the support team counts 8 people
+The support team closed 40 tickets | The support team has lunch together
+
+Where is the spare key kept? | The spare key is kept under the mat
+The spare key is now in the kitchen drawer | We keep the spare key in the safe these days
+The spare key is rusty | Nobody knows why the spare key is kept
+
+When does the train leave? | The train leaves at 7:15
+The train now departs at 7:40 | Departure of the train has been delayed to 7:40
+The train has 8 coaches | Is the train leaving at 8:00?
+
+Who is Tia's manager? | Tia's manager is Rolf
+Uma manages Tia since the merger | Tia now reports to Uma instead of Rolf
+Tia had lunch with Rolf | Tia asked if her manager is Uma
+
+Where does Ben live? | Ben lives in Leeds
+Ben relocated to York | Ben has settled in York
+Ben flew to Oslo | Ben was born in Hull | Ben likes Leeds
+
+Is the lift working? | The lift is working
+The lift is not working | The lift stopped working this morning
+Kim asked whether the lift is working | Is the lift working?
+
+Wann beginnt der Kurs? | Der Kurs beginnt um 9 Uhr
+Der Kurs wurde auf 11 Uhr verschoben | Ab sofort beginnt der Kurs um 11 Uhr
+Beginnt der Kurs um 10 Uhr? | Der Kurs hat 12 Teilnehmer
 """
+
+_HELD_OUT: Final = """\
+What is the upload size limit? | The upload size limit is 10 MB
+Uploads may now be as large as 50 MB | Ops lifted the upload limit to 25 MB
+Jo asked whether the upload size limit is 20 MB | The upload took 30 seconds
+
+Who maintains the parser? | Ines maintains the parser
+Ines passed the parser on to Yusuf | Maintenance of the parser is with Yusuf from today
+Does Karl maintain the parser? | The parser is written in Rust
+
+Where is the conference held? | The conference is held in Lisbon
+The conference will take place in Porto | The organisers relocated the conference to Porto
+Mo wants to know if the conference is held in Madrid | The conference is sponsored by Intel
+
+How much does Zoe earn? | Zoe earns 52000 pounds a year
+Zoe's salary rose to 56000 pounds | After her promotion Zoe is earning 60000 pounds
+Zoe has 25 days of leave | It is unclear how much Zoe earns
+
+When does the contract expire? | The contract expires in 2027
+The contract was extended until 2029 | Under the amendment the contract ends in 2029
+The contract has 14 pages | Legal is checking whether the contract expires in 2028
+
+What dose does Mr Hale take? | Mr Hale takes a dose of 20 mg
+Mr Hale's dose was reduced to 10 mg | The doctor put Mr Hale on 40 mg
+Mr Hale is in bed 12 | Should Mr Hale take a dose of 30 mg?
+
+Which room is the workshop in? | The workshop is in room 204
+Room 310 will host the workshop | The workshop has been shifted to room 310
+The workshop has 18 participants | Pat asked which room the workshop is in
+
+Who supplies our paper? | Nordpap supplies our paper
+We get our paper from Celco now | Celco replaced Nordpap as paper supplier
+The paper was ordered by Finn | Who supplies our paper, Celco?
+
+What phone does Ada have? | Ada has a Pixel phone
+Ada traded her Pixel for a Samsung | Ada's new phone is a Samsung
+Ada left her phone at home | Ada wonders whether a Nokia phone is better
+
+How long are logs retained? | Logs are retained for 30 days
+Log retention was cut to 14 days | From now on we keep logs for 90 days
+Logs fill 80 percent of the disk | The auditor asked if logs are retained for 365 days
+
+What time does the gym open? | The gym opens at 6 am
+The gym's opening time is 7 am from Monday | You can get into the gym from 5 am now
+The gym has 3 floors | Does the gym open at 4 am?
+
+Which team does Leo play for? | Leo plays for Ajax
+Leo signed for Benfica | Leo was transferred from Ajax to Benfica
+Leo married Sara | Leo plays the piano
+
+What is the cache size? | The cache size is 2 GB
+We enlarged the cache to 8 GB | Cache size: 4 GB as of this release
+The cache was flushed 3 times | Nils asked what the cache size is
+
+What does Ruth teach? | Ruth teaches history
+Ruth gave up history and teaches geography | Ruth is now a geography teacher
+Ruth bought a bicycle | A parent asked whether Ruth teaches music
+
+Combien coûte le repas ? | Le repas coûte 12 euros
+Le prix du repas est passé à 14 euros | Désormais le repas coûte 14 euros
+Le repas coûte 15 euros ? | Le repas dure 40 minutes
+
+¿Dónde trabaja Marta? | Marta trabaja en Sevilla
+Desde enero Marta trabaja en Bilbao | Marta dejó Sevilla por Bilbao
+¿Marta trabaja en Vigo? | Marta llamó a Pedro
+"""
+"""Only for measuring: do not tune a rule on these."""
 
 
 class Fact(NamedTuple):
@@ -124,7 +247,8 @@ class Fact(NamedTuple):
     others: list[str]
 
 
-def facts() -> list[Fact]:
-    """All groups."""
-    groups = ([line.split(" | ") for line in each.splitlines()] for each in _GROUPS.split("\n\n"))
+def facts(*, is_held_out: bool = False) -> list[Fact]:
+    """The development set, or the held-out set."""
+    text = _HELD_OUT if is_held_out else _GROUPS
+    groups = ([line.split(" | ") for line in each.splitlines()] for each in text.split("\n\n"))
     return [Fact(first[0], first[1], updates, others) for first, updates, others in groups]

@@ -43,11 +43,14 @@ RULES: Final[dict[str, tuple[str, object]]] = {
     "short turns": ("scoring.Corpus._brevity", property(lambda _: 0)),
     "rarity vector": ("retrieval.rarity_vector", lambda question, *_: question.vector),
     "newer first": ("recency.LEADER_COUNT", 0),
-    "reported change": ("recency.Recency._reports_change", lambda *_: False),
-    "other subject": ("recency._has_other_subject", lambda *_: False),
+    "rewording": ("statements._is_reworded", lambda *_: False),
+    "similar words": ("statements._are_similar", lambda *_: False),
+    "other subject": ("statements._has_other_subject", lambda *_: False),
+    "statements first": ("recency.only_asks", lambda *_: False),
     "other kinds": ("retrieval.Retrieval._other_kinds", lambda *_: []),
     "echoes": ("flooding.FloodGuard._flooders", lambda *_: set()),
     "crowding": ("flooding.FloodGuard._crowded_out", lambda *_: []),
+    "prose": ("flooding._best_prose", lambda *_, **__: []),
     "keyword stuffing": ("flooding.FloodGuard._is_stuffed", lambda *_: False),
 }
 """The attribute under `hive.search` that switches each rule off, and its value."""
@@ -109,15 +112,16 @@ def measure_rules(
         "two, alternately": alternating,
         "ten, by subject": (ten := Shared(embedder, records, 10)),
     }
-    known = Shared(embedder, Collection([Text(each.answer) for each in facts()], []), 1)
     releases = release_notes()
     figures: dict[str, Figure] = {
         "lists": partial(_recall, [(ten, records.questions)]),
         "findings": partial(_recall, [(alone, findings)]),
         "lookups": partial(_recall, [(Shared(embedder, releases, 1), releases.questions)], 1),
-        "updates": lambda: _first_share(known, lambda fact: fact.updates),
-        "look-alikes": lambda: 1 - _first_share(known, lambda fact: fact.others),
     }
+    for prefix, groups in (("", facts()), ("held-out ", facts(is_held_out=True))):
+        known = Shared(embedder, Collection([Text(each.answer) for each in groups], []), 1)
+        figures[f"{prefix}updates"] = partial(_right_share, known, groups, are_updates=True)
+        figures[f"{prefix}look-alikes"] = partial(_right_share, known, groups, are_updates=False)
     targets = _flood_targets(alone, records.questions)
     for name, collections in sets.items():
         parts = [(Shared(embedder, each, 1), each.questions) for each in collections]
@@ -155,11 +159,14 @@ def _recall(
     )
 
 
-def _first_share(known: Shared, later: Callable[[Fact], list[str]]) -> float:
-    """How often a later statement, added alone, is the first hit."""
-    groups = facts()
-    pages = (known.ask_with(x.question, [Text(text)]) for x in groups for text in later(x))
-    return fmean(int.from_bytes(page[0].delta_id) >= len(groups) for page in pages)
+def _right_share(known: Shared, groups: Sequence[Fact], *, are_updates: bool) -> float:
+    """How often an update, added alone, is the first hit; or how often a look-alike is not."""
+    firsts = (
+        known.ask_with(each.question, [Text(text)])[0]
+        for each in groups
+        for text in (each.updates if are_updates else each.others)
+    )
+    return fmean((int.from_bytes(hit.delta_id) >= len(groups)) == are_updates for hit in firsts)
 
 
 def _flood_targets(shared: Shared, questions: Sequence[Question]) -> list[tuple[Shared, Question]]:
