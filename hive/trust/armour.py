@@ -47,7 +47,7 @@ def unarmour(title: str, untrusted: bytes, bytes_max: int = ARMOUR_BYTES_MAX) ->
         )
     lines = [
         line.strip().lstrip(">").strip()
-        for line in untrusted.decode("utf-8", "replace").split("\n")
+        for line in untrusted.decode("utf-8", "replace").splitlines()
     ]
     header, body = _between(title, [line for line in lines if line])
     return _payload(title, header, body)

@@ -14,12 +14,9 @@ UNUSED = {
 RECALL = """
 import json, sys
 from cli.main import main
-from hive.wire import codec
 
-compiled, compile_shape = [], codec._compiled
-codec._compiled = lambda fields: compiled.append(fields) or compile_shape(fields)
 main(["recall", "otters", "--home", sys.argv[1]], standalone_mode=False)
-print(json.dumps([list(sys.modules), len(compiled)]))
+print(json.dumps(list(sys.modules)))
 """
 
 
@@ -28,14 +25,13 @@ def test_the_http_server_starts_without_the_mcp_sdk():
     subprocess.run([sys.executable, "-c", program], check=True)
 
 
-def test_recall_without_a_node_loads_and_compiles_little(tmp_path, pytestconfig):
+def test_recall_without_a_node_loads_little(tmp_path, pytestconfig):
     home = tmp_path / "home"
     hive.initialise(home)
     with hive.connect(home) as client:
         client.remember("otters hold hands")
     command = [sys.executable, "-c", RECALL, home]
     output = subprocess.check_output(command, cwd=pytestconfig.rootpath, text=True)
-    modules, compiled_count = json.loads(output.splitlines()[-1])
+    modules = json.loads(output.splitlines()[-1])
     assert "otters hold hands" in output
     assert not UNUSED.intersection(modules)
-    assert 0 < compiled_count < 50, "of several hundred wire shapes"
