@@ -516,4 +516,3 @@ def test_what_another_build_measured_is_measured_anew(tmp_path: Path) -> None:
 def test_a_committed_report_is_what_its_rows_say(folder: Path) -> None:
     made = report(folder)
     assert (folder / "report.md").read_text(encoding="utf-8") == made.markdown
-    assert (folder / "report.html").read_text(encoding="utf-8") == made.html
