@@ -149,7 +149,7 @@ class HeldReview:
         return None
 
     def _expiry(self, draft: Draft) -> str:
-        content, now_ms = content_of(draft.body), clocks.read().wall_us // 1_000
+        content, now_ms = content_of(draft.body), self._node.retention.confirmed_ms()
         return "its expiry has passed" if content and 0 < content.expires_at_ms <= now_ms else ""
 
     async def _conflict(self, waiting: Waiting, draft: Draft, *, is_final: bool) -> str:
@@ -206,7 +206,7 @@ class HeldReview:
         return _changed(newer[-1].id) if newer else ""
 
     def _is_live(self, held: Held) -> bool:
-        return bool(self._node.retention.as_of_now(held).delta.body)
+        return bool(held.delta.body) and not self._node.retention.may_erase(held.delta.header)
 
     async def _added(
         self, forget: Waiting, targets: Iterable[bytes], *, with_edits: bool

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from hive.protocol.state.confirmed_clock import ConfirmedClock
 from collections.abc import Sequence
 from dataclasses import field
 from typing import Protocol
@@ -117,6 +118,7 @@ class Core:
     access: AccessPolicy
     stream: Stream
     formats: Formats = field(default_factory=Formats)
+    clock: ConfirmedClock = field(default_factory=ConfirmedClock)
     tokens: Tokens = field(default_factory=Tokens)
     connected: dict[PeerId, None] = field(default_factory=dict)
     """The peers with an open link, in the order in which they connected."""

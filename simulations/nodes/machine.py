@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from hive.node import clocks
+from hive.wire.clock import Now, WallUs
 import io
 import json
 from collections.abc import Mapping
@@ -27,11 +29,28 @@ class NodeDown(TransportError):
     """The node is not running, or stopped during the call. A write may have been stored."""
 
 
+class MachineClock:
+    """The run's clocks, with an error in one machine's wall clock."""
+
+    def __init__(self) -> None:
+        source = clocks.SIMULATED.get()
+        assert source is not None
+        self._source, self.error_us = source, 0
+
+    def read(self) -> Now:
+        now = self._source.read()
+        return Now(now.monotonic_us, WallUs(now.wall_us + self.error_us)) if self.error_us else now
+
+    def entropy(self, count: int) -> bytes:
+        return self._source.entropy(count)
+
+
 class Machine:
     def __init__(
         self, home: SimulatedHome, network: Network, ip: str, nursery: trio.Nursery
     ) -> None:
         self.name, self.home, self.ip, self.listen = home.path.name, home, ip, f"{ip}:{PORT}"
+        self.clock = MachineClock()
         self.log = io.StringIO()
         """The log lines of all of its runs."""
         self._nursery, self._host = nursery, Host(network, ip)
@@ -57,6 +76,7 @@ class Machine:
 
     async def _run(self, *, task_status: trio.TaskStatus[None]) -> None:
         SOCKETS.set(self._host.sockets)
+        clocks.SIMULATED.set(self.clock)
         settings = config.load(self.home.config_file, environment={})
         with self._process:
             async with running(
@@ -67,6 +87,13 @@ class Machine:
                 await node.stop.wait()
                 self._api = None
         self._exited.set()
+
+    async def set_clock(self, days: float, *, restart: bool = False) -> None:
+        """Makes the wall clock wrong by `days`, while the node runs or else between two runs."""
+        if restart:
+            await self.stop()
+        self.clock.error_us = round(days * 86_400e6)
+        await self.start()
 
     async def stop(self) -> None:
         """Shuts the node down cleanly."""
@@ -104,10 +131,12 @@ class Machine:
         """Calls an operation as the control socket does, with JSON in both directions."""
         api, scope = self.api, trio.move_on_after(CALL_S_MAX)
         self._calls[scope], token = trio.Event(), SOCKETS.set(self._host.sockets)
+        clock_token = clocks.SIMULATED.set(self.clock)
         try:
             with scope:
                 result = await api.call(operation, _as_json(arguments), api.identify(None, agent))
         finally:
+            clocks.SIMULATED.reset(clock_token)
             SOCKETS.reset(token)
             self._calls.pop(scope).set()
         if self._api is not api:

@@ -25,7 +25,7 @@ DISCLOSING = {
 WITHOUT_CONTENT = {
     *("policy_approve", "policy_propose", "policy_reject", "policy_retire", "policy_withdraw"),
     *("policy_history", "policy_pending", "workload_add", "workload_list", "workload_remove"),
-    *("resume_writes", "take_bundle"),
+    *("confirm_clock", "resume_writes", "take_bundle"),
 }
 """The checks below suspect them, but they return no content."""
 

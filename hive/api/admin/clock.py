@@ -1,4 +1,4 @@
-"""Unblocks a node that wrote while its clock was ahead.
+"""Confirms a clock jump, or unblocks a node that wrote while its clock was ahead.
 
 Timestamps never decrease within a log, and rewriting its end would be a fork. But a log belongs to
 one writer node, so under a new node identity every agent starts new logs and the old ones stay.
@@ -6,6 +6,10 @@ one writer node, so under a new node identity every agent starts new logs and th
 
 from __future__ import annotations
 
+from typing import TypedDict
+from hive.errors import StoreError
+from hive.protocol.commands import Done
+from hive.protocol.recovery.clock_check import ConfirmClock
 from collections.abc import Iterator
 
 from hive.api.call import Call
@@ -20,6 +24,22 @@ from hive.node.issuer.standby import STANDBY_META
 from hive.node.monitoring.writes import logs_ahead
 from hive.node.node import Node
 from hive.wire.clock import Hlc, is_too_far_ahead
+
+
+class ClockJump(TypedDict):
+    """The wall clock, and how far it was from the confirmed time before the call."""
+
+    now_ms: int
+    jump_ms: int
+
+
+@operation(destructive=True)
+async def confirm_clock(call: Call, dry_run: bool = False) -> ClockJump:
+    """State that this node's clock is right after a jump, so that what has expired is erased."""
+    jump_ms, _ = call.node.retention.clock_jump()
+    if jump_ms and not dry_run and not isinstance(await call.node.driver.ask(ConfirmClock()), Done):
+        raise StoreError("the confirmation could not be stored", hint="run `hive doctor`")
+    return {"now_ms": call.now_ms, "jump_ms": jump_ms}
 
 
 @operation(destructive=True)

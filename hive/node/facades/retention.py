@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from hive.memory.expiry import has_expired
 from collections.abc import Callable
 
 from hive.memory.delta import Header
@@ -19,7 +20,20 @@ class Retention:
 
     def has_ended(self, header: Header) -> bool:
         """True if the delta's own expiry or its namespace's retention period has passed."""
-        return views.has_ended(self._expiry, header)
+        return self._expiry.is_hidden(header) or has_expired(header, clocks.read().wall_us // 1_000)
+
+    def may_erase(self, header: Header) -> bool:
+        """Like `has_ended`, but by the confirmed time. Use it for what cannot be undone."""
+        return self._expiry.has_ended(header) or has_expired(header, self.confirmed_ms())
+
+    def confirmed_ms(self) -> int:
+        """The wall clock, less any jump ahead that is not confirmed yet."""
+        return self._core.clock.confirmed_ms(clocks.read())
+
+    def clock_jump(self) -> tuple[int, int]:
+        """The clock's unconfirmed jump, and the running time that would confirm it, both in ms."""
+        clock, now = self._core.clock, clocks.read()
+        return clock.jump_us(now) // 1_000, clock.remaining_us(now) // 1_000
 
     def recall_check(self, namespaces: frozenset[str]) -> Callable[[Held], bool]:
         """The test of whether a recall in these namespaces may return a delta now."""
@@ -28,7 +42,7 @@ class Retention:
 
     def as_of_now(self, held: Held) -> Held:
         """Returns `held` itself, or a copy without the body if the delta has expired."""
-        return views.as_of_now(self._expiry, held)
+        return views.as_of_now(self, held)
 
     def expired_up_to_ms(self, namespace: str) -> int:
         """The newest write time in a namespace that is past the retention period; 0 if none."""

@@ -20,6 +20,7 @@ from hive.node.monitoring import (
     partners,
     policy_checks,
     postgres,
+    recovery,
     seals,
     writes,
 )
@@ -214,6 +215,7 @@ def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
         *policy_checks.held_findings(node),
         *node.facades.diagnostics.holder_findings(),
         *copies.findings(node),
+        *recovery.clock_findings(node),
         *seals.findings(node),
         *_other_findings(node),
     ]

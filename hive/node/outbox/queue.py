@@ -168,12 +168,12 @@ class Outbox:
 
         A version that an unexpired one builds on stays hidden in the outbox until both are sent.
         """
-        node, now_ms = self._node, clocks.read().wall_us // 1_000
+        node, now_ms = self._node, self._node.retention.confirmed_ms()
         needed, replaced = set[DeltaId | None](), set[DeltaId | None]()
         expired, forgets = [], []
         for each in reversed(list(self.entries.values())):
             header = each.held.delta.header
-            if each.id in needed or not (each.id in replaced or node.retention.has_ended(header)):
+            if each.id in needed or not (each.id in replaced or node.retention.may_erase(header)):
                 needed.add(each.base if each.content and not each.write.refusal else None)
                 continue
             expired.append(each)

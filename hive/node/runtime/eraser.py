@@ -293,7 +293,7 @@ class Eraser:
         one.
         """
         oldest, facades = self._store.cut_offs(1), self._driver.facades
-        if oldest and facades.history.kept_until_ms(oldest[0]) <= clocks.read().wall_us // 1_000:
+        if oldest and facades.history.kept_until_ms(oldest[0]) <= facades.retention.confirmed_ms():
             with trio.move_on_after(FRESHNESS_WAIT_S):
                 await until(facades.network.is_fresh)
             await self.sweep_cut_off()
@@ -302,7 +302,8 @@ class Eraser:
 
     async def _sweep_expired(self) -> None:
         """Applies retention, because a short command ends before the peer's periodic sweep."""
-        facades, now_us = self._driver.facades, clocks.read().wall_us
+        facades = self._driver.facades
+        now_us = facades.retention.confirmed_ms() * 1_000
         swept_us = int.from_bytes(self._store.meta(SWEPT_META) or b"")
         is_recent = 0 <= now_us - swept_us < self._delay_us
         has_retention = not is_recent and any(

@@ -7,6 +7,7 @@ voters, so a new leader already has them and followers notice a leader that igno
 
 from __future__ import annotations
 
+from hive.wire.version import OWN_AUTHORITY
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
@@ -99,7 +100,7 @@ class VoterRole:
         self._distrusted_until_us: dict[PeerId, int] = {}
         self._catch_up_until_us = now.monotonic_us + self._config.stall_us
         self.has_client = False
-        """Whether a client of this node has proposed something."""
+        """Whether a client of this node has proposed something since a start or clock jump."""
 
     @property
     def deadline(self) -> int | None:
@@ -135,6 +136,8 @@ class VoterRole:
         if base is not None and base is not raft.base:
             raft.compact(base, self._ledger.voters.configuration, now_us)
             self._progress_us = now_us
+        if now_us >= self._catch_up_until_us and self._host.core.clock.jump_us(now) <= 0:
+            self.has_client = False
         raft.tick(now_us)
         if now_us >= self._review_at_us:
             self._review_at_us = now_us + self._config.heartbeat_us
@@ -256,7 +259,7 @@ class VoterRole:
 
     def _lead(self) -> None:
         """Appends the next step of a voter change, or else the valid proposals."""
-        if self._may_be_reverted():
+        if self._may_be_reverted() or self._may_be_ahead():
             return
         raft, ledger = self.raft, self._ledger
         step = self._host.reconfiguration.next_step(ledger.voters)
@@ -289,6 +292,17 @@ class VoterRole:
             return False
         is_unconfirmed = not (host.sync.has_heard or self.has_client)
         return len(host.members.nodes) > 1 and (is_unconfirmed or host.sync.is_behind)
+
+    def _may_be_ahead(self) -> bool:
+        """Whether a sole voter's routine entries should wait for a peer to confirm a clock jump.
+
+        An entry dated in the future would end pending actions and drop nodes from the roster.
+        """
+        core, listed = self._host.core, self._host.members.nodes
+        if self.has_client or not self.raft.is_alone or core.clock.jump_us(self._now) <= 0:
+            return False
+        can_confirm = all(core.contacts.speaks(peer, OWN_AUTHORITY) for peer in core.connected)
+        return can_confirm and len(listed) > 1 and core.own.inception in listed
 
     def _has_caught_up(self, learner: PeerId) -> bool:
         silent_us = self._now.monotonic_us - self.raft.heard_us.get(learner, 0)

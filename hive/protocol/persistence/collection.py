@@ -140,6 +140,8 @@ class Collector(Component):
         root = self.core.trust.signed(RecordId(self.core.federation))
         if root is None or begins_ms(root.record) >= horizon_ms:
             return ""
+        if self.core.clock.jump_us(now) > 0:
+            return "the clock has jumped; if it is right, run `hive confirm-clock`"
         if not self._write_queue.expiry.is_past(horizon_ms):
             return "no recent freshness statement confirms this node's clock"
         self._pass, self._result = self._run(horizon_ms), RecordsCollected()

@@ -167,6 +167,8 @@ class Deadlines:
         )
         if leaf is None or writer is None or self._walked_count >= VERSION_COUNT_MAX:
             return False
+        if leaf.org != core.own.org and core.now and not core.freshness.is_fresh(core.now):
+            return False  # its author may have been revoked
         region, at_ms = writer.region, receipt.admitted_at_ms
         cuts = None if header.writer == core.own.inception else self._cuts
         if cuts and not cuts.may_have_forgotten(header, leaf, region, at_ms):

@@ -6,7 +6,8 @@ nor requested again. Header, proof and receipt stay, so the log remains verifiab
 digests agree whatever the clocks say. Forgets and read records never expire.
 
 Removal is irreversible, so it is postponed while the node lacks recent freshness statements or they
-show that its clock is ahead. Extending retention restores nothing.
+show that its clock is ahead. It goes by the confirmed time (`state.confirmed_clock`), while reads
+hide by the wall clock. Extending retention restores nothing.
 """
 
 from __future__ import annotations
@@ -75,39 +76,45 @@ class Expiry:
         return self._core.now.wall_us if self._core.now else 0
 
     def is_past(self, at_ms: int) -> bool:
-        """Whether `at_ms` has passed. Always False while the local clock is not trusted."""
-        now = self._core.now
-        return (
-            now is not None and at_ms * MILLISECOND_US <= now.wall_us and self._is_clock_good(now)
-        )
+        """Whether `at_ms` has passed in confirmed time. False while the node is not fresh."""
+        core, now = self._core, self._core.now
+        return now is not None and at_ms <= core.clock.confirmed_ms(now) and self._is_clock_good(now)
 
     def has_ended(self, header: Header) -> bool:
-        """Whether the delta has expired, by its own expiry or its namespace's retention."""
+        """Whether the body may be erased, by its own expiry or its namespace's retention."""
         if (at_ms := expires_at_ms(header)) and self.is_past(at_ms):
             return True
         return header.kind not in PERMANENT_KINDS and self._is_over(header)
 
     def is_hidden(self, header: Header) -> bool:
         """Whether reads omit a delta. Its own expiry applies even if the clock is not trusted."""
-        return self.has_ended(header) or has_expired(header, self.wall_us // MILLISECOND_US)
+        if has_expired(header, self.wall_us // MILLISECOND_US):
+            return True
+        up_to_ms = 0 if header.kind in PERMANENT_KINDS else self.expired_up_to_ms(header.namespace)
+        return bool(up_to_ms) and first_signed_ms(header) <= up_to_ms
 
     def expired_up_to_ms(self, namespace: str) -> int:
-        """The newest signed time in a namespace for which `has_ended` holds; 0 if none."""
+        """The newest signed time in a namespace that retention hides; 0 if none."""
         life_us = self._life_us(namespace)
         if not life_us or self._core.now is None or not self._is_clock_good(self._core.now):
             return 0
         return max(0, (self._core.now.wall_us - life_us) // MILLISECOND_US)
 
     def _is_over(self, header: Header) -> bool:
-        life_ms = self._core.access.rules.retention_ms(header.namespace)
+        life_ms = self._life_us(header.namespace) // MILLISECOND_US
         return bool(life_ms) and self.is_past(first_signed_ms(header) + life_ms)
 
     def _life_us(self, namespace: str) -> int:
-        return self._core.access.rules.retention_ms(namespace) * MILLISECOND_US
+        """The retention period, or 0. In a shared namespace it needs the federation's freshness."""
+        core = self._core
+        if not (life_ms := core.access.rules.retention_ms(namespace)) or core.now is None:
+            return 0
+        applies = core.freshness.is_fresh(core.now) or core.access.is_private(namespace)
+        return life_ms * MILLISECOND_US if applies else 0
 
     def _is_clock_good(self, now: Now) -> bool:
         freshness = self._core.freshness
-        return freshness.is_fresh(now) and not freshness.is_clock_ahead(now)
+        return freshness.is_fresh_within_org(now) and not freshness.is_clock_ahead(now)
 
     def settle(self, writes: tuple[Write, ...]) -> tuple[Write, ...]:
         """Returns the writes, adjusted so that they store no expired body.
@@ -116,6 +123,8 @@ class Expiry:
         """
         if self._reached and self._core.now is not None and not self._is_clock_good(self._core.now):
             self.reset_sweep()
+        elif self._reached and self._core.now and not self._core.freshness.is_fresh(self._core.now):
+            self._reached = {name: at for name, at in self._reached.items() if self._life_us(name)}
         settled: list[Write] = []
         for write in writes:
             if isinstance(write, PutBody) and self._ends_held(write):
@@ -182,7 +191,7 @@ class Expiry:
         """The removals of memories with their own expiry, and the schedule. Call after `sweep`."""
         if now.monotonic_us < self._deadlines_at or not self._is_clock_good(now):
             return ()
-        self._deadlines_at, now_ms = now.monotonic_us + SECOND_US, now.wall_us // MILLISECOND_US
+        self._deadlines_at, now_ms = now.monotonic_us + SECOND_US, self._core.clock.confirmed_ms(now)
         writes = tuple(self.deadlines.sweep(now_ms))
         self.dropped_count += sum(isinstance(each, DropBody) for each in writes)
         self.has_backlog |= self.deadlines.has_unread_rows or self.deadlines.has_work(now_ms)
@@ -201,7 +210,8 @@ class Expiry:
     def _page_of(self, namespace: str, now: Now) -> tuple[Summary, ...]:
         """The oldest deltas that passed their retention since the last sweep, up to a page."""
         first, behind = self._reached.get(namespace, _BEGINNING)
-        last = hlc_at(max(0, now.wall_us - self._life_us(namespace)))
+        confirmed_us = self._core.clock.confirmed_ms(now) * MILLISECOND_US
+        last = hlc_at(max(0, confirmed_us - self._life_us(namespace)))
         if first > last:
             return ()
         bound = self._config.looked_at_max

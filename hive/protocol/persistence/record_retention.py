@@ -98,7 +98,7 @@ class RecordRetention:
     def is_obsolete(self, signed: Signed[Record]) -> bool:
         """Whether a record expired so long ago that it is worth storing only if it is cited."""
         core, record, now = self._core, signed.record, self._core.now
-        if now is None or not _has_expired(record, now.wall_us // MILLISECOND_US - self.keep_ms):
+        if now is None or not _has_expired(record, core.clock.confirmed_ms(now) - self.keep_ms):
             return False
         if not core.freshness.is_fresh(now) or core.freshness.is_clock_ahead(now):
             return False

@@ -6,6 +6,7 @@ erases too early, keeps too long or keeps asking for a body.
 
 from __future__ import annotations
 
+from hive.protocol.state.confirmed_clock import ConfirmedClock
 from dataclasses import replace
 
 import pytest
@@ -195,6 +196,7 @@ def test_a_wrong_clock_expires_nothing(is_twin: bool, monkeypatch: pytest.Monkey
     """The second peer's clock is a day ahead, and the issuers' statements show it."""
     if is_twin:
         monkeypatch.setattr(Expiry, "_is_clock_good", lambda self, now: True)
+        monkeypatch.setattr(ConfirmedClock, "jump_us", lambda self, now: 0)
     world, one, two, agent = pair(BRIEF, BRIEF)
     ids = written(world, one, agent, 3)
     assert bodies(two, ids) == 3

@@ -1,0 +1,84 @@
+"""After a clock jump a node hides what has expired, and erases it once the time is confirmed."""
+
+import pytest
+
+from hive.errors import Refused
+
+pytestmark = pytest.mark.integration
+DAY_S = 86_400
+
+
+async def texts(world, node):
+    return sorted(each["text"] for each in (await world.call(node, "list"))["memories"])
+
+
+async def codes(world, node):
+    return {each["code"] for each in (await world.call(node, "doctor"))["findings"]}
+
+
+def has_body(world, node, written):
+    return bool(world.node(node).store.delta(bytes.fromhex(written["id"])).delta.body)
+
+
+@pytest.mark.parametrize("restart", [True, False], ids=["start", "running"])
+@pytest.mark.parametrize("days", [730, 60, 5, -30])
+@pytest.mark.parametrize("node", ["acme-1", "acme-2", "bell-1"])
+def test_a_wrong_clock_loses_nothing_and_the_node_works_again(in_world, node, days, restart):
+    @in_world
+    async def scenario(world):
+        await world.call(node, "remember", text="private", ttl_s=DAY_S)
+        await world.call(node, "remember", text="shared", ttl_s=DAY_S, namespace="commons")
+        source = 'namespace = "acme/gated"\n[approval]\napprovers = ["acme"]\nactions = ["write"]'
+        await world.call("acme-1", "policy_propose", source=source, approve=True)
+        await world.settle()
+        with pytest.raises(Refused):
+            await world.call("acme-1", "remember", text="held", namespace="acme/gated", ttl_s=DAY_S)
+        await world.machines[node].set_clock(days, restart=restart)
+        await world.advance(20)
+        if days > 0:
+            assert "clock_unconfirmed" in await codes(world, node)
+        await world.machines[node].set_clock(0, restart=restart)
+        await world.settle()
+        assert await texts(world, node) == ["private", "shared"]
+        assert "clock_unconfirmed" not in await codes(world, node)
+        for name in world.names:
+            await world.call(name, "remember", text="x", namespace="commons", durability="quorum:4")
+        (action,) = (await world.call("acme-1", "policy_pending"))["actions"]
+        await world.call("acme-1", "policy_approve", id=action["id"])
+        await world.advance(3)
+        assert "held" in await texts(world, "acme-2")
+        assert world.node(node).governance.status().frontier_ms <= world.now_ms
+
+
+@pytest.mark.parametrize("by", ["peer", "running time", "operator"])
+def test_what_expired_during_a_power_off_is_erased_once_the_time_is_confirmed(in_world, by):
+    @in_world
+    async def scenario(world):
+        written = await world.call("acme-1", "remember", text="note", ttl_s=DAY_S)
+        due = await world.call("acme-1", "remember", text="due anyway", ttl_s=5)
+        for name in world.names:
+            await world.stop(name)
+        for _ in range(2):  # a second start confirms nothing
+            await world.machines["acme-1"].set_clock(3, restart=True)
+            await world.advance(10)
+        assert await texts(world, "acme-1") == []
+        assert has_body(world, "acme-1", written)
+        assert not has_body(world, "acme-1", due)
+        if by == "peer":
+            await world.machines["bell-1"].set_clock(3)
+        elif by == "operator":
+            await world.call("acme-1", "confirm_clock")
+        else:
+            await world.jump(3.1 / 24)
+        await world.advance(20)
+        assert not has_body(world, "acme-1", written)
+        assert "clock_unconfirmed" not in await codes(world, "acme-1")
+
+
+def test_a_private_memory_is_erased_on_time_while_the_founder_is_away(in_world):
+    @in_world
+    async def scenario(world):
+        written = await world.call("bell-1", "remember", text="note", ttl_s=60)
+        await world.stop("acme-1")
+        await world.advance(65)
+        assert not has_body(world, "bell-1", written)
