@@ -242,10 +242,11 @@ CHECKS: Final[tuple[tuple[int, str, _Check], ...]] = (
 )
 
 
-def header_fault(trust: TrustState, delta: Delta, now_ms: int) -> str:
+def header_fault(trust: TrustState, delta: Delta, now_ms: int, *, is_cut_off: bool = False) -> str:
     """The reason code of the first check that a delta fails, ignoring its body; "" if none."""
     case = _Case(delta, trust, {}, now_ms, None)
-    checks = ((reason, check) for _, reason, check in CHECKS if check is not _has_own_body)
+    skipped = (_has_own_body, _is_not_revoked) if is_cut_off else (_has_own_body,)
+    checks = ((reason, check) for _, reason, check in CHECKS if check not in skipped)
     return next((reason for reason, check in checks if not check(case)), "")
 
 

@@ -26,6 +26,7 @@ from hive.errors import DAMAGED_HINT, StoreDamaged
 from hive.node import clocks
 from hive.node.config import NodeConfig, cache_folder, ssh_agent
 from hive.node.embedding import Embedding, require_models
+from hive.node.forget_repeater import repeat_forgets
 from hive.node.held_review import HeldReview
 from hive.node.home import NODE, Home
 from hive.node.identity.addresses import AdvertisedAddresses
@@ -404,6 +405,7 @@ async def running(
                 node.indexer.start()
                 node.vectoriser.start()
                 await node.nursery.start(node.listener.serve)
+                node.nursery.start_soon(repeat_forgets, node)
                 node.nursery.start_soon(node.departure.run)
             node.nursery.start_soon(node.eraser.run)
             node.nursery.start_soon(node.held_review.run)

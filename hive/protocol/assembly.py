@@ -57,6 +57,7 @@ from hive.protocol.reach.holder import Holder
 from hive.protocol.reach.kinds import RECALL_KINDS, GraphQuestion
 from hive.protocol.reach.routing import Routing
 from hive.protocol.read_log import ReadLog
+from hive.protocol.recovery.clock_check import ClockCheck
 from hive.protocol.recovery.head_collection import HeadCollection
 from hive.protocol.recovery.healing import Healing
 from hive.protocol.recovery.repair import Repairs
@@ -129,6 +130,7 @@ class Assembly:
             self.replication.strict_peers,
             self.erasure,
             DepartureErasure(self.core, self.write_queue),
+            ClockCheck(self.core, self.write_queue),
             self.collector,
             self.retirement,
             self.repairs,

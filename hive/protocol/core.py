@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from hive.protocol.state.confirmed_clock import ConfirmedClock
 from collections.abc import Sequence
 from dataclasses import field
 from typing import Protocol
@@ -19,6 +18,7 @@ from hive.protocol.messages import WantRevocations
 from hive.protocol.ports import EpochPort, StoreReader
 from hive.protocol.refusals import Refusal
 from hive.protocol.state.access_policy import AccessPolicy
+from hive.protocol.state.confirmed_clock import ConfirmedClock
 from hive.protocol.state.contacts import Contacts
 from hive.protocol.state.formats import Formats
 from hive.protocol.state.freshness import Freshness

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from hive.node import clocks
-from hive.wire.clock import Now, WallUs
 import io
 import json
 from collections.abc import Mapping
@@ -13,10 +11,11 @@ import trio
 
 from hive.api.service import Api
 from hive.errors import TransportError
-from hive.node import config
+from hive.node import clocks, config
 from hive.node.logs import Log
 from hive.node.network.sockets import SOCKETS
 from hive.node.node import Node, running
+from hive.wire.clock import Now, WallUs
 
 from .disk import SimulatedHome
 from .network import Host, Network

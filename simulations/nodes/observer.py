@@ -95,7 +95,7 @@ class Observer:
             id = DeltaId(bytes.fromhex(write.id))
             if (held := store.delta(id)) is None:
                 if store.cut_off(id):
-                    cut_off.add(write)
+                    (held_back if _is_unapplied(store, write) else cut_off).add(write)
             elif held.state is State.VOID:
                 held_back.add(write)
             else:
@@ -112,3 +112,9 @@ class Observer:
     def model(self, node: str) -> Model:
         """The model of a running node, now."""
         return Model(self._read(node, self._world.node(node).store), self._world.now_ms)
+
+
+def _is_unapplied(store: ports.StoreReader, write: Write) -> bool:
+    """Whether a cut-off forget was fetched from another node, and so never passed ingress here."""
+    entries = (x for id in write.targets for x in store.forgets_of(DeltaId(bytes.fromhex(id))))
+    return write.kind == "forget" and all(each.forgetting.hex() != write.id for each in entries)

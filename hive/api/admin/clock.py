@@ -6,15 +6,12 @@ one writer node, so under a new node identity every agent starts new logs and th
 
 from __future__ import annotations
 
-from typing import TypedDict
-from hive.errors import StoreError
-from hive.protocol.commands import Done
-from hive.protocol.recovery.clock_check import ConfirmClock
 from collections.abc import Iterator
+from typing import TypedDict
 
 from hive.api.call import Call
 from hive.api.operation import operation
-from hive.errors import StateError, TransportError
+from hive.errors import StateError, StoreError, TransportError
 from hive.memory.bodies import ForgetBody
 from hive.memory.log import Head, Held
 from hive.node import clocks, views
@@ -23,6 +20,8 @@ from hive.node.identity.restore import take_new_identity
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.monitoring.writes import logs_ahead
 from hive.node.node import Node
+from hive.protocol.commands import Done
+from hive.protocol.recovery.clock_check import ConfirmClock
 from hive.wire.clock import Hlc, is_too_far_ahead
 
 

@@ -34,7 +34,8 @@ from hive.memory.delta import Delta, Kind
 from hive.memory.reissue import drop_target, origins_of
 from hive.node import views
 from hive.node.views import View
-from hive.protocol.ports import CutOff, DropCutOff, Position
+from hive.protocol.persistence.cut_off import drop_notes
+from hive.protocol.ports import CutOff, DropCutOff, Position, Write
 from hive.wire.ids import RecordId
 
 LIST_COUNT_MAX: Final = 1_000
@@ -152,7 +153,8 @@ async def cut_off_drop(
             call.agent = find_agent(call.node, agent)
             await _drop_everywhere(call, selected, dry_run)
         elif selected and not dry_run:
-            drops = [DropCutOff(kept.delta.id) for kept in selected]
+            drops: list[Write] = [DropCutOff(kept.delta.id) for kept in selected]
+            drops += drop_notes(call.node.store, selected)
             await trio.to_thread.run_sync(call.node.store.apply, drops)
     return {"dry_run": dry_run, "entries": entries, "more": more}
 

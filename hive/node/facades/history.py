@@ -8,14 +8,13 @@ from collections.abc import Sequence
 from hive.memory.delta import Delta, Header
 from hive.memory.fork import ForkProof
 from hive.memory.log import Held
-from hive.memory.receipt import parse_receipt_untrusted
+from hive.memory.reads import is_read_log
 from hive.protocol.core import Core
-from hive.protocol.ingress.batches import forgets_in
 from hive.protocol.peer import Peer
 from hive.protocol.persistence import cut_off
-from hive.protocol.ports import CutOff, Forget, PutForget, all_cut_offs
+from hive.protocol.ports import CutOff, Forget, all_cut_offs
+from hive.protocol.recovery import sealed_forgets
 from hive.trust.chain import Chain
-from hive.trust.verdicts import Sealed
 from hive.wire.ids import DeltaId, RecordId
 
 
@@ -68,13 +67,10 @@ class History:
         core, delta, header = self._core, kept.delta, kept.delta.header
         if self.is_held(delta):
             return "policy"
-        writer = parse_receipt_untrusted(delta.receipt).receipt.node_record
-        chains = [core.trust.chain_of(RecordId(id)) for id in (header.leaf, writer)]
-        for chain in filter(None, chains):
-            standing = core.trust.standing(chain, header.chain, header.sequence, delta.id)
-            if isinstance(standing, Sealed):
-                return standing.reason
-        generation = chains[0].generation if chains[0] else 0
+        if seals := sealed_forgets.seals_of(core, delta):
+            return seals[0].reason
+        author = core.trust.chain_of(RecordId(header.leaf))
+        generation = author.generation if author else 0
         is_forked = core.quarantine.excludes(header.chain, header.sequence, generation)
         return "fork" if is_forked else "replaced"
 
@@ -83,17 +79,27 @@ class History:
         return self._cut_review.holding_cut(kept) is not None
 
     def forgets_by(self, forget: Delta, target: DeltaId) -> Sequence[Forget]:
-        """The forgets of a target, or those that `forget` would make if it were not held."""
-        if not self.is_held(forget):
-            return self._core.reader.forgets_of(target)
-        receipt, trust = parse_receipt_untrusted(forget.receipt).receipt, self._core.trust
-        agent = trust.chain_of(RecordId(forget.header.leaf))
-        writer = trust.chain_of(RecordId(receipt.node_record))
-        assert agent is not None
-        assert writer is not None
-        at_ms = receipt.admitted_at_ms
-        writes = forgets_in(forget, agent, writer.region, at_ms, self._core.access)
-        return [w.forget for w in writes if isinstance(w, PutForget) and w.forget.target == target]
+        """The entries for a target that a cut-off forget has made, or would make if admitted."""
+        made = [x for x in self._core.reader.forgets_of(target) if x.forgetting == forget.id]
+        return made or [
+            x for x in sealed_forgets.forgets_of(self._core, forget) if x.target == target
+        ]
+
+    def awaits_restore(self, kept: CutOff) -> bool:
+        """Whether a seal cut off this delta of the organisation, and it can still be restored."""
+        core, delta, header = self._core, kept.delta, kept.delta.header
+        if core.trust.org_of(RecordId(header.leaf)) != core.own.org or is_read_log(header):
+            return False
+        is_open = self.is_restorable(kept) and not self.restored_copies(delta.id, header)
+        return is_open and bool(sealed_forgets.seals_of(core, delta))
+
+    def open_targets(self, forget: Delta) -> dict[DeltaId, Header]:
+        """The targets of a cut-off forget that some holders may still serve."""
+        return sealed_forgets.open_targets(self._core, forget)
+
+    def repeatable_targets(self, forget: Delta) -> dict[DeltaId, Header]:
+        """The `open_targets` that this node may forget again without its operator."""
+        return sealed_forgets.repeatable_targets(self._core, forget)
 
     def header_of(self, id: DeltaId) -> Header | None:
         """The header of a delta, whether it is in a log or cut off."""

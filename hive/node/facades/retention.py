@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from hive.memory.expiry import has_expired
 from collections.abc import Callable
 
 from hive.memory.delta import Header
+from hive.memory.expiry import has_expired
 from hive.memory.log import Held
 from hive.node import clocks, views
 from hive.protocol.peer import Peer

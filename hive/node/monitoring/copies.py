@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from hive.node.labels import full_label
+from hive.node.labels import full_label, listed_names
+from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.views import View
 from hive.trust.copies import copies_in, sources_of
 from hive.trust.records import RevocationRecord
 from hive.trust.revocation import ROTATED
 from hive.wire.clock import iso_time
-from hive.wire.ids import Inception
+from hive.wire.ids import Inception, peer_id
 
 
 def findings(node: Node) -> list[View]:
@@ -28,6 +29,10 @@ def findings(node: Node) -> list[View]:
         )
         since_ms = getattr(first.record if first else copy, "not_before_ms", 0)
         is_own = copy.inception == node.own.inception
+        if is_own and (absent := _absent_holders(node, [x.inception for x in sources_of(copy)])):
+            keep = "" if node.issuer_service.is_open else f" --keep {new}"
+            found.append(_incomplete(old, keep, absent))
+            continue
         found.append(
             {
                 "code": "enrolled_from_copy",
@@ -42,6 +47,32 @@ def findings(node: Node) -> list[View]:
             }
         )
     return found
+
+
+def _absent_holders(node: Node, former: list[bytes]) -> list[str]:
+    """The nodes out of contact, and the organisations of which no node is known."""
+    known, absent = node.governance.known_nodes(), []
+    for each in known:
+        peer = peer_id(each.node, each.org)
+        if each.node in (node.own.inception, *former) or _is_revoked(node, each.node):
+            continue
+        if not node.network.is_connected(peer) and state_of(node, peer) != "alive":
+            absent.append(each.name)
+    return absent + node.governance.orgs_without(known)
+
+
+def _incomplete(old: str, keep: str, absent: list[str]) -> View:
+    return {
+        "code": "enrolled_from_copy",
+        "step": 9,
+        "severity": "warning",
+        "cause": "This home was restored or copied, and some holders are out of contact. It may "
+        "lack later writes, and show text that was forgotten since.",
+        "remedy": "Start those nodes and this one (`hive up`), then run `hive doctor` again. If "
+        "they are gone for good, "
+        f"run `hive revoke {old} --reason retired{keep}` on the issuer's node.",
+        "detail": f"this node enrolled from a copy of {old}; absent: {listed_names(absent)}",
+    }
 
 
 def _is_revoked(node: Node, source: Inception) -> bool:

@@ -215,6 +215,7 @@ def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
         *policy_checks.held_findings(node),
         *node.facades.diagnostics.holder_findings(),
         *copies.findings(node),
+        *recovery.cut_off_findings(node),
         *recovery.clock_findings(node),
         *seals.findings(node),
         *_other_findings(node),

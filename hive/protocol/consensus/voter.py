@@ -7,7 +7,6 @@ voters, so a new leader already has them and followers notice a leader that igno
 
 from __future__ import annotations
 
-from hive.wire.version import OWN_AUTHORITY
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
@@ -52,6 +51,7 @@ from hive.protocol.machine import earliest
 from hive.protocol.messages import ID_COUNT_MAX, WantRecords
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now
 from hive.wire.ids import Digest, PeerId, peer_id
+from hive.wire.version import OWN_AUTHORITY
 
 POOL_COUNT_MAX: Final = 2_048
 POOL_BYTES_MAX: Final = 32 * 1024 * 1024

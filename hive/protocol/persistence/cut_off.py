@@ -35,13 +35,16 @@ from hive.protocol.ports import (
     Position,
     PutDelta,
     PutForget,
+    PutMeta,
     PutRun,
+    StoreReader,
     Truncate,
     Write,
 )
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
-from hive.wire.ids import DeltaId
+from hive.wire.ids import DeltaId, RecordId
 
+DROPPED_META: Final = "dropped/"
 PAGE_COUNT: Final = 512
 """Cut-off deltas, and restored copies, that one step of the sweep looks at."""
 
@@ -97,6 +100,18 @@ def predecessors(header: Header) -> list[DeltaId]:
     """The deltas that this one was restored from, and the version that it replaces."""
     replaced = header.parents[:1] if header.kind == Kind.SUPERSEDE else ()
     return [*(each.id for each in origins_of(header)), *map(DeltaId, replaced)]
+
+
+def was_dropped(reader: StoreReader, header: Header) -> bool:
+    """Whether this node has dropped the cut-off deltas of a log up to this one."""
+    return header.sequence <= int.from_bytes(reader.meta(DROPPED_META + header.chain.hex()) or b"")
+
+
+def drop_notes(reader: StoreReader, dropped: Sequence[CutOff]) -> list[PutMeta]:
+    """The writes that keep this node from fetching these deltas again from other holders."""
+    headers = sorted((each.delta.header for each in dropped), key=lambda each: each.sequence)
+    last = {each.chain: each.sequence for each in headers if not was_dropped(reader, each)}
+    return [PutMeta(DROPPED_META + chain.hex(), at.to_bytes(8)) for chain, at in last.items()]
 
 
 class CutOffKeeper:
@@ -320,4 +335,10 @@ class CutOffKeeper:
             self._config.sweep_interval_us, self._config.cut_off_keep_ms * MILLISECOND_US
         )
         self._sweep_at_us = now.monotonic_us + (SECOND_US if has_more else interval_us)
-        return tuple(erasures.values())
+        dropped = [
+            each
+            for each in page
+            if isinstance(erasures.get(each.delta.id), DropCutOff)
+            if self._core.trust.org_of(RecordId(each.delta.header.leaf)) == self._core.own.org
+        ]
+        return *erasures.values(), *drop_notes(reader, dropped)

@@ -78,7 +78,9 @@ class Expiry:
     def is_past(self, at_ms: int) -> bool:
         """Whether `at_ms` has passed in confirmed time. False while the node is not fresh."""
         core, now = self._core, self._core.now
-        return now is not None and at_ms <= core.clock.confirmed_ms(now) and self._is_clock_good(now)
+        return (
+            now is not None and at_ms <= core.clock.confirmed_ms(now) and self._is_clock_good(now)
+        )
 
     def has_ended(self, header: Header) -> bool:
         """Whether the body may be erased, by its own expiry or its namespace's retention."""
@@ -191,7 +193,10 @@ class Expiry:
         """The removals of memories with their own expiry, and the schedule. Call after `sweep`."""
         if now.monotonic_us < self._deadlines_at or not self._is_clock_good(now):
             return ()
-        self._deadlines_at, now_ms = now.monotonic_us + SECOND_US, self._core.clock.confirmed_ms(now)
+        self._deadlines_at, now_ms = (
+            now.monotonic_us + SECOND_US,
+            self._core.clock.confirmed_ms(now),
+        )
         writes = tuple(self.deadlines.sweep(now_ms))
         self.dropped_count += sum(isinstance(each, DropBody) for each in writes)
         self.has_backlog |= self.deadlines.has_unread_rows or self.deadlines.has_work(now_ms)

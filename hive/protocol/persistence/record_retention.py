@@ -42,7 +42,6 @@ from hive.trust.records import (
     OrgRecord,
     SessionRecord,
 )
-from hive.wire.clock import MILLISECOND_US
 from hive.wire.ids import Inception, RecordId
 from hive.wire.schema import Record
 

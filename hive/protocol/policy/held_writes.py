@@ -277,7 +277,7 @@ class HeldWrites(Component):
 
     def advance(self, now: Now) -> Effects:
         """Writes what was approved, and drops the content of closed actions."""
-        at_ms, effects = now.wall_us // MILLISECOND_US, self.retry_fetches(now)
+        at_ms, effects = self.core.clock.confirmed_ms(now), self.retry_fetches(now)
         self._adopt_lost(now)
         for id, entry in list(self.held.items()):
             action, proposal = self._approvals.actions.get(id), entry.write.proposal

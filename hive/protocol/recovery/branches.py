@@ -1,8 +1,12 @@
-"""Lets a writer node fetch from its peers the cut-off deltas of its own forked logs.
+"""Lets a node fetch cut-off deltas: those of its forked logs, and its organisation's sealed ones.
 
-The writer keeps a delta only if it carries the writer's own receipt, which shows that it passed
-ingress there before the revert. The delta stays hidden until `replay` puts it through ingress
-again.
+After a fork, the writer keeps a delta only if it carries the writer's own receipt, which shows that
+it passed ingress there before the revert. The delta stays hidden until `replay` puts it through
+ingress again.
+
+A holder that was away during a revocation may have the only copy of what the seal cut off. It sends
+that organisation's nodes an empty page unasked, and they fetch the deltas, verify them and keep
+them hidden for the operator.
 """
 
 from __future__ import annotations
@@ -13,20 +17,23 @@ from typing import Annotated, Final
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
 from hive.memory.delta import DELTA_BYTES_MAX, Delta, commitment_of, parse_delta_untrusted
+from hive.memory.evidence import header_fault
 from hive.memory.receipt import Receipt, parse_receipt_untrusted
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.limits.bounded import SharedMap
 from hive.protocol.machine import Check, Token, earliest
 from hive.protocol.messages import WantRecords
+from hive.protocol.persistence.cut_off import was_dropped
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import Position, PutCutOff
+from hive.protocol.recovery.sealed_forgets import seals_of
 from hive.protocol.state.quarantine import NOWHERE
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Array, Flag, Integer, Octets
 from hive.wire.ids import DIGEST_BYTES, Digest, PeerId, RecordId
 from hive.wire.schema import Record, record
-from hive.wire.version import RECOVERY
+from hive.wire.version import OWN_AUTHORITY, RECOVERY
 
 PAGE_COUNT: Final = 128
 PAGE_BYTES: Final = 256 * 1_024
@@ -36,6 +43,8 @@ PAUSE_US: Final = SECOND_US // 2
 PAUSE_US_MAX: Final = 64 * SECOND_US
 """The longest pause between passes. They repeat because a peer may cut its log only later."""
 CHECKS_MAX: Final = 64
+SEALED_BYTES_MAX: Final = 256 << 20
+"""A node fetches no more sealed deltas than this, because a key thief can sign any number."""
 
 _START: Final[Position] = (0, b"")
 
@@ -43,7 +52,7 @@ _START: Final[Position] = (0, b"")
 @record("want-branches", 1, bytes_max=128)
 @dataclass(frozen=True, slots=True)
 class WantBranches(Record):
-    """Asks for the cut-off deltas that the sender wrote, after a position (hlc, id)."""
+    """Asks for the cut-off deltas that the sender may fetch, after a position (hlc, id)."""
 
     hlc: Annotated[int, Integer()]
     id: Annotated[bytes, Octets(0, DIGEST_BYTES)]
@@ -60,6 +69,9 @@ class Branches(Record):
     is_last: Annotated[bool, Flag()]
 
 
+_OFFER: Final = Branches((), *_START, False)
+
+
 @dataclass(slots=True)
 class _Pass:
     """The progress of reading one peer's pages."""
@@ -68,6 +80,7 @@ class _Pass:
     after: Position = _START
     pause_us: int = PAUSE_US
     is_asked: bool = False
+    has_news: bool = False
 
 
 class BranchFetcher(Component):
@@ -86,6 +99,9 @@ class BranchFetcher(Component):
         self._awaited: dict[PeerId, int] = {}
         """Peers whose first pass is incomplete, and until when they are waited for."""
         self._is_wanted = False
+        self._keeping: Token | None = None
+        self._offered: dict[PeerId, int] = {}
+        """The size of the cut-off deltas of each peer's organisation at the last offer."""
 
     def start(self, now: Now) -> None:
         """Starts a new pass over every connected peer, and over each that connects later."""
@@ -98,7 +114,7 @@ class BranchFetcher(Component):
         """Whether more deltas are likely to arrive soon."""
         return bool(self._checks) or any(now.monotonic_us < at for at in self._awaited.values())
 
-    # The writer.
+    # The asker.
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
         if self._is_wanted:
@@ -108,6 +124,7 @@ class BranchFetcher(Component):
 
     def disconnected(self, peer: PeerId, now: Now) -> Effects:
         self._passes.pop(peer, None)
+        self._offered.pop(peer, None)
         self._awaited.pop(peer, None)
         return []
 
@@ -116,7 +133,7 @@ class BranchFetcher(Component):
         return earliest(*[each.ask_at_us for each in self._passes.values()])
 
     def ticked(self, now: Now) -> Effects:
-        effects: Effects = []
+        effects = self._offer() if self.core.quotas.cut_off_bytes else []
         for peer, each in self._passes.items():
             if each.ask_at_us is not None and each.ask_at_us <= now.monotonic_us:
                 each.pause_us = min(each.pause_us * (2 if each.is_asked else 1), PAUSE_US_MAX)
@@ -126,11 +143,16 @@ class BranchFetcher(Component):
 
     def _take(self, page: Branches, sender: PeerId, now: Now) -> Effects:
         each = self._passes.get(sender)
+        if page == _OFFER and not (each and each.is_asked):
+            self._passes[sender] = _Pass(now.monotonic_us + PAUSE_US)
         if each is None or not each.is_asked:
             return []
         try:
             deltas = [parse_delta_untrusted(untrusted) for untrusted in page.envelopes]
             effects = self._verify([one for one in deltas if self._is_lacking(one)], sender)
+            if sealed := [one for one in deltas if self._may_keep_sealed(one)]:
+                each.has_news = True
+                effects += self._keep_sealed(sealed, sender, now)
         except MalformedFrame:
             self.core.budgets.blame(sender, now.monotonic_us)
             return []
@@ -140,8 +162,43 @@ class BranchFetcher(Component):
             return effects
         self._awaited.pop(sender, None)
         each.after, each.pause_us = _START, 2 * each.pause_us
-        each.ask_at_us = now.monotonic_us + each.pause_us if each.pause_us <= PAUSE_US_MAX else None
+        repeats = (self._is_wanted or each.has_news) and each.pause_us <= PAUSE_US_MAX
+        each.ask_at_us, each.has_news = now.monotonic_us + each.pause_us if repeats else None, False
         return effects
+
+    def _may_keep_sealed(self, delta: Delta) -> bool:
+        core, header = self.core, delta.header
+        if core.reader.has(delta.id) or core.reader.cut_off(delta.id) or not delta.body:
+            return False
+        if core.quotas.cut_off_bytes.get(core.own.org, 0) >= SEALED_BYTES_MAX:
+            return False
+        may_hold = core.access.may_hold(core.own.peer, header.namespace, header.residency)
+        return may_hold and not was_dropped(core.reader, header)
+
+    def _keep_sealed(self, deltas: list[Delta], sender: PeerId, now: Now) -> Effects:
+        """Keeps what would be valid but for a seal. Raises `MalformedFrame` for a bad receipt."""
+        core, at_ms, missing = self.core, now.wall_us // MILLISECOND_US, dict[RecordId, None]()
+        writes: list[PutCutOff] = []
+        for delta in () if core.reader.usage().is_warning else deltas:
+            leaf = RecordId(delta.header.leaf)
+            writer = RecordId(parse_receipt_untrusted(delta.receipt).receipt.node_record)
+            missing |= {id: None for id in (leaf, writer) if core.trust.chain_of(id) is None}
+            if core.trust.org_of(leaf) != core.own.org or not seals_of(core, delta):
+                continue
+            is_altered = commitment_of(delta.body) != delta.header.commitment
+            fault = header_fault(core.trust, delta, at_ms, is_cut_off=True)
+            if not (is_altered or fault):
+                writes.append(PutCutOff(delta, at_ms))
+        effects = self.send(sender, WantRecords(tuple(missing)[:64])) if missing else []
+        if writes:
+            self._keeping = core.tokens.fresh()
+            effects.append(self._write_queue.store(self._keeping, tuple(writes)))
+        return effects
+
+    def stored(self, token: Token, now: Now) -> Effects:
+        if token == self._keeping:  # an expiry, or a forget of another version, may apply to them
+            self._write_queue.cut_off.request_sweep()
+        return []
 
     def _is_lacking(self, delta: Delta) -> bool:
         core, header = self.core, delta.header
@@ -189,8 +246,19 @@ class BranchFetcher(Component):
 
     # A holder.
 
+    def _offer(self) -> Effects:
+        """Tells each peer once that more of its organisation's deltas are cut off here."""
+        core = self.core
+        effects: Effects = []
+        for peer in core.connected if core.trust.revocation_index else ():
+            if core.contacts.speaks(peer, OWN_AUTHORITY):
+                size = core.quotas.cut_off_bytes.get(core.contacts.org_of(peer) or b"", 0)
+                effects += self.send(peer, _OFFER) if size > self._offered.get(peer, 0) else []
+                self._offered[peer] = size
+        return effects
+
     def cost(self, message: Record) -> Cost:
-        return (1 + len(message.envelopes) // 4, 0) if isinstance(message, Branches) else (16, 1)
+        return (1 + len(message.envelopes), 0) if isinstance(message, Branches) else (16, 1)
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
         if isinstance(message, Branches):
@@ -199,18 +267,22 @@ class BranchFetcher(Component):
         return self.send(sender, self._page(sender, (message.hlc, message.id)))
 
     def _page(self, asker: PeerId, after: Position) -> Branches:
-        """The next page. Its cursor reveals no delta id except the asker's own."""
+        """The next page. Its cursor reveals only delta ids of the asker's organisation."""
         core, contact = self.core, self.core.contacts.get(asker)
         page = core.reader.cut_offs(PAGE_COUNT, after)
         envelopes, size = list[bytes](), 0
         for kept in page:
             header = kept.delta.header
             is_askers = contact is not None and header.writer == contact.chain.identity
-            if not is_askers or not core.access.may_hold(asker, header.namespace, header.residency):
+            is_orgs = core.trust.org_of(RecordId(header.leaf)) == core.contacts.org_of(asker)
+            is_sealed = bool(contact and is_orgs and kept.delta.body and seals_of(core, kept.delta))
+            if not (is_askers or is_sealed) or not core.access.may_hold(
+                asker, header.namespace, header.residency
+            ):
                 after = (header.hlc, b"") if header.hlc > after[0] else after
                 continue
             after = kept.position
-            if _has_forked(core, header.chain):
+            if is_sealed or _has_forked(core, header.chain):
                 envelopes.append(kept.delta.to_bytes())
                 if (size := size + len(envelopes[-1])) >= PAGE_BYTES:
                     return Branches(tuple(envelopes), *after, False)

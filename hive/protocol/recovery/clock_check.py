@@ -37,7 +37,7 @@ class WantTime(Record):
 @record("time-reading", 1, bytes_max=64)
 @dataclass(frozen=True, slots=True)
 class TimeReading(Record):
-    """The sender's wall clock, confirmed or not: nodes that were off together confirm each other."""
+    """The sender's wall clock, confirmed or not, because both nodes may have been off."""
 
     nonce: Annotated[int, Integer()]
     wall_ms: Annotated[int, Integer()]

@@ -6,7 +6,6 @@ erases too early, keeps too long or keeps asking for a body.
 
 from __future__ import annotations
 
-from hive.protocol.state.confirmed_clock import ConfirmedClock
 from dataclasses import replace
 
 import pytest
@@ -21,6 +20,7 @@ from hive.protocol.ingress.verdicts import IngressConfig
 from hive.protocol.messages import Deltas, Records
 from hive.protocol.persistence.expiry import Expiry, ExpiryConfig
 from hive.protocol.ports import is_dropped
+from hive.protocol.state.confirmed_clock import ConfirmedClock
 from hive.trust.envelope import Signed
 from hive.trust.records import AgentRecord
 from hive.wire.clock import SECOND_US
