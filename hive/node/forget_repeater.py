@@ -44,6 +44,8 @@ async def repeat_forgets(node: Repeating) -> None:
     size, waiting = 0, list[DeltaId]()
     while True:
         await trio.sleep(POLL_S + PAUSE_S_PER_FORGET * len(waiting))
+        if node.facades.retention.clock_jump()[0] > 0:
+            continue  # a forget dated in the future would block its log
         try:
             if (current := node.store.cut_off_bytes().get(node.facades.own.org, 0)) != size:
                 waiting, size = await trio.to_thread.run_sync(_cut_off_forgets, node), current

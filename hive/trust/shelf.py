@@ -245,9 +245,11 @@ class Shelf:
         """The node and agent records of a key."""
         return tuple(self._members.get(key, ()))
 
-    def newest_node(self, inception: Inception) -> RecordId | None:
-        """The record of the node with the highest generation, then the latest beginning."""
+    def newest_node(self, inception: Inception, by_ms: int = 2**64) -> RecordId | None:
+        """The node's latest record of its highest generation, preferably begun by `by_ms`."""
         node = self._nodes.get(inception)
+        if node and node.newest[1] > by_ms:
+            return max(node.kept.values(), key=lambda rank: (rank[0], rank[1] <= by_ms, rank))[2]
         return node.newest[2] if node else None
 
 

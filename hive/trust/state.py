@@ -10,6 +10,7 @@ keys it holds. Other agents pass through a cache, so their number is not limited
 
 from __future__ import annotations
 
+from hive.wire.clock import HLC_AHEAD_MS_MAX
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -158,6 +159,8 @@ class TrustState:
         and its chains outlive its organisation record (P19)."""
         self._appointed: tuple[bytes, ...] = ()
         self._version = 0
+        self._now_ms = 0
+        """The clock at the last admission, which freshness statements keep recent."""
         self._named: dict[str, dict[RecordId, None]] = {}
         self.stored: RecordArchive | None = None
         self._holds: Callable[[Digest], bool] = lambda key: False
@@ -276,13 +279,14 @@ class TrustState:
 
     def judge(self, signed: Signed[Record], now_ms: int) -> Verdict:
         """As `admit`, of a record that was parsed already."""
-        verdict = self._judge(signed, now_ms)
+        self._now_ms, verdict = now_ms, self._judge(signed, now_ms)
         if isinstance(verdict, Unknown) and [m for m in verdict.missing if self.load(m, now_ms)]:
             return self._judge(signed, now_ms)
         return verdict
 
     def load(self, record_id: RecordId, now_ms: int) -> Signed[Record] | None:
         """A record from memory, or else from the store, verified again with all it depends on."""
+        self._now_ms = max(self._now_ms, now_ms)
         path, tried = [record_id], {record_id: None}
         while path and (signed := self.recalled(path[-1])):
             verdict = self._judge(signed, max(now_ms, begins_ms(signed.record)))
@@ -345,7 +349,9 @@ class TrustState:
             signed = parse_untrusted(untrusted)
         except MalformedFrame as error:
             return TrustRefusal(Reason.MALFORMED, str(error))
-        return self.judge(signed, max(now_ms, begins_ms(signed.record)))
+        verdict = self.judge(signed, max(now_ms, begins_ms(signed.record)))
+        self._now_ms = now_ms
+        return verdict
 
     def _keep(self, case: links.Case) -> TrustRefusal | None:
         signed, record = case.signed, case.record
@@ -658,9 +664,9 @@ class TrustState:
         return tuple(found)
 
     def node_chain(self, node: Inception) -> Chain | None:
-        """The chain of a node's newest record: highest generation, then latest beginning."""
+        """The chain of a node's newest record, passing over those that a wrong clock post-dated."""
         shelf = self._shelves.get(self._org_of_node.get(node, b""))
-        newest = shelf.newest_node(node) if shelf else None
+        newest = shelf.newest_node(node, self._now_ms + HLC_AHEAD_MS_MAX) if shelf else None
         return self.chain_of(newest) if newest else None
 
     def export(self) -> tuple[bytes, ...]:

@@ -45,27 +45,36 @@ class Machines:
 
     def set_day(self, days):
         """Moves the clock of every process that starts from now on."""
-        library = self.folder / f"day-{days}.so"
-        compiler = ["cc", "-shared", "-fPIC", f"-DDAYS={days}", "-o", library, "-xc", "-", "-ldl"]
-        subprocess.run(compiler, input=_SHIFTED_CLOCK, text=True, check=True)
+        self.preload(f"day-{days}", _SHIFTED_CLOCK.replace("DAYS", str(days)))
+
+    def preload(self, name, source):
+        """Loads this C code into every process that starts from now on."""
+        library = self.folder / f"{name}.so"
+        compiler = ["cc", "-shared", "-fPIC", "-o", library, "-xc", "-", "-ldl"]
+        subprocess.run(compiler, input=source, text=True, check=True)
         self._hive = [sys.executable, "-P", "-m", "hive.cli"]
         self._environment["LD_PRELOAD"] = str(library)
 
-    def run(self, home, *words):
+    def run(self, home, *words, input=""):
         return subprocess.run(
             [*self._hive, *words, "--home", self.folder / home],
             env=self._environment,
-            input="",
+            input=input,
             capture_output=True,
             text=True,
             timeout=240,
             check=False,
         )
 
-    def ask(self, home, *words):
-        done = self.run(home, *words, "--json")
+    def ask(self, home, *words, input=""):
+        done = self.run(home, *words, "--json", input=input)
         assert done.returncode == 0, done.stdout + done.stderr
         return json.loads(done.stdout)
+
+    def findings(self, home):
+        """The findings of `hive doctor` by code, without the notes."""
+        found = json.loads(self.run(home, "doctor", "--json").stdout)["findings"]
+        return {each["code"]: each for each in found if each["severity"] != "info"}
 
     def until(self, home, *words):
         """Repeats a command until it succeeds."""

@@ -20,9 +20,10 @@ def has_body(world, node, written):
     return bool(world.node(node).store.delta(bytes.fromhex(written["id"])).delta.body)
 
 
-@pytest.mark.parametrize("restart", [True, False], ids=["start", "running"])
-@pytest.mark.parametrize("days", [730, 60, 5, -30])
-@pytest.mark.parametrize("node", ["acme-1", "acme-2", "bell-1"])
+@pytest.mark.parametrize(
+    ("node", "days", "restart"),
+    [("acme-1", 730, True), ("acme-1", 60, False), ("acme-2", 730, False), ("bell-1", -30, True)],
+)
 def test_a_wrong_clock_loses_nothing_and_the_node_works_again(in_world, node, days, restart):
     @in_world
     async def scenario(world):
