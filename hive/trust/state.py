@@ -10,7 +10,6 @@ keys it holds. Other agents pass through a cache, so their number is not limited
 
 from __future__ import annotations
 
-from hive.wire.clock import HLC_AHEAD_MS_MAX
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -56,6 +55,7 @@ from hive.trust.verdicts import (
     Verdict,
 )
 from hive.wire import merkle
+from hive.wire.clock import HLC_AHEAD_MS_MAX
 from hive.wire.ids import Digest, FederationId, Inception, RecordId
 from hive.wire.schema import Record
 

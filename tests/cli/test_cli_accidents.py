@@ -1,6 +1,5 @@
 """Real nodes after a wrong clock, a lost disk or a reboot. The operator does what hive advises."""
 
-from hive.node.home import Home
 import re
 import shutil
 import time
@@ -8,6 +7,7 @@ import time
 import pytest
 
 from hive import system
+from hive.node.home import Home
 from tests.cli.machines import Machines
 
 pytestmark = pytest.mark.integration

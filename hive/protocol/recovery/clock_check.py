@@ -12,7 +12,7 @@ from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import Command, Done
 from hive.protocol.component import Component
 from hive.protocol.core import Core, Effects
-from hive.protocol.events import Reply, RequestId, Store
+from hive.protocol.events import IssuersChanged, Reply, RequestId, Store
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutMeta
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Now, hlc_wall_us
@@ -78,7 +78,11 @@ class ClockCheck(Component):
         core.clock.advance(now)
         jump_us = core.clock.jump_us(now)
         is_old = abs(now.wall_us - jump_us - self._saved_us) >= SAVE_INTERVAL_US
-        effects: Effects = [self._save(now)] if is_old or self._has_jumped != bool(jump_us) else []
+        effects: Effects = []
+        if self._has_jumped != bool(jump_us):  # the issuers that TLS trusts depend on the date
+            effects += [IssuersChanged(), self._save(now)]
+        elif is_old:
+            effects.append(self._save(now))
         if jump_us and now.monotonic_us >= self._ask_at_us:
             self._ask_at_us, self._nonce = now.monotonic_us + ASK_INTERVAL_US, self._nonce + 1
             effects += [x for peer in core.connected for x in self.connected(peer, now)]
