@@ -7,8 +7,11 @@ import math
 import re
 import sys
 import warnings
+from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import Future
 from contextlib import contextmanager, suppress
+from copy import deepcopy
 from datetime import UTC, datetime
 from itertools import chain, groupby, islice
 from typing import Any, Final
@@ -34,11 +37,13 @@ from hive.api.results import Memory
 from hive.client.adapters.batches import is_pending
 from hive.client.adapters.collection import TEXT_BYTES_MAX, Collection, ScopeId, shortened
 from hive.client.client import PAGE_COUNT, Client
-from hive.errors import ConfigError, HiveError, Refused, StateError
+from hive.errors import ConfigError, HiveError, Refused, ResourceError, StateError
 from hive.memory.metadata import METADATA_BYTES_MAX, encode_metadata, is_json_value
 from hive.node.clocks import read as read_clock
 
 RANKED_COUNT_MAX: Final = 1_000
+MERGED_COUNT_MIN: Final = 64
+"""Fewer concurrent calls run in parallel threads, and more are merged."""
 SCORE_SCALE: Final = 10**6
 """About the node's score for a good match."""
 REFRESH_SHARE: Final = 0.1
@@ -69,6 +74,7 @@ class HiveStore(BaseStore):
     ) -> None:
         self._items = Collection(client, "langgraph.store", namespace, scope_id, durability)
         self._may_refresh = True
+        self._waiting: deque[tuple[Op, Future[Result]]] = deque()
         self._fields, self.ttl_config = fields, ttl
 
     def batch(self, ops: Iterable[Op]) -> list[Result]:
@@ -83,7 +89,48 @@ class HiveStore(BaseStore):
         return results
 
     async def abatch(self, ops: Iterable[Op]) -> list[Result]:
-        return await anyio.to_thread.run_sync(self.batch, list(ops))
+        """Like LangGraph's own stores, it merges a backlog of single operations."""
+        if len(ops := list(ops)) != 1:
+            return await anyio.to_thread.run_sync(self.batch, ops)
+        self._waiting.append((ops[0], outcome := Future[Result]()))
+        try:
+            return [await anyio.to_thread.run_sync(self._serve_until, outcome)]
+        finally:
+            outcome.cancel()
+
+    def _serve_until(self, outcome: Future[Result]) -> Result:
+        """Runs waiting operations until a thread has taken the one with this outcome."""
+        while self._waiting and not (outcome.running() or outcome.done()):
+            taken, count = [], len(self._waiting)
+            with suppress(IndexError):  # another thread took the rest
+                for _ in range(count if count >= MERGED_COUNT_MIN else 1):
+                    op, future = self._waiting.popleft()
+                    taken += [(op, future)] if future.set_running_or_notify_cancel() else []
+            self._run_merged([each for each in taken if not isinstance(each[0], PutOp)])
+            # The calls are concurrent, so any order is right. A deletion goes last, to be run.
+            puts = [(op, future) for op, future in taken if isinstance(op, PutOp)]
+            self._run_merged(sorted(puts, key=lambda each: each[0].value is None))
+        return outcome.result()
+
+    def _run_merged(self, calls: Sequence[tuple[Op, Future[Result]]]) -> None:
+        """Equal reads run once. After a failure each call runs alone, to get its own outcome."""
+        try:
+            names = [at if isinstance(op, PutOp) else repr(op) for at, (op, _) in enumerate(calls)]
+            ops = {name: op for name, (op, _) in zip(names, calls, strict=True)}
+            results = dict(zip(ops, self.batch(ops.values()) if ops else (), strict=True))
+            copies = [deepcopy(results[name]) for name in names]
+        except Exception as error:  # noqa: BLE001 (each caller raises it)
+            is_shared = isinstance(error, ResourceError) or (
+                isinstance(error, HiveError) and is_pending(error)
+            )
+            for call in calls:
+                if is_shared or len(calls) == 1:
+                    call[1].set_exception(error)
+                else:
+                    self._run_merged([call])
+        else:
+            for (_, future), result in zip(calls, copies, strict=True):
+                future.set_result(result)
 
     def _read(self, op: Op) -> Result:
         if isinstance(op, GetOp):

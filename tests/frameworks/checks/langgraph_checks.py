@@ -62,7 +62,20 @@ def reference_results(items, ops):
     return results
 
 
+async def check_that_merged_calls_have_their_own_outcomes(store):
+    values = [{"n": object() if n == 70 else n} for n in range(100)]
+    puts = (store.aput(("a",), f"{n}", value) for n, value in enumerate(values))
+    outcomes = await asyncio.gather(*puts, return_exceptions=True)
+    assert [n for n, each in enumerate(outcomes) if each] == [70]
+    items = await asyncio.gather(*(store.aget(("a",), f"{n % 50}") for n in range(200)))
+    assert [item.value for item in items] == values[:50] * 4
+    assert len({id(item.value) for item in items}) == 200
+    await asyncio.gather(*(store.adelete(("a",), f"{n}") for n in range(100)))
+    assert await store.asearch(()) == []
+
+
 with connect(sys.argv[1]) as hive:
+    asyncio.run(check_that_merged_calls_have_their_own_outcomes(HiveStore(hive, "home/merged")))
     for seed in range(3):
         random, reference = Random(seed), InMemoryStore()
         store = HiveStore(hive, scope_id=f"Seed {seed}")
