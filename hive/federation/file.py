@@ -117,7 +117,7 @@ def newest(records: Iterable[Signed[T]], now_ms: int = FOREVER_MS) -> tuple[Sign
     return tuple(found.values())
 
 
-def ends_ms(trust: TrustState, signed: Signed[Record]) -> int:
+def ends_ms(trust: TrustState, signed: Signed[Record] | Signed[OrgRecord]) -> int:
     """When a root, organisation or issuer counts no more: with the first that it rests on."""
     chain = trust.chain_of(signed.id)
     if chain is not None:

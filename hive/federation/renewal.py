@@ -192,7 +192,7 @@ def propose_succession(
             hint="its holders must sign a successor built with `hive.trust.roots.next_root`",
         )
     for card in cards:
-        _require_committed(card, root)
+        require_committed(card, root)
     if len(by_holder) < root.next_threshold:
         raise StateError(
             f"only {len(by_holder)} of {root.next_threshold} required cards were given",
@@ -289,7 +289,7 @@ def _without_voice(founded: Founded, successor: RootRecord, without: Sequence[st
     return replace(successor, freshness_issuers=stating, freshness_threshold=needed)
 
 
-def _require_committed(card: Card, root: RootRecord) -> None:
+def require_committed(card: Card, root: RootRecord) -> None:
     """A holder's card reveals the very key that this holder committed to."""
     committed = {
         entry.holder: digest for entry, digest in zip(root.keys, root.next_digests, strict=False)

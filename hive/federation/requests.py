@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Annotated, Final
 
-from hive.custody.signer import Entropy, Keyring
+from hive.custody.signer import Entropy, Keyring, Signer
 from hive.errors import ConfigError, MalformedFrame, NotPermitted, StateError
 from hive.federation.cards import ORG_KEY, ROOT_KEY, Card, make_card, make_succession_card
 from hive.federation.ceremony import (
@@ -37,7 +37,7 @@ from hive.federation.file import (
     what_rests_under,
 )
 from hive.federation.invites import Names, Namespaces
-from hive.federation.renewal import propose_succession, require_holders
+from hive.federation.renewal import propose_succession, require_committed, require_holders
 from hive.federation.rights import Rights
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
@@ -259,8 +259,21 @@ class Tally:
         card, key = make_card(keyring, name=voter, namespaces=(voter,)), ORG_KEY
         if card.name in self.holders:
             card, key = make_succession_card(keyring, card, self._root, entropy), ROOT_KEY
-        signature = keyring.signer(key).sign(_CONSENT, self._subject(card.to_body()))
+        return self.consent(card, keyring.signer(key))
+
+    def consent(self, card: Card, signer: Signer) -> Vote:
+        """Contributes a card to the first round of a new root."""
+        signature = signer.sign(_CONSENT, self._subject(card.to_body()))
         return Vote(request=self.request.id, consents=(Consent(card.to_body(), signature),))
+
+    def require_from(self, holder: str, vote: Vote) -> None:
+        """Raises `HiveError` unless the vote is exactly this root holder's, for this round."""
+        cards = [self._verified_card(each) for each in vote.consents]
+        voters = [card.name for card in cards], [self._signer_of(x) for x in vote.signatures]
+        if voters != (([], [holder]) if self.proposal else ([holder], [])):
+            raise NotPermitted(f"this is not the vote of {holder}")
+        for card in cards:
+            require_committed(card, self._root)
 
     def with_vote(self, vote: Vote, now_ms: int) -> Request:
         """The request with an approval added."""

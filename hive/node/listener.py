@@ -156,8 +156,9 @@ class Listener:
             self._node.log.write("error", "identity_not_shown", reason=str(error))
 
     def organisation_admitted(self) -> None:
-        """Renews the issuer at once if the new record grants this organisation more rights."""
-        if self._node.renewal.has_unissued_rights():
+        """Renews at once if a new organisation or issuer record may end an expiry or add rights."""
+        node = self._node
+        if not node.records.member_chain(node.own.record) or node.renewal.has_unissued_rights():
             self._maintenance_due.set()
 
     def has_live_record(self, peer: StreamPeer) -> bool:

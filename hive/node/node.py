@@ -55,9 +55,12 @@ from hive.node.lives import Lives
 from hive.node.logs import Log
 from hive.node.metrics import Metrics
 from hive.node.network.peer_cache import OrgPeers, PeerCache
+from hive.node.orgs.addresses import MemberAddresses
 from hive.node.orgs.departure import DepartureWatch
 from hive.node.orgs.exchange import RequestExchange
 from hive.node.orgs.ledger import RequestLedger
+from hive.node.orgs.renewal import MembershipRenewal
+from hive.node.orgs.root_signer import RootSigner
 from hive.node.outbox.queue import Outbox
 from hive.node.outbox.sender import OutboxSender
 from hive.node.presets import peer_config
@@ -89,7 +92,7 @@ from hive.store.backup import RESTORED
 from hive.store.lmdb.store import LmdbStore
 from hive.store.postgres.url import require_usable
 from hive.transport.addresses import format_address
-from hive.trust.records import OrgRecord, RevocationRecord
+from hive.trust.records import IssuerRecord, OrgRecord, RevocationRecord
 from hive.wire.ids import RecordId
 
 if TYPE_CHECKING:
@@ -224,11 +227,21 @@ class Node:
             self.driver.followers.add(follower)
         signer, seeds = partial(keyring.signer, NODE), lambda: self.peer_cache.seeds
         self.addresses = AdvertisedAddresses(settings, core.own, signer, seeds, log)
+        ledger = RequestLedger(core, store, self.admit)
         self.org_requests = RequestExchange(
-            self.peer, RequestLedger(core, store, self.admit), signer, log, settings.outbound_proxy
+            facades,
+            MemberAddresses(facades, store, self.peer_cache),
+            ledger,
+            signer,
+            lambda query, sender: self.org_renewal.answer(query, sender),
+            log,
+            settings.outbound_proxy,
+        )
+        self.org_renewal: MembershipRenewal = MembershipRenewal(
+            facades, self.org_requests, RootSigner(ledger.founded, keyring, store), log
         )
         self.departure: DepartureWatch = DepartureWatch(
-            self.driver, store, self.org_requests, self.peer_cache, self.eraser.erase_soon
+            facades.departure, store, self.org_requests, self.eraser.erase_soon, log
         )
         self.workloads = Workloads(
             proxy=settings.outbound_proxy,
@@ -281,7 +294,7 @@ class Node:
                 self.copy_watch.admitted(label)
                 if label == RevocationRecord.LABEL:
                     self.departure.revocation_admitted()
-                elif label == OrgRecord.LABEL:
+                elif label in (OrgRecord.LABEL, IssuerRecord.LABEL):
                     self.listener.organisation_admitted()
             case events.RefusedNews(refusal, None, delta) if refusal.reason is BODY_MISMATCH:
                 self.scrubber.request(delta)
@@ -358,7 +371,7 @@ class Node:
         """Waits until another node has the pages of a paged seal. Returns warnings."""
         if revocation not in self.trust.seal_pages.roots:
             return []
-        addresses = list(dict.fromkeys((*self.departure.addresses(), *self.org_peer_addresses())))
+        addresses = dict.fromkeys((*self.org_requests.addresses.all(), *self.org_peer_addresses()))
         own = format_address(self.tls_address) if self.tls_address else ""
         others = [each for each in addresses if each != own]
         return await secure_copy(self.facades, revocation, others, self.settings.outbound_proxy)
@@ -407,6 +420,7 @@ async def running(
                 await node.nursery.start(node.listener.serve)
                 node.nursery.start_soon(repeat_forgets, node)
                 node.nursery.start_soon(node.departure.run)
+                node.nursery.start_soon(node.org_renewal.run)
             node.nursery.start_soon(node.eraser.run)
             node.nursery.start_soon(node.held_review.run)
             await node.devices.statement_signed()

@@ -1,16 +1,14 @@
-"""What the organisations' operators do: found the federation, enrol, and renew records."""
+"""What the organisations' operators do: found the federation and enrol."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from functools import partial
-from typing import Any, Final
+from typing import Any
 
 import trio
 
 from hive.federation.invites import OrgInvite, checkpoint_of, read_token
-from hive.node import clocks
-from hive.node.config import DAY_MS, NodeConfig
+from hive.node.config import NodeConfig
 from hive.node.home import PLACE_META, first_settings, initialise
 from hive.node.issuer.enrolment import join
 from hive.node.orgs.joining import OrgJoin
@@ -19,9 +17,6 @@ from hive.protocol.ports import PutMeta
 from hive.trust.issuing import NodePlace
 
 from .machine import Machine
-
-RENEW_BEFORE_MS: Final = 22 * DAY_MS
-"""About when `hive doctor` starts to warn of the end of an organisation's record."""
 
 
 async def _call(machine: Machine, operation: str, **arguments: Any) -> dict[str, Any]:
@@ -66,20 +61,3 @@ async def enable_governance(founder: Machine) -> None:
     """`hive governance enable`, which makes the founder the only voter."""
     drafted = await _call(founder, "governance_draft", action="enable", voters=[founder.name])
     await _call(founder, "governance_apply", charter=drafted["charter"])
-
-
-async def renew_organisations(founder: Machine, others: Sequence[Machine]) -> None:
-    """`hive org extend` for records that end soon. A node that holds an expired one may get no
-    gossip, so it is given the new ones as by `hive org export` and `hive org admit`."""
-    for org in await _ending(founder, RENEW_BEFORE_MS):
-        await _call(founder, "org_extend", name=org)
-    for machine in others:
-        if await _ending(machine, 0):
-            records = (await _call(founder, "org_list", records=True))["records"]
-            await _call(machine, "admit_records", records=records)
-
-
-async def _ending(machine: Machine, within_ms: int) -> list[str]:
-    by_ms = clocks.read().wall_us // 1_000 + within_ms
-    orgs = (await _call(machine, "org_list"))["organisations"]
-    return [org["name"] for org in orgs if org["expires_ms"] <= by_ms and not org["is_revoked"]]

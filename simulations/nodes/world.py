@@ -178,12 +178,6 @@ class World:
         so calls can be refused until `settle`."""
         self._environment.clock.jump(days * 86_400)
         await trio.sleep(WATCH_INTERVAL_S)
-        await self._renew_organisations()
-
-    async def _renew_organisations(self) -> None:
-        if self.names[0] in self.members:
-            founder, *others = (self.machines[name] for name in self.members)
-            await operators.renew_organisations(founder, others)
 
     async def settle(self) -> None:
         """Ends all partitions and outages, and waits until the `members` can write and have equal
@@ -191,7 +185,6 @@ class World:
         self.heal()
         for name in self.names:
             await self.restart(name)
-        await self._renew_organisations()
         began_s = trio.current_time()
         while True:
             waited_s = trio.current_time() - began_s

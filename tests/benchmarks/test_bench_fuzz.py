@@ -36,6 +36,8 @@ def test_damage_is_the_same_for_the_same_seed_and_reaches_every_depth() -> None:
 NOT_SENT_ALONE = {
     "statement",
     "org-departed",
+    "org-renewal-query",
+    "org-renewal-answer",
     "org-requests",
     "aggregate-query",
     "aggregate-voucher",

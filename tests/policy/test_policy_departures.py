@@ -11,7 +11,7 @@ from hive.memory.delta import Kind
 from hive.policy.actions import PROPOSE, RELEASE, Party, Proposal
 from hive.protocol.commands import AdmitRecords, Author
 from hive.protocol.consensus.upgrades import UPGRADE
-from hive.protocol.persistence.departure import EraseHeldForOthers
+from hive.protocol.persistence.departure import AwaitDepartureErasure
 from hive.protocol.policy.held_writes import HeldDraft, HeldWrite
 from hive.protocol.policy.proposals import binding, live_orgs
 from hive.protocol.recovery.head_collection import subject_heads
@@ -118,11 +118,11 @@ def test_only_the_owners_approval_empowers_a_forget_of_a_departed_organisation(w
     )
     upgrade(world)
     assert "still a member" in world.submit(world.us, PROPOSE, proposal.to_body())
-    assert world.answer(world.bell, world.ask(world.bell, EraseHeldForOthers("commons"))).count == 0
+    world.answer(world.bell, world.ask(world.bell, AwaitDepartureErasure()))
+    assert world.bell.store.has(ours[0])
     expel_bell(world)
-    assert world.answer(world.bell, world.ask(world.bell, EraseHeldForOthers("commons"))).count == 1
+    world.until(lambda: not world.bell.store.has(ours[0]))
     assert holds(world.bell, ids)
-    assert not world.bell.store.has(ours[0])
     assert world.bell.store.cut_off(ours[0]) is None
 
     def author(draft):

@@ -123,7 +123,7 @@ async def _draft_departure(node: Node, wait_s: int, abandon_forgets: bool) -> Vi
     ledger = node.org_requests.ledger
     require_no_root_key(ledger.founded, ledger.org_name)
     warnings = _require_dispensable(node, member(ledger.founded, ledger.org_name).record)
-    if not node.departure.reaches_members:
+    if not node.org_requests.addresses.live():
         raise StateError(
             "this node reaches no other organisation, so none would learn that it left",
             hint="start it with `hive up`, and try again when `hive peers` lists their nodes",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from hive.node.facades.approvals import Approvals
+from hive.node.facades.departure import DepartureState
 from hive.node.facades.diagnostics import Diagnostics
 from hive.node.facades.driving import Driving
 from hive.node.facades.governance import Governance
@@ -27,6 +28,7 @@ class Facades:
         self.trust, self.access, self.policies = core.trust, core.access, core.policies
         self.approvals = Approvals(peer)
         self.budgets = PrivacyBudgets(peer)
+        self.departure = DepartureState(driver)
         self.diagnostics = Diagnostics(peer)
         self.governance = Governance(driver)
         self.history = History(peer)

@@ -46,7 +46,10 @@ def status(node: Node) -> View:
     view = departure_view(node.departure.own)
     if view is None:
         return {}
-    view |= {"announced": node.departure.is_announced, "to_erase": node.departure.held_count()}
+    view |= {
+        "announced": node.departure.is_announced,
+        "to_erase": node.facades.departure.held_count(),
+    }
     return {"departure": view}
 
 
@@ -55,7 +58,7 @@ def with_findings(node: Node, others: list[View]) -> list[View]:
     own = node.departure.own
     if own is None:
         return [*others, _UNISSUED] if node.renewal.has_unissued_rights() else others
-    count = node.departure.held_count()
+    count = node.facades.departure.held_count()
     erasure = f"{count} deltas of other organisations are still to be erased"
     detail = f"{iso_time(own.at_ms)}; {erasure if count else 'it holds nothing for others'}"
     if not node.departure.is_announced:

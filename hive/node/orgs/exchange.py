@@ -6,7 +6,7 @@ A former member gets its own revocation as the answer to anything that it asks.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -14,13 +14,14 @@ import trio
 
 from hive.custody.signer import Signer
 from hive.errors import HiveError, MalformedFrame, NotPermitted, TransportError
-from hive.federation.file import what_rests_under
+from hive.federation.file import newest, what_rests_under
 from hive.federation.requests import CLOCK_SKEW_MS_MAX, Request, Vote
 from hive.lazy_dataclass import dataclass
-from hive.node import clocks
+from hive.node.facades.all import Facades
 from hive.node.issuer.client import exchange
 from hive.node.issuer.messages import EnrolmentReply
 from hive.node.logs import Log
+from hive.node.orgs.addresses import MemberAddresses
 from hive.node.orgs.ledger import RequestLedger, now_ms
 from hive.node.orgs.messages import (
     OPEN_COUNT_MAX,
@@ -28,9 +29,10 @@ from hive.node.orgs.messages import (
     JoinMessage,
     Listing,
     MemberMessage,
+    RenewalAnswer,
+    RenewalQuery,
     message_subject,
 )
-from hive.protocol.peer import Peer
 from hive.transport.addresses import format_address
 from hive.transport.proxy import Proxy
 from hive.trust.chain import Chain
@@ -60,14 +62,17 @@ class RequestExchange:
 
     def __init__(
         self,
-        peer: Peer,
+        facades: Facades,
+        addresses: MemberAddresses,
         ledger: RequestLedger,
         key: Callable[[], Signer],
+        answer_renewal: Callable[[RenewalQuery, Chain], Awaitable[RenewalAnswer]],
         log: Log,
         proxy: Proxy | None = None,
     ) -> None:
-        self._proxy = proxy
-        self._peer, self.ledger, self._key, self._log = peer, ledger, key, log
+        self._proxy, self.addresses, self._answer_renewal = proxy, addresses, answer_renewal
+        self._trust, self._own, self._network = facades.trust, facades.own, facades.network
+        self.ledger, self._key, self._log = ledger, key, log
 
     async def answer(self, untrusted: bytes) -> bytes:
         """The reply to a frame from an anonymous stream; empty to close the stream."""
@@ -81,6 +86,11 @@ class RequestExchange:
                     signer = await self._signer(asked)
                     if evidence := self._evidence_for(signer):
                         return Departed(evidence).to_body()
+                    if asked.body and label_of_untrusted(asked.body) == RenewalQuery.LABEL:
+                        self._require_recent_and_unrevoked(signer, asked)
+                        query = RenewalQuery.from_body_untrusted(asked.body)
+                        answer = await self._answer_renewal(query, signer)
+                        return self._signed(answer.to_body(), asked.signature).to_body()
                     listing = await self._listing(asked.body, self._member(signer, asked))
                     return self._signed(listing.to_body(), asked.signature).to_body()
         except HiveError as error:
@@ -98,10 +108,10 @@ class RequestExchange:
         return Listing((request.to_body(),))
 
     def _signed(self, body: bytes, question: bytes = b"") -> MemberMessage:
-        core, at_ms = self._peer.core, now_ms()
+        at_ms = now_ms()
         signature = self._key().sign(MemberMessage.LABEL, message_subject(at_ms, body, question))
         return MemberMessage(
-            what_rests_under(core.trust, [core.own.record]), at_ms, body, signature
+            what_rests_under(self._trust, [self._own.record]), at_ms, body, signature
         )
 
     async def _sender(self, message: MemberMessage, question: bytes = b"") -> str:
@@ -109,14 +119,19 @@ class RequestExchange:
         return self._member(await self._signer(message, question), message)
 
     def _member(self, signer: Chain, message: MemberMessage) -> str:
-        is_recent = abs(now_ms() - message.at_ms) <= CLOCK_SKEW_MS_MAX
-        if not is_recent or self._peer.core.live_chain(signer.leaf, clocks.read()) is None:
+        """The organisation's record may have expired: its renewal can need these messages."""
+        self._require_recent_and_unrevoked(signer, message)
+        if not signer.is_valid_within_org_at(now_ms()):
             raise NotPermitted(_UNSIGNED)
         return signer.org_name
 
-    async def _admit(self, untrusted: Sequence[bytes]) -> RecordId | None:
+    def _require_recent_and_unrevoked(self, signer: Chain, message: MemberMessage) -> None:
+        if abs(now_ms() - message.at_ms) > CLOCK_SKEW_MS_MAX or self._trust.is_revoked(signer):
+            raise NotPermitted(_UNSIGNED)
+
+    async def admit(self, untrusted: Sequence[bytes]) -> RecordId | None:
         """Admits records up to the first invalid one. Returns the last id if all are valid."""
-        trust, id = self._peer.core.trust, None
+        trust, id = self._trust, None
         for envelope in untrusted:
             id = parse_untrusted(envelope).id
             if trust.recalled(id) is None:
@@ -127,8 +142,8 @@ class RequestExchange:
 
     async def _signer(self, message: MemberMessage, question: bytes = b"") -> Chain:
         """The node that signed a message. Its records may have expired or been revoked."""
-        id = await self._admit(message.chain)
-        chain = self._peer.core.trust.chain_of(id) if id else None
+        id = await self.admit(message.chain)
+        chain = self._trust.chain_of(id) if id else None
         subject = message_subject(message.at_ms, message.body, question)
         if (
             chain is None
@@ -143,29 +158,36 @@ class RequestExchange:
 
         A node of that organisation gives none, so the proof also shows that a member knows.
         """
-        core = self._peer.core
-        departure = departures(core.trust).get(signer.org) if signer.org != core.own.org else None
+        departure = departures(self._trust).get(signer.org) if signer.org != self._own.org else None
         return self._proof(departure) if departure else ()
 
     def _proof(self, departure: Departure) -> tuple[bytes, ...]:
         signed = departure.revocation
         wanted = RecordId(signed.record.signer_record), departure.org_record
-        return *what_rests_under(self._peer.core.trust, wanted), signed.to_bytes()
+        return *what_rests_under(self._trust, wanted), signed.to_bytes()
 
-    async def knows_departure(self, address: str, own: Departure | None) -> bool:
-        """Whether a member has our organisation's revocation, which is then admitted here.
+    async def ask_renewal(self, address: str, query: RenewalQuery) -> tuple[Chain, RenewalAnswer]:
+        """The answering node and its answer. If that is our revocation, admits it and raises."""
+        asked = self._signed(query.to_body())
+        untrusted = await exchange(address, asked.to_body(), proxy=self._proxy)
+        if label_of_untrusted(untrusted) == Departed.LABEL:
+            await self.admit(Departed.from_body_untrusted(untrusted).records)
+            raise NotPermitted(f"{address} says that this organisation has departed")
+        reply = MemberMessage.from_body_untrusted(untrusted)
+        signer = await self._signer(reply, asked.signature)
+        self._require_recent_and_unrevoked(signer, reply)
+        return signer, RenewalAnswer.from_body_untrusted(reply.body)
 
-        If we have it already as `own`, it is sent along.
-        """
+    async def knows_departure(self, address: str, own: Departure) -> bool:
+        """Sends our organisation's revocation. True if a member confirms that it has it."""
         asked = self._signed(b"")
-        if own is not None:
-            *parents, node = asked.chain
-            asked = replace(asked, chain=(*dict.fromkeys((*parents, *self._proof(own))), node))
+        *parents, node = asked.chain
+        asked = replace(asked, chain=(*dict.fromkeys((*parents, *self._proof(own))), node))
         reply = await exchange(address, asked.to_body(), proxy=self._proxy)
         if label_of_untrusted(reply) != Departed.LABEL:
             return False
-        is_valid = await self._admit(Departed.from_body_untrusted(reply).records) is not None
-        return is_valid and self._peer.core.own.org in departures(self._peer.core.trust)
+        is_valid = await self.admit(Departed.from_body_untrusted(reply).records) is not None
+        return is_valid and self._own.org in departures(self._trust)
 
     async def ask(self, address: str, vote: Vote | None = None) -> list[Located]:
         """One node's pending requests, or the request as it stands after a vote."""
@@ -196,9 +218,15 @@ class RequestExchange:
         """The pending requests at this node's contacts, and the nodes that did not answer."""
         silent = {
             format_address((each.endpoint.host, each.record.addresses[0].tls_port)): each.chain
-            for _, each in self._peer.handshakes.known.items()
+            for each in self._network.contacts()
             if each.record and not each.is_dead
         }
+        orgs = newest(self.ledger.founded.orgs, now_ms())
+        chains = filter(None, (self._trust.chain_of(each.id) for each in orgs))
+        has_expired = any(
+            x.not_after_ms < now_ms() and not self._trust.is_revoked(x) for x in chains
+        )
+        unlinked = self.addresses.saved() if has_expired else []
         found: list[Located] = []
         limit = trio.Semaphore(ASKED_AT_ONCE_MAX)
 
@@ -209,11 +237,11 @@ class RequestExchange:
             except HiveError as error:
                 self._log.write("debug", "org_requests_unanswered", reason=str(error))
             else:
-                del silent[address]
+                silent.pop(address, None)
 
         with trio.move_on_after(SURVEY_DEADLINE_S):
             async with trio.open_nursery() as nursery:
-                for address in silent:
+                for address in dict.fromkeys((*silent, *unlinked)):
                     nursery.start_soon(ask, address)
         found.sort(key=lambda each: each.request.expires_ms)
         return found, sorted(f"{chain.org_name}/{chain.name}" for chain in silent.values())

@@ -222,6 +222,12 @@ class RequestLedger:
         tally = self._tally(self._tally(request).with_vote(vote, now_ms()))
         if not tally.is_approved:
             return tally.request
+        await self.enact(tally)
+        return replace(tally.request, state=APPROVED)
+
+    async def enact(self, tally: Tally) -> None:
+        """Combines the signatures of an approved request, and admits the new record."""
+        request = tally.request
         is_member = request.kind in (RENEW, GRANT)
         org = member(self.founded, request.name).record.inception if is_member else b""
         known = replace(self.founded, envelopes=lineage(self._core.trust, org, now_ms()))
@@ -233,7 +239,6 @@ class RequestLedger:
         for outcome in await self.admit([each for each in made if each not in known.envelopes]):
             if outcome != "admitted":
                 raise StateError(f"the record was refused: {outcome}", hint="see `hive doctor`")
-        return replace(tally.request, state=APPROVED)
 
     def _reject(self, request: Request, reason: str, sender: str) -> Request:
         against = tuple(dict.fromkeys((*request.rejected_by, sender)))

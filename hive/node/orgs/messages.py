@@ -12,14 +12,16 @@ from hive.lazy_dataclass import dataclass
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
 from hive.trust.keys import SIGNATURE_BYTES
 from hive.trust.records import RECORD_BYTES_MAX, SEAL_BYTES_MAX
-from hive.wire.codec import Array, Integer, Octets, Text, encode
-from hive.wire.ids import Digest, digest
+from hive.wire.codec import Array, Flag, Integer, Octets, Text, encode
+from hive.wire.ids import DIGEST_BYTES, Digest, digest
 from hive.wire.schema import Record, record
 
 OPEN_COUNT_MAX: Final = 16
 """The most unused invites and pending requests that one node keeps."""
 LISTED_BYTES_MAX: Final = TERMS_BYTES_MAX
 """The most bytes of terms in one node's pending requests, so that they fit one `Listing`."""
+RENEWAL_BATCH_MAX: Final = 16
+"""The most organisations that one `RenewalQuery` asks about."""
 TO_INVITER, TO_JOINER = b"join-request", b"join-answer"
 
 
@@ -37,7 +39,7 @@ class MemberMessage(Record):
     """A message signed by the node whose record ends `chain`.
 
     In a request, `body` is a `Vote`, or empty to list the pending requests. In a reply, it is a
-    `Listing`.
+    `Listing`. A `RenewalQuery` is answered with a `RenewalAnswer`.
     """
 
     chain: Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), 64)]
@@ -66,3 +68,30 @@ class Listing(Record):
 
     requests: Annotated[tuple[bytes, ...], Array(Octets(1, REQUEST_BYTES_MAX), OPEN_COUNT_MAX)]
     refusal: Annotated[str, Text(2_048)] = ""
+
+
+_Records = Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), 1_024)]
+
+
+@record("org-renewal-query", 1, bytes_max=SEAL_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class RenewalQuery(Record):
+    """Offers records, and asks for the newest ones of the sender's organisation and of `orgs`."""
+
+    records: _Records
+    orgs: Annotated[tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), RENEWAL_BATCH_MAX)]
+    request: Annotated[bytes, Octets(0, REQUEST_BYTES_MAX)]
+    """A `Request` for a root holder's node to approve, or empty."""
+
+
+@record("org-renewal-answer", 1, bytes_max=SEAL_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class RenewalAnswer(Record):
+    """The records that were asked for and, for a request, a `Vote` or a refusal."""
+
+    records: _Records
+    has_root_key: Annotated[bool, Flag()]
+    is_collecting: Annotated[bool, Flag()]
+    """Whether the sender is collecting the signatures for a new root."""
+    vote: Annotated[bytes, Octets(0, REQUEST_BYTES_MAX)]
+    refusal: Annotated[str, Text(512)]

@@ -2,53 +2,103 @@
 
 The only trigger is a revocation in the trust state, which verified it against the root. The
 organisation keeps what its own agents wrote, and everything in namespaces that it alone owns.
+Progress is not stored: after a restart, the component goes through the namespaces again.
 """
 
 from __future__ import annotations
 
+from typing import Final
+
 from hive.lazy_dataclass import dataclass
-from hive.protocol.commands import Answer, Command
+from hive.protocol.commands import BackgroundCommand, Command, Declined, Done
 from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId
-from hive.protocol.persistence.held_for_others import logs_held_for_others
+from hive.protocol.limits.backoff import Delays, Retry
+from hive.protocol.machine import Token
+from hive.protocol.persistence.held_for_others import logs_held_for_others, own_departure
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import Truncate
-from hive.wire.clock import Now
+from hive.protocol.refusals import Refusal
+from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
+
+NAMESPACES_PER_STEP: Final = 64
+STEP_INTERVAL_US: Final = 10 * MILLISECOND_US
+AFTER_FAILURE: Final = Delays(4 * SECOND_US, 60 * SECOND_US)
 
 
 @dataclass(frozen=True, slots=True)
-class EraseHeldForOthers(Command):
-    """Erases other organisations' logs in one namespace. It has no effect on a member's node."""
-
-    namespace: str
-
-
-@dataclass(frozen=True, slots=True)
-class LogsErased(Answer):
-    """How many logs were cut. Long ones are hidden at once, and removed over the next ticks."""
-
-    count: int
+class AwaitDepartureErasure(BackgroundCommand):
+    """Answered with `Done` once the erasure is durable, and at once on a member's node."""
 
 
 class DepartureErasure(Component):
-    """Answers `EraseHeldForOthers`."""
+    """Notices the departure, and removes the other organisations' logs in steps."""
 
     version = ANY_VERSION
-    commands = (EraseHeldForOthers,)
+    commands = (AwaitDepartureErasure,)
 
     def __init__(self, core: Core, write_queue: WriteQueue) -> None:
         super().__init__(core)
         self._write_queue = write_queue
+        self.is_erased = False
+        """True once the organisation has departed and only its own data is left in the store."""
+        self._remaining: list[str] | None = None
+        self._storing: Token | None = None
+        self._waiting: list[RequestId] = []
+        self._step_at: MonotonicUs | None = None
+        self._retry = Retry(AFTER_FAILURE)
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        return self._step_at
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
-        assert isinstance(command, EraseHeldForOthers)
-        heads = logs_held_for_others(self.core, command.namespace)
-        if not heads:
-            return [Reply(request, LogsErased(0))]
-        for head in heads:
-            self.core.pending.truncate(head.chain, 0)
-        cuts = tuple(Truncate(head.chain, 0) for head in heads)
-        store = self._write_queue.store(self.core.tokens.fresh(), cuts)
-        self._write_queue.decline_on_failure(store.token, request)
-        return [store, Reply(request, LogsErased(len(heads)))]
+        self._waiting.append(request)
+        self._step_at = now.monotonic_us
+        return self.ticked(now)
+
+    def ticked(self, now: Now) -> Effects:
+        if self.is_erased or own_departure(self.core) is None:
+            self._step_at = None
+            return self._answer(Done()) if self._waiting else []
+        if self._step_at is not None and now.monotonic_us < self._step_at:
+            return []
+        self._step_at = MonotonicUs(now.monotonic_us + STEP_INTERVAL_US)
+        return self._step() if self._storing is None else []
+
+    def _step(self) -> Effects:
+        core = self.core
+        if self._remaining is None:
+            if core.pending.pending_heads():
+                return []  # the store does not list these logs yet
+            self._remaining = list(core.reader.namespaces())
+            self._write_queue.cut_off.request_sweep()
+        names = self._remaining[-NAMESPACES_PER_STEP:]
+        del self._remaining[-NAMESPACES_PER_STEP:]
+        chains = [head.chain for name in names for head in logs_held_for_others(core, name)]
+        if not chains:
+            self.is_erased = not self._remaining and not core.pending.cuts
+            return []
+        for chain in chains:
+            core.pending.truncate(chain, 0)
+        self._storing = core.tokens.fresh()
+        return [self._write_queue.store(self._storing, tuple(Truncate(x, 0) for x in chains))]
+
+    def stored(self, token: Token, now: Now) -> Effects:
+        if token == self._storing:
+            self._storing = None
+        return []
+
+    def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
+        """Starts again after any failure, because it may have dropped the writes behind it."""
+        if self._step_at is None:
+            return []
+        self._storing = self._remaining = None
+        self._retry.attempted(now.monotonic_us)
+        self._step_at = MonotonicUs(self._retry.due_us)
+        return self._answer(Declined(refusal))
+
+    def _answer(self, answer: Done | Declined) -> Effects:
+        waiting, self._waiting = self._waiting, []
+        return [Reply(request, answer) for request in waiting]
