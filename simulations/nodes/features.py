@@ -9,12 +9,14 @@ from typing import Final
 
 from hive.errors import ConfigError
 
-FAULTS: Final = ("crash", "partition", "revert", "revoke", "jump")
+FAULTS: Final = ("crash", "partition", "revert", "revoke", "away", "jump")
 FEATURES: Final = (
     *("put", "ttl", "scope", "update", "tag", "remove", "invalidate", "dispute", "link"),
     *("forget", "forget-key", "forget-tag", "forget-scope", "erase-subject", "prove"),
     *("policy", "approve", "reach", *FAULTS),
 )
+UNATTENDED_DAYS_MAX: Final = 3_653
+GUEST_COUNT_MAX: Final = 16
 STEP_COUNT_MAX: Final = 500
 """The checks read one page of each listing, which this many steps cannot fill."""
 
@@ -25,10 +27,27 @@ class ClientSettings:
     """The number of steps in a script. 0 disables this table."""
     without: tuple[str, ...] = ()
     """Features that no seed draws."""
+    unattended_days: int = 0
+    """If above 0, the script is `length` absences of organisations, spread over this many days."""
+    guests: int = 0
+    """The organisations that join and exit in those days."""
 
     def __post_init__(self) -> None:
         if not 0 <= self.length <= STEP_COUNT_MAX:
             raise ConfigError(f"length must be 0 to {STEP_COUNT_MAX}")
+        if not 0 <= self.unattended_days <= UNATTENDED_DAYS_MAX:
+            raise ConfigError(f"unattended_days must be 0 to {UNATTENDED_DAYS_MAX}")
+        if (
+            not 0
+            <= self.guests
+            <= (min(self.length, GUEST_COUNT_MAX) if self.unattended_days else 0)
+        ):
+            hint = "guests also need unattended_days"
+            raise ConfigError(
+                f"guests must be 0 to {GUEST_COUNT_MAX}, and at most length", hint=hint
+            )
+        if self.unattended_days and self.without:
+            raise ConfigError("without cannot be combined with unattended_days")
         drawn = [each for each in FEATURES if each != "reach"]
         if unknown := [each for each in self.without if each not in drawn]:
             hint = f"one of: {', '.join(drawn)}"

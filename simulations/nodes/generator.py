@@ -12,7 +12,7 @@ from typing import Final, TypeVar
 from hive.wire.randomness import Stream
 
 from .features import FAULTS, FEATURES, ClientSettings
-from .script import CHOICES, COMMON, GRANTED, NODES, VERBS, Step
+from .script import CHOICES, COMMON, DAY_S, GRANTED, NODES, VERBS, Step
 
 T = TypeVar("T")
 
@@ -46,6 +46,7 @@ WEIGHTS: Final = {
     "revoke": 2,
     "restore": 1,
     "jump": 1,
+    "away": 2,
 }
 FEATURE_OF: Final = {
     "answer-requests": "erase-subject",
@@ -62,9 +63,38 @@ NUMBERS: Final = {
     "seconds": ("1", "2", "4"),
     "days": ("2", "45", "120"),
 }
+ABSENCES_S: Final = (60, 365 * DAY_S, 2 * DAY_S, 100 * DAY_S)
+"""Longer than a freshness statement, the rest of a root, a node's record and an organisation's."""
+
+
+def _draw_unattended(stream: Stream, settings: ClientSettings) -> tuple[Step, ...]:
+    """Any twelve absences in a row give each of the three organisations each duration."""
+    issuers, first = [each for each in NODES if each.endswith("-1")], stream.below(12)
+    turns, left_s = range(first, first + settings.length), settings.unattended_days * DAY_S
+    durations_s = []
+    for turn in turns:
+        durations_s.append(max(ABSENCES_S[0], min(ABSENCES_S[turn % len(ABSENCES_S)], left_s)))
+        left_s -= durations_s[-1]
+    pause_days = -(-left_s // (DAY_S * settings.length))
+    exits: list[tuple[str, dict[str, str]]] = [
+        ("leave", {}),
+        ("expel", {}),
+        ("expel", {"days": "100"}),
+    ]
+    steps: list[tuple[str, str, dict[str, str]]] = []
+    for turn, seconds in zip(turns, durations_s, strict=True):
+        cut = {"cut": "network"} if stream.below(2) else {}
+        steps.append((issuers[turn % len(issuers)], "away", {"seconds": str(seconds), **cut}))
+        if turn - first < settings.guests:
+            steps.append((NODES[0], *exits[turn % len(exits)]))
+        if pause_days > 0:
+            steps.append((NODES[0], "jump", {"days": str(pause_days)}))
+    return tuple(Step(number, *each) for number, each in enumerate(steps, 1))
 
 
 def draw_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:
+    if settings.unattended_days:
+        return _draw_unattended(Stream(seed, "script"), settings)
     generator = _Generator(Stream(seed, "script"), settings.without)
     return tuple(generator.step(number) for number in range(1, settings.length + 1))
 
@@ -114,6 +144,9 @@ class _Generator:
             options["ttl"] = "0"
         if options.get("in") == GRANTED and not node.startswith("acme"):
             options["in"] = COMMON
+        if verb == "away":
+            node = NODES[0] if self._chance(50) else node
+            options["seconds"] = str(self._choose(ABSENCES_S))
         if verb == "restart" and self._down:
             node = self._down.pop()
         return self._note(Step(number, node, verb, options), known)
@@ -128,8 +161,8 @@ class _Generator:
             self._written.append((step, {**known, **step.options}))
         elif step.verb == "crash":
             self._down.append(step.node)
-        elif step.verb in ("settle", "jump"):
+        elif step.verb in ("settle", "jump", "away"):
             self._down.clear()
-        if step.verb == "jump":  # renewing every record costs as much as the rest of a run
-            self._verbs.remove("jump")
+        if step.verb in ("jump", "away"):  # renewing every record costs as much as a whole run
+            self._verbs = [each for each in self._verbs if each != step.verb]
         return step

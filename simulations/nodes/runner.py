@@ -16,6 +16,7 @@ from typing import Any, Final
 from hive.errors import HiveError, StateError
 
 from ..invariants.guarantees import Violation
+from .absence import Absences
 from .clients import Clients, temporary_agent
 from .features import FAULTS
 from .model import Write
@@ -23,6 +24,7 @@ from .proofs import check_files, check_proofs
 from .reads import Reader, compare_replicas
 from .script import GRANTED, NODES, Step
 from .session import Mismatch, Report, Session
+from .unattended import UnattendedRunner
 from .world import NotSettled, World, run_world
 
 STEP_S: Final = 0.05
@@ -34,14 +36,14 @@ ACTION_S_MAX: Final = 60
 FOUNDER: Final = NODES[0]
 
 
-def run_script(seed: int, script: Sequence[Step]) -> Report:
+def run_script(seed: int, script: Sequence[Step], *, is_unattended: bool = False) -> Report:
     """The seed decides the keys, the delays and the order of tasks."""
     report = Report()
 
     async def scenario(world: World) -> None:
         session, began_ms = Session(world, report), world.now_ms
         try:
-            await Runner(session).run(script)
+            await (UnattendedRunner if is_unattended else Runner)(session).run(script)
         finally:
             session.answers.update(world.fingerprint.encode())
             report.digest = session.answers.hexdigest()
@@ -49,7 +51,7 @@ def run_script(seed: int, script: Sequence[Step]) -> Report:
             report.counts.update(session.pairs())
 
     try:
-        run_world(seed, scenario, setup=_set_up, names=NODES)
+        run_world(seed, scenario, setup=None if is_unattended else _set_up, names=NODES)
     except Mismatch as error:
         promise, node, text = error.promise, error.node, str(error)
     except NotSettled as error:
@@ -148,6 +150,10 @@ class Runner:
             held = (session.observer.model(each).readable for each in world.running)
             self._at_risk |= lost.difference(*held)
             affected &= lost
+        elif step.verb == "away":
+            await self._settle()
+            await Absences(session, stride_days=365).run(step)
+            await self._settle()
         elif step.verb == "revoke":
             try:
                 await world.revoke_agent(node, temporary_agent(node))

@@ -32,6 +32,7 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "by": ("temp",),
     "approval": ("forget", "supersede", "write"),
     "first": ("newest",),
+    "cut": ("network",),
 }
 """The values of each option. The others (`of`, `ttl`, `seconds`, `days`) are numbers."""
 
@@ -65,8 +66,16 @@ VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "restore": ("", ""),
     "wait": ("seconds", ""),
     "jump": ("days", ""),
+    "away": ("seconds", "cut"),
+    "leave": ("", ""),
+    "expel": ("", "days"),
 }
 """The required options of each verb, and the optional ones."""
+
+EXITS: Final = ("leave", "expel")
+UNATTENDED_VERBS: Final = ("away", "jump", *EXITS)
+"""The verbs of a scenario with `unattended_days`. The others have every verb but `EXITS`."""
+DAY_S: Final = 86_400
 
 _NUMBER: Final = re.compile(r"[0-9]{1,8}")
 
@@ -135,9 +144,13 @@ def parse_step(line: str) -> Step:
     return Step(int(number), node, verb, options)
 
 
-def parse_script(lines: list[str]) -> tuple[Step, ...]:
+def parse_script(lines: list[str], *, is_unattended: bool = False) -> tuple[Step, ...]:
     """Raises `ConfigError`."""
     steps = tuple(map(parse_step, lines))
     if len({step.number for step in steps}) < len(steps):
         raise ConfigError("two steps have the same number", hint="give each its own")
+    for step in steps:
+        if (step.verb not in UNATTENDED_VERBS) if is_unattended else (step.verb in EXITS):
+            hint = f"with unattended_days, use {', '.join(UNATTENDED_VERBS)}; without it, no exit"
+            raise ConfigError(f"step {step.number}: this scenario has no {step.verb}", hint=hint)
     return steps

@@ -65,15 +65,26 @@ class World:
         network: Network,
         nursery: trio.Nursery,
     ) -> None:
-        self.names = names
-        self.machines = {
-            name: Machine(
-                SimulatedHome(folder / name, environment), network, f"127.{number}.0.1", nursery
-            )
-            for number, name in enumerate(names, 1)
-        }
+        self.names: tuple[str, ...] = ()
+        self.machines: dict[str, Machine] = {}
+        self._folder, self._nursery = folder, nursery
         self._environment, self._network = environment, network
         self._snapshots: dict[str, Image] = {}
+        for name in names:
+            self.add(name)
+
+    def add(self, name: str) -> Machine:
+        """A new machine, to enrol with `operators`."""
+        home = SimulatedHome(self._folder / name, self._environment)
+        ip = f"127.{len(self.machines) + 1}.0.1"
+        self.machines[name] = Machine(home, self._network, ip, self._nursery)
+        self.names += (name,)
+        return self.machines[name]
+
+    async def remove(self, name: str) -> None:
+        """Stops a node for good."""
+        await self.stop(name)
+        self.names = tuple(each for each in self.names if each != name)
 
     # Clients and inspection.
 

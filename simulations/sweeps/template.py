@@ -112,6 +112,9 @@ COMMENTS: Final[dict[str, str]] = {
     "clients": "Whole nodes serve random clients, and are compared with a reference model. The "
     "other tables must be as in the scenario life-cycle.",
     "clients.length": f"Operations and faults, at most {STEP_COUNT_MAX}. 0 disables this table.",
+    "clients.unattended_days": "If above 0, the nodes instead run this long with no operator, and "
+    "length is the number of times that an organisation is away.",
+    "clients.guests": "Organisations that join in those days, and then leave or are expelled.",
     "clients.without": "Features that no seed draws. Any of: "
     f"{_listed(name for name in FEATURES if name != 'reach')}.",
 }

@@ -121,7 +121,9 @@ def parse_case(text: str) -> Case:
             seed=data["seed"],
             faults=_each(text, data, "faults", fault_data.parse, scenario),
             deeds=_each(text, data, "deeds", deed_data.parse, scenario),
-            script=parse_script(data["script"]) if scenario.clients.length else (),
+            script=parse_script(data["script"], is_unattended=scenario.clients.unattended_days > 0)
+            if scenario.clients.length
+            else (),
         )
     except (AttributeError, KeyError, TypeError, ValueError) as error:
         raise ConfigError(
@@ -545,7 +547,8 @@ def _run_whole_nodes(case: Case) -> Outcome:
     from ..nodes.runner import run_script  # late, because it loads the API and the indexes
 
     began = time.process_time()
-    report = run_script(case.seed, case.script)
+    is_unattended = case.scenario.clients.unattended_days > 0
+    report = run_script(case.seed, case.script, is_unattended=is_unattended)
     return Outcome(
         scenario=case.scenario.name,
         seed=case.seed,

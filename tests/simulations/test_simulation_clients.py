@@ -11,7 +11,7 @@ from hive.errors import ConfigError
 from hive.memory.life_cycle import Life
 from simulations.nodes.features import FEATURES, pairs_of, pairs_report
 from simulations.nodes.model import Holdings, Model, Write
-from simulations.nodes.script import VERBS, parse_script, without
+from simulations.nodes.script import EXITS, VERBS, parse_script, without
 from simulations.nodes.world import World
 from simulations.sweeps.scenario import load, with_settings
 from simulations.sweeps.trial import case_of, parse_case, run
@@ -25,7 +25,7 @@ def scripted(text):
 
 def test_drawn_scripts_use_every_verb_and_survive_a_case_file():
     cases = [case_of(SCENARIO, seed) for seed in range(30)]
-    assert {step.verb for case in cases for step in case.script} == set(VERBS)
+    assert {step.verb for case in cases for step in case.script} == set(VERBS) - set(EXITS)
     assert [parse_case(case.to_json()) for case in cases] == cases
 
 
@@ -51,6 +51,7 @@ def test_a_setting_that_whole_nodes_cannot_honour_is_refused(setting):
         None,
         ["1 nobody read"],
         ["1 acme-1 fly"],
+        ["1 acme-1 leave"],
         ["1 acme-1 forget"],
         ["1 acme-1 forget of=-1"],
         ["1 acme-1 remember in=elsewhere"],

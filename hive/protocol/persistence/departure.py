@@ -20,7 +20,7 @@ from hive.protocol.persistence.held_for_others import logs_held_for_others, own_
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import Truncate
 from hive.protocol.refusals import Refusal
-from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
+from hive.wire.clock import MILLISECOND_US, SECOND_US, Hlc, MonotonicUs, Now
 
 NAMESPACES_PER_STEP: Final = 64
 STEP_INTERVAL_US: Final = 10 * MILLISECOND_US
@@ -84,6 +84,13 @@ class DepartureErasure(Component):
             core.pending.truncate(chain, 0)
         self._storing = core.tokens.fresh()
         return [self._write_queue.store(self._storing, tuple(Truncate(x, 0) for x in chains))]
+
+    def changed(self, namespace: str, stamp: Hlc | None, now: Now) -> Effects:
+        """A member that does not know of the departure yet may still send deltas."""
+        if self._remaining is not None and namespace not in self._remaining:
+            self._remaining.append(namespace)
+            self.is_erased, self._step_at = False, now.monotonic_us
+        return []
 
     def stored(self, token: Token, now: Now) -> Effects:
         if token == self._storing:
