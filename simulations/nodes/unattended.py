@@ -16,7 +16,7 @@ from .session import Session
 
 STRIDE_DAYS: Final = 29
 """Under the 45 days between a renewal's due date and the expiry, so that it can be in time."""
-ERASURE_S_MAX: Final = 180
+ERASURE_S_MAX: Final = 90
 FOUNDER: Final = NODES[0]
 
 

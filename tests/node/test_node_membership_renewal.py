@@ -192,3 +192,16 @@ def test_a_revoked_node_gets_no_records(in_world):
         await world.advance(2)
         with pytest.raises(TransportError):
             await ask(world.machines["bell-1"].listen, query)
+
+
+def test_no_partner_is_renewed_until_another_organisation_confirms_the_time(in_world):
+    @in_world
+    async def scenario(world):
+        world.partition("acme-1", "acme-2")
+        await skip(world, 70)
+        assert (await days_left(world, "acme-1"))["bell"] == 20
+        assert "has confirmed the time" in str(await world.call("acme-1", "doctor"))
+        world.heal()
+        world.partition("bell-1")
+        await world.advance(70)
+        assert (await days_left(world, "acme-1"))["bell"] == 90
