@@ -28,6 +28,7 @@ from hive.trust.capability import FOREVER_MS
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.issuing import identity_of, renew_issuer
 from hive.trust.records import (
+    DAY_MS,
     ISSUER_LIFE_MS,
     KEY_COUNT_MAX,
     IssuerRecord,
@@ -45,6 +46,8 @@ Authority: TypeAlias = RootRecord | OrgRecord | IssuerRecord
 
 ENDING_DIVISOR: Final = 4
 """A record is ending when less than this part of its life is left."""
+WARNING_MS: Final = 30 * DAY_MS
+"""How long before an expiry a person who must act is told."""
 ENROL_ANEW: Final = (
     "its nodes and agents cannot be reinstated: enrol the organisation again under another name "
     "and with new keys, starting with `hive found card --org NAME --namespace NAME --dir DIR -o "
@@ -61,8 +64,10 @@ ROTATED_AWAY: Final = (
 
 
 def is_ending(record: Authority, end_ms: int, now_ms: int) -> bool:
-    """Whether less than a quarter of a record's life is left until `end_ms`, its end."""
+    """Whether less than a quarter of a record's life is left, or 30 days of an organisation's."""
     life_ms = record.not_after_ms - record.not_before_ms
+    if isinstance(record, OrgRecord):
+        return end_ms - now_ms < min(WARNING_MS, life_ms // 2)
     return end_ms - now_ms < life_ms // ENDING_DIVISOR
 
 

@@ -8,8 +8,8 @@ from hive.api.call import Call
 from hive.api.erasure.requests import SubjectRequest, request_view, stored_requests
 from hive.api.operation import operation
 from hive.federation.file import newest
-from hive.federation.renewal import ends_of, is_ending
-from hive.node.monitoring import erasure, partners
+from hive.federation.renewal import WARNING_MS, ends_of, is_ending
+from hive.node.monitoring import erasure, partners, renewals
 from hive.node.monitoring.status import REMEDIES
 from hive.node.runtime.replication_lag import replication_status
 from hive.store.lmdb.rewrite import erased_count
@@ -83,13 +83,23 @@ async def dashboard_expiries(call: Call) -> Expiries:
     found = [
         Expiry(
             kind="organisation" if isinstance(record, OrgRecord) else record.LABEL,
-            name=(name := getattr(record, "name", "")),
+            name=getattr(record, "name", ""),
             expires_at_ms=end_ms,
             is_near=is_ending(record, end_ms, now_ms),
-            remedy=REMEDIES[record.LABEL].replace("NAME", name),
+            remedy=renewals.filled_in(REMEDIES[record.LABEL], record),
         )
         for record, end_ms in ends
     ]
+    if end_ms := renewals.schedule_end_ms(call.node, now_ms):
+        found.append(
+            Expiry(
+                kind="issuer",
+                name="records signed in advance",
+                expires_at_ms=end_ms,
+                is_near=end_ms - now_ms < WARNING_MS,
+                remedy=renewals.SCHEDULE_REMEDY,
+            )
+        )
     due = partners.expiring(call.node, now_ms)
     for each in found:
         if each["kind"] == "organisation" and each["name"] in due:

@@ -9,7 +9,7 @@ import trio
 from hive.api.call import Call
 from hive.api.operation import operation
 from hive.node.metrics import ARRIVAL_COUNT_MAX
-from hive.node.monitoring import outbox, partners, prometheus, topology
+from hive.node.monitoring import outbox, partners, prometheus, renewals, topology
 from hive.node.monitoring import status as reports
 from hive.node.monitoring.embedder import embedder_advice, embedder_findings
 from hive.node.monitoring.writes import await_first_lease
@@ -83,7 +83,7 @@ async def doctor(call: Call) -> View:
     await call.node.driver.ask(MeasureLag(may_connect=True))
     writes = reports.write_findings(call.node)
     advice = [UPGRADE_ADVICE] if call.node.governance.is_ready_to_upgrade() else []
-    advice += partners.advice(call.node)
+    advice += partners.advice(call.node) + renewals.advice(call.node, call.now_ms)
     found = await trio.to_thread.run_sync(reports.doctor, call.node, writes)
     found["findings"] += await embedder_findings(call.node)
     found["findings"] += outbox.findings(call.node)

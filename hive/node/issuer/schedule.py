@@ -13,7 +13,7 @@ from hive.errors import ConfigError, NotPermitted
 from hive.federation.file import what_rests_under
 from hive.federation.renewal import ends_of
 from hive.protocol.core import Core
-from hive.protocol.ports import PutMeta, noted
+from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.trust.capability import are_narrower
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import IssuerRecord, RootRecord
@@ -65,6 +65,16 @@ def due_renewal(core: Core, now_ms: int) -> list[bytes]:
         if record.not_before_ms <= now_ms and end_ms > best_ms:
             due, best_ms = [envelope], end_ms
     return due
+
+
+def scheduled_until_ms(trust: TrustState, reader: StoreReader) -> int:
+    """When the last scheduled record expires, or the organisation's record that it names."""
+    ends_ms = [
+        min(record.not_after_ms, org.not_after_ms)
+        for _, record in noted(reader, SCHEDULE_META, _parse) or ()
+        if (org := trust.chain_of(RecordId(record.org_record)))
+    ]
+    return max(ends_ms, default=0)
 
 
 def _parse(note: bytes) -> list[tuple[bytes, IssuerRecord]]:

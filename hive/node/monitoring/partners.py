@@ -5,12 +5,13 @@ from __future__ import annotations
 from typing import Final
 
 from hive.federation.file import newest, orgs_of
+from hive.federation.renewal import WARNING_MS
 from hive.node import clocks
+from hive.node.monitoring import renewals
 from hive.node.node import Node
 from hive.node.views import View
 from hive.trust.records import DAY_MS
 
-WARNING_MS: Final = 30 * DAY_MS
 WAY_OUT: Final = (
     "If it is gone for good, `hive init --move` takes an organisation to a new federation."
 )
@@ -30,7 +31,7 @@ def remedy(name: str, has_expired: bool) -> str:
     """How the root's holders renew a partner."""
     text = f"Run `hive org extend {name}`, as must enough of any other root holders."
     if has_expired:
-        text += f" Then send {name} the file of `hive org export -o FILE`, for `hive org admit`."
+        text += " If it runs an earlier release, also send it `hive org export -o FILE` to admit."
     return text
 
 
@@ -42,7 +43,8 @@ def findings(node: Node) -> list[View]:
             "code": "partner_expiring",
             "step": 6,
             "severity": "warning",
-            "cause": "An expired organisation cannot write, and only root holders can renew it.",
+            "cause": "An expired organisation cannot use shared namespaces."
+            + renewals.why_not_automatic(node),
             "remedy": remedy(name, end_ms <= now_ms),
             "detail": f"{name}: "
             + ("expired" if end_ms <= now_ms else f"{(end_ms - now_ms) // DAY_MS} days left"),

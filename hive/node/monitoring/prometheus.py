@@ -12,7 +12,7 @@ from typing import Final
 from hive.federation.renewal import ends_of
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
-from hive.node.monitoring import custody, partners
+from hive.node.monitoring import custody, partners, renewals
 from hive.node.monitoring.writes import default_writes
 from hive.node.node import Node
 from hive.protocol import events as ev
@@ -313,6 +313,8 @@ def _trust(node: Node) -> Iterator[MetricFamily]:
         record.LABEL: (end_ms * 1_000 - now.wall_us) // 1_000_000
         for record, end_ms in ends_of(node.trust, node.own.record, now.wall_us // 1_000)
     }
+    if end_ms := renewals.schedule_end_ms(node, now.wall_us // 1_000):
+        left["issuer_schedule"] = (end_ms * 1_000 - now.wall_us) // 1_000_000
     agents = tuple(node.records.local_agents.values())
     for label, records in (("node", (node.own.record,)), ("agent", agents)):
         chains = filter(None, map(node.trust.chain_of, records))

@@ -21,6 +21,7 @@ from hive.node.monitoring import (
     policy_checks,
     postgres,
     recovery,
+    renewals,
     seals,
     writes,
 )
@@ -207,6 +208,7 @@ def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
         *ending_findings(node, clocks.read().wall_us // 1_000),
         *(write_findings(node) if on_writes is None else on_writes),
         *partners.findings(node),
+        *renewals.findings(node, clocks.read().wall_us // 1_000),
         *_store_findings(node),
         *erasure.findings(node),
         *postgres.findings(node),
@@ -374,7 +376,7 @@ REMEDIES: Final[Mapping[str, str]] = {
     OrgRecord.LABEL: (
         "Ask the root holders to renew it: `hive org extend NAME`, or offline "
         "`hive org propose --renew NAME --federation FILE -o "
-        "PROPOSAL`. If they renewed it while this node was offline, run `hive org admit FILE`."
+        "PROPOSAL`. A running node fetches the renewal; otherwise use `hive org admit FILE`."
     ),
     IssuerRecord.LABEL: (
         "Renew it with the founder's keys: `hive org renew --dir DIR`. If it was renewed while "
@@ -384,10 +386,10 @@ REMEDIES: Final[Mapping[str, str]] = {
 
 
 def ending_findings(node: Node, now_ms: int) -> list[View]:
-    """Reports the records in this node's trust chain that are in the last quarter of their life."""
+    """Reports the records in this node's trust chain that expire soon."""
     found = []
     for record, end_ms in ending(node.trust, node.own.record, now_ms):
-        remedy = REMEDIES[record.LABEL].replace("NAME", getattr(record, "name", ""))
+        remedy = renewals.filled_in(REMEDIES[record.LABEL], record)
         days = (end_ms - now_ms) // DAY_MS
         has_ended = days < 0
         found.append(
@@ -395,7 +397,8 @@ def ending_findings(node: Node, now_ms: int) -> list[View]:
                 "code": f"{record.LABEL}_ending",
                 "step": 6,
                 "severity": "error" if has_ended else "warning",
-                "cause": "Everything issued under this record expires with it.",
+                "cause": "Everything issued under this record expires with it."
+                + renewals.why_not_automatic(node),
                 "remedy": remedy,
                 "detail": "expired" if has_ended else f"{days} days left",
             }

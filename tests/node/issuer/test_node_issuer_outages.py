@@ -219,7 +219,7 @@ def test_the_issuer_renews_unattended_until_the_organisation_expires(tmp_path, s
             async with federation(home) as (node,):
                 await node.call("remember", text=f"day {day}", namespace="acme")
                 left = seconds_left(node)
-                assert set(left) == {"root", "org", "issuer", "node", "agent"}
+                assert set(left) == {"root", "org", "issuer", "issuer_schedule", "node", "agent"}
                 assert round(left["issuer"] / 86_400) == days_left
         skew.ms = 91 * DAY_MS
         async with living(home, is_online=False) as node:
