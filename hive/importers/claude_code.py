@@ -12,7 +12,8 @@ from hive.importers.values import member
 
 _HIDDEN_FLAGS: Final = ("isMeta", "isSidechain", "isCompactSummary", "isApiErrorMessage")
 _GENERATED: Final = re.compile(
-    r"<(system-reminder|ide_\w+|(?:local-)?command-\w+|bash-\w+)>.*?(?:</\1>|\Z)"
+    r"<(system-reminder|task-notification|ide_\w+|(?:local-)?command-\w+|bash-\w+)>"
+    r".*?(?:</\1>|\Z)"
     r"|\[Request interrupted by user[^\]]{0,40}\]",
     re.DOTALL,
 )
@@ -26,12 +27,29 @@ def matches(record: Mapping[str, Any]) -> bool:
     return is_index or (is_message and record.get("type") in ("user", "assistant"))
 
 
+def _is_notification(entry: Mapping[str, Any]) -> bool:
+    """Whether it is the output of a background task, which arrives as a user's message."""
+    origin = entry.get("origin")
+    return isinstance(origin, dict) and origin.get("kind") == "task-notification"
+
+
+def _as_prompt(record: Mapping[str, Any]) -> Mapping[str, Any] | None:
+    """The user's message for a prompt that was typed during a tool call."""
+    match record:
+        case {"attachment": {"type": "queued_command", "prompt": prompt, **rest}}:
+            is_typed = rest.get("commandMode", "prompt") == "prompt" and not rest.get("isMeta")
+            if is_typed and not _is_notification(record["attachment"]):
+                return {**record, "type": "user", "message": {"content": prompt}}
+    return None
+
+
 def read(document: Document, record: Mapping[str, Any], place: str) -> None:
+    record = _as_prompt(record) or record
     role = member(record, "type", str)
     if role not in ("user", "assistant"):
         document.left_out[f"`{role}` entry"] += 1
         return
-    if any(record.get(flag) for flag in _HIDDEN_FLAGS):
+    if _is_notification(record) or any(record.get(flag) for flag in _HIDDEN_FLAGS):
         document.left_out["hidden message"] += 1
         return
     text = text_of(document, member(record, "message", dict))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Final, NoReturn
@@ -18,11 +19,13 @@ MARKDOWN: Final = (".md", ".markdown")
 TEXTS: Final = (".txt", ".text", ".rst", ".log")
 LINES: Final = (".jsonl", ".ndjson")
 TABLES: Final = (".csv", ".tsv")
-DATA: Final = (".json", *TABLES)
+JSON: Final = (".json", ".af")
+DATA: Final = (*JSON, *TABLES)
 """Folders often hold unrelated files of these kinds, such as settings."""
 BUNDLE: Final = ".bundle"
 FILE_BYTES_MAX: Final = 256 * 1_024 * 1_024
 FAULTS_SHOWN: Final = 50
+_JSON_START: Final = re.compile(r'[\s\[]*\{\s*"')
 
 
 def files_of(path: Path) -> tuple[list[Path], list[Path]]:
@@ -97,9 +100,11 @@ def read(path: Path, name: str, encoding: str | None = None) -> Document:
     document.room += EXPANSION_MAX * len(text)
     if suffix in TABLES:
         tables.read(document, unfenced(text))
-    elif suffix in (*LINES, ".json"):
+    elif suffix in (*LINES, *JSON):
         json_files.read(document, unfenced(text))
     else:
+        if suffix not in (*MARKDOWN, *TEXTS) and _JSON_START.match(text):
+            document.skip(document.name, "its JSON structure; to read that, name the file *.json")
         document.edits = Edits.LOG if ".log" in map(str.lower, path.suffixes) else Edits.DOCUMENT
         (markdown.read if suffix in MARKDOWN else _read_text)(document, text)
     document.dates = DateReader()  # releases the text

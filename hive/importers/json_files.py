@@ -14,6 +14,7 @@ from hive.importers import (
     claude,
     claude_code,
     claude_projects,
+    letta,
     mcp_memory,
     mem0,
     records,
@@ -21,7 +22,7 @@ from hive.importers import (
 from hive.importers.json_values import InvalidJson, values_of
 from hive.importers.model import Document, Edits, UnknownFormat, located
 
-_READERS: Final = (mem0, records, chatgpt, claude, claude_projects, ai_memory, mcp_memory)
+_READERS: Final = (mem0, records, letta, chatgpt, claude, claude_projects, ai_memory, mcp_memory)
 _REWRITTEN: Final = (mcp_memory, claude_projects)
 """Each export of these formats is complete, so what it lacks was edited or deleted."""
 _WRAPPERS: Final = ("memories", "items", "messages", "conversations", "results", "data", "hits")
@@ -29,7 +30,8 @@ _PREAMBLE_COUNT_MAX: Final = 16
 """A transcript can start with entries that look like plain records."""
 _HINT: Final = (
     'use objects such as {"text": "…", "source": "…", "tags": ["…"]}, or an export of ai-memory, '
-    "ChatGPT, Claude, Claude Code, mem0 or the MCP memory server; `hive kg import` reads links"
+    "ChatGPT, Claude, Claude Code, Letta, mem0 or the MCP memory server; "
+    "`hive kg import` reads links"
 )
 
 

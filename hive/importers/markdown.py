@@ -39,7 +39,17 @@ def read(document: Document, text: str) -> None:
     parts = list(_parts([""] * end + lines[end:]))
     if end and (matter is None or not parts):
         parts.insert(0, (2, "", "\n".join(lines[1 : end - 1]).strip()))
+    elif values["metadata"]:
+        parts.append((2, f"{document.path.stem}\n\n", _properties(values["metadata"])))
     _add_parts(document, parts, values)
+
+
+def _properties(metadata: Mapping[str, str | list[str]]) -> str:
+    """A note's properties as text, because a search does not read metadata."""
+    return "\n".join(
+        f"{key}: {value if isinstance(value, str) else ', '.join(value)}"
+        for key, value in metadata.items()
+    )
 
 
 def add_paragraphs(document: Document, text: str, **values: Any) -> None:

@@ -1,5 +1,7 @@
 """Each format is read completely, or rejected with its place named."""
 
+import json
+
 import pytest
 
 from hive.errors import ConfigError
@@ -30,7 +32,8 @@ def test_markdown_keeps_all_text(parsed, content, expected):
 
 def test_front_matter_becomes_fields(parsed):
     matter = "title: Hive 3\n# draft\ntags:\n  - no\n  - 2024\ndate: 2024-05-01\nyard: east"
-    (item,) = parsed("a.md", f"---\n{matter}\n---\nSwarmed.").items
+    item, properties = parsed("a.md", f"---\n{matter}\n---\nSwarmed.").items
+    assert properties.text == "a\n\nyard: east"
     assert (item.text, item.source, item.tags) == ("Swarmed.", "a.md:10", ("no", "2024"))
     assert (item.title, item.created_at_ms, item.metadata) == ("Hive 3", MAY, '{"yard":"east"}')
 
@@ -125,3 +128,26 @@ def test_claude_reads_blocks_and_attachments(parsed):
 def test_bad_input_names_the_file(parsed, name, content):
     with pytest.raises(ConfigError, match=name):
         parsed(name, content)
+
+
+def test_an_agent_file_gives_its_blocks_and_json_under_another_suffix_is_reported(parsed):
+    blocks = [{"label": "human", "value": "Prefers rye"}, {"label": "notes", "value": ""}]
+    content = json.dumps({"agents": [{}], "blocks": blocks, "tools": [{"source_code": "pass"}]})
+    document = parsed("a.af", content)
+    assert [(item.title, item.text) for item in document.items] == [("human", "Prefers rye")]
+    assert "field `tools`" in document.left_out
+    assert "*.json" in "".join(parsed("a.dump", content).left_out)
+
+
+def test_a_transcript_has_queued_prompts_and_no_background_output(parsed):
+    queued = {"type": "queued_command", "commandMode": "prompt", "prompt": "Keep the tags"}
+    entries = [
+        {"type": "user", "message": {"content": "<task-notification>3 ok</task-notification>"}},
+        {"type": "user", "origin": {"kind": "task-notification"}, "message": {"content": "done"}},
+        {"type": "attachment", "attachment": queued},
+        {"type": "attachment", "attachment": queued | {"commandMode": "task-notification"}},
+    ]
+    lines = "\n".join(json.dumps({"sessionId": "s", **each}) for each in entries)
+    assert [(x.text, x.tags) for x in parsed("t.jsonl", lines).items] == [
+        ("Keep the tags", ("user",))
+    ]
