@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from hive.api.schema import Schema
 from hive.errors import HiveError, NotFound, NotPermitted, Refused
+from hive.memory.namespaces import COMMONS
 from hive.server.mcp.catalogue import Declaration, declarations
 from hive.server.mcp.fitting import EXCERPT_NOTE, Result, excerpt, fit, size_of
 from hive.server.mcp.lean_results import (
@@ -44,6 +45,7 @@ SIMILAR_SHARE: Final = 0.35
 """A close match shares more than this of its words with a new memory (Dice coefficient)."""
 _COMMON_WORDS: Final = frozenset({"the", "a", "we", "i", "it", "user", "that", "this", "with"})
 _QUERY_LENGTH: Final = 1_000
+_DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
 
 
 def _field(kind: str, description: str = "") -> Schema:
@@ -213,6 +215,8 @@ class LeanTool(Tool):
             field = listed.get(name, {})
             if field is _END and value == "never":
                 read[name] = 0
+            elif name == "ttl_s" and value in (0, "0") and "ttl_s" in listed:
+                del read[name]
             elif type(value) is int and field.get("type") == "string":
                 is_milliseconds = field in (_DATE, _END) and not 1_000 <= value <= 9_999
                 read[name] = value if is_milliseconds else str(value)
@@ -221,11 +225,26 @@ class LeanTool(Tool):
     async def run(self, call: Caller, given: Mapping[str, Any], namespace: str = "") -> Result:
         """The result for the model, within the cap even if its first item alone is not."""
         shown = await super().run(call, given, namespace)
+        shown |= await self._advice(call, self.arguments(given), namespace, shown)
         if size_of(shown) <= RESULT_BYTES + _NOTES_BYTES:
             return shown
         return {n: _clipped(v) if isinstance(v, list) else v for n, v in shown.items()} | {
             "note": EXCERPT_NOTE
         }
+
+    async def _advice(
+        self, call: Caller, arguments: dict[str, Any], namespace: str, shown: Result
+    ) -> Result:
+        """A note for a read that probably missed what the model meant."""
+        notes = [shown.get("note", "")]
+        until, since = arguments.get("until"), arguments.get("since")
+        if isinstance(until, str) and _DAY.fullmatch(until) and until != since:
+            notes.append(f"`until` excludes {until} itself; give the next day to include it.")
+        is_unanswered = shown.get("hits") == [] or shown.get("match") == "weak"
+        is_placed = arguments.get("prefix") or arguments.get("scope_id") is not None
+        if is_unanswered and namespace not in ("", COMMONS) and not is_placed:
+            notes.append(await _shared_answer(call, arguments))
+        return present({"note": " ".join(filter(None, notes))})
 
     async def _answer(self, call: Caller, arguments: dict[str, Any]) -> Result:
         name = self.operation.name
@@ -234,7 +253,16 @@ class LeanTool(Tool):
             return await self._get(call, arguments)
         if self.operation.read_only:
             return await self._listing(call, arguments, RESULT_BYTES)
-        result, org = await call(name, arguments)
+        try:
+            result, org = await call(name, arguments)
+        except NotFound:
+            if name != "update" or arguments.keys() != {"id", "valid_until_ms"}:
+                raise
+            if not (end := arguments["valid_until_ms"]):
+                raise
+            # It may be a link, which has no versions and is ended by an invalidation.
+            result, org = await call("kg_invalidate", {"id": arguments["id"], "valid_until": end})
+            return LeanView(org).finish(result, {"ended": short_id(arguments["id"])})
         view = LeanView(org)
         if name == "forget":
             key = "would_erase" if result["dry_run"] else "erased"
@@ -277,6 +305,18 @@ class LeanTool(Tool):
             names = {each["name"]: view.suggestion(each) for each in result.get("suggestions", ())}
             body = {"links": links, **present({"suggestions": list(names.values())})}
         return view.finish(result, body)
+
+
+async def _shared_answer(call: Caller, arguments: dict[str, Any]) -> str:
+    """Points to the shared namespace if it answers a question that the connection's does not."""
+    asked = arguments | {"prefix": COMMONS, "count": 1, "strong_only": True}
+    try:
+        hits = (await call("recall", asked))[0]["hits"]
+    except (Refused, NotPermitted):  # an agent that may not read shared memory
+        return ""
+    except HiveError as error:
+        return f"{COMMONS} could not be searched: {error}"[:NOTE_LENGTH]
+    return f"Shared memory has a match: ask again with namespace {COMMONS}." if hits else ""
 
 
 def _clipped(value: Any) -> Any:

@@ -13,6 +13,7 @@ from __future__ import annotations
 import json
 import os
 import re
+from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Any, Final, Self
@@ -29,6 +30,7 @@ from hive.server.mcp.server import Reply, Toolbox
 from hive.server.mcp.tools import Tool
 
 LINE_BYTES_MAX: Final = 32 * 2**20
+BATCH_COUNT_MAX: Final = 256
 DRAIN_S: Final = 10
 """How long requests may still run after stdin closes, as it does in a shell pipeline."""
 _RESPONSE_START: Final = re.compile(r'\{"jsonrpc":"2.0","id":(\d+),')
@@ -70,6 +72,8 @@ class _Lines:
         self._writing = trio.Lock()
         self._unanswered: set[str] = set()
         """Request ids, as text. A cancellation may arrive after its request was answered."""
+        self._batched: deque[bytearray] = deque()
+        """The unread messages of a JSON-RPC batch. Each is answered on a line of its own."""
 
     def __aiter__(self) -> Self:
         return self
@@ -86,6 +90,8 @@ class _Lines:
 
     async def _read_line(self) -> bytearray:
         """Empty at the end of input. A line over the limit is read to its end but not kept."""
+        if self._batched:
+            return self._batched.popleft()
         line = bytearray()
         while chunk := self._rest or await self._stdin.receive_some():
             head, newline, self._rest = chunk.partition(b"\n")
@@ -102,6 +108,10 @@ class _Lines:
             if len(line) > LINE_BYTES_MAX:
                 raise ValueError(f"the message exceeds {LINE_BYTES_MAX} bytes")
             message, is_valid = _parsed(line)
+            if is_valid and isinstance(message, list) and 0 < len(message) <= BATCH_COUNT_MAX:
+                objects = (each if isinstance(each, dict) else None for each in message)
+                self._batched.extend(bytearray(json.dumps(each).encode()) for each in objects)
+                return ""
             if not isinstance(message, dict):
                 raise ValueError("the message is not a JSON object")
             id = message.get("id")

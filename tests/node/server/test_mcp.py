@@ -191,12 +191,12 @@ def test_stdio_answers_bad_lines_and_finishes_after_end_of_input(served):
         *(b"", b"not JSON", b"[" * 100_000, b"x" * (LINE_BYTES_MAX + 10**6)),
         line(2, "tools/call", **store).replace(b"@", b"\xff"),
         line(3, "tools/call", **store).replace(b'"@"', b"[" * 500 + b"]" * 500),
-        line(4, "tools/call", **store),
+        b"[%b,%b]" % (line(4, "tools/call", **store), line(5, "ping")),
     ]
     before, command = served.rows, [*HIVE, "mcp", "--home", served.home]
     output = subprocess.check_output(command, input=b"\r\n".join(lines), timeout=120)
     replies = list(map(json.loads, output.splitlines()))
-    assert [each["id"] for each in replies if "result" in each] == [1, 4]
+    assert sorted(each["id"] for each in replies if "result" in each) == [1, 4, 5]
     assert [each["id"] for each in replies if "error" in each] == [None, None, None, 2, 3]
     assert served.rows == before + 1
 

@@ -29,6 +29,19 @@ def test_the_definitions_are_short_and_list_only_real_arguments(lean):
         tool.arguments(dict.fromkeys(tool.input_schema["properties"], "x"))
 
 
+def test_plausible_calls_work_or_say_what_they_missed(lean):
+    kept = lean.use("store", content="Keep the blue ledger", ttl_s=0)
+    assert "expires" not in lean.use("get", id=kept["id"])
+    assert "excludes 2020-02-02" in lean.use("list", until="2020-02-02")["note"]
+    lean.use("store", content="The winch rope frays in salt water", namespace="commons/winches")
+    assert "commons" in lean.use("recall", query="winch rope frays")["note"]
+    assert "note" not in lean.use("recall", query="who won the football cup")
+    link = lean.use("link", subject="Winch 2", relation="stands_on", object="Pier 4")
+    assert lean.use("kg_query", entity="Winch 2")["links"]
+    assert lean.use("update", id=link["id"], valid_until="2020-01-01")["ended"] == link["id"]
+    assert not lean.use("kg_query", entity="Winch 2")["links"]
+
+
 def test_ten_hits_are_short(lean):
     for number, part in enumerate(PARTS):
         lean.use("store", content=f"The {part} of pump {number} is checked weekly by the day shift")
