@@ -184,6 +184,9 @@ class NodeConfig:
     """Names to accept in the Host header besides localhost and the bound address, without ports."""
     http_requests_per_s: int = 1_000
     """The rate limit and burst size for each agent, 1 to 1,000,000."""
+    http_idle_s: int = 0
+    """How long an idle connection stays open, up to 3,600; 0 means 5. Behind a load balancer, set
+    it above the balancer's own idle timeout."""
     http_metrics_agent: str = ""
     """The agent whose tokens may read `/metrics`. If empty, the default agent."""
     log_level: str = "info"
@@ -279,6 +282,8 @@ class NodeConfig:
                 raise ConfigError(f"{prefix!r} is not a valid namespace prefix", hint=GRAMMAR_HINT)
 
     def _check_http(self) -> None:
+        if not 0 <= self.http_idle_s <= 3_600:
+            raise ConfigError(f"http_idle_s is {self.http_idle_s}", hint="use 0 to 3600")
         if self.http:
             parse_address(self.http)
         if not 1 <= self.http_requests_per_s <= 10**6:

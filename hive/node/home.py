@@ -29,7 +29,7 @@ from hive.node.layout import CONFIG_FILE, MOVE_FOLDER, absent, control_socket
 from hive.node.placement import CELL, ZONE, require_place
 from hive.protocol.ports import PutMeta, PutRecord, StoreReader
 from hive.store.lmdb.read_only import ReadOnlyStore, is_read_only
-from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig
+from hive.store.lmdb.store import DATA_FILE, LmdbStore, fitting_config
 from hive.store.lock import StoreInUse
 from hive.transport.addresses import parse_address, parse_advertised
 from hive.trust.capability import ASSERTION_COUNT_MAX, CAPABILITY_COUNT_MAX, NAME_BYTES_MAX
@@ -129,7 +129,7 @@ class Home:
 
     def open_store(self, settings: NodeConfig, may_be_read_only: bool = False) -> LmdbStore:
         """Opens and locks the store. `may_be_read_only` also accepts one that cannot be written."""
-        bounds = LmdbStoreConfig(map_bytes_max=settings.map_bytes_max)
+        bounds = fitting_config(settings.map_bytes_max)
         if may_be_read_only and is_read_only(self.store):
             return ReadOnlyStore(self.store, bounds)
         return LmdbStore(self.store, bounds)

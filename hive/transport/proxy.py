@@ -24,6 +24,8 @@ from hive.transport.addresses import Address, format_address, is_numeric, parse_
 RESPONSE_BYTES_MAX: Final = 16_384
 _STATUS_LINE: Final = re.compile(rb"HTTP/1\.[01] ([0-9]{3})[ \r]")
 _TARGET: Final = re.compile(r"[A-Za-z0-9_.:\[\]-]+")
+_WITH_PORT: Final = re.compile(r"([^:]+|\[.+\]):([0-9]{1,5})")
+_INTERIM: Final = re.compile(rb"\A(?:HTTP/1\.[01] 1[0-9]{2}.*?\r\n\r\n)*", re.DOTALL)
 _URL_HINT: Final = (
     "use http://HOST:PORT or http://USER:PASSWORD@HOST:PORT, and percent-encode characters such "
     "as @ and / in the password"
@@ -43,6 +45,8 @@ class Proxy:
     """`user:password`, or empty."""
     direct_names: tuple[str, ...] = ()
     direct_networks: tuple[IPv4Network | IPv6Network, ...] = ()
+    by_port: tuple[tuple[int, Proxy], ...] = ()
+    """For each entry with a port, the exception that applies to that port only."""
 
     @classmethod
     def parse(cls, url: str, no_proxy: Sequence[str] = ()) -> Self:
@@ -56,19 +60,24 @@ class Proxy:
         if parts.scheme != "http" or has_rest or not url.isprintable():
             raise ConfigError("the proxy must be an http:// URL without a path", hint=_URL_HINT)
         login = "" if parts.username is None else f"{parts.username}:{parts.password or ''}"
-        names, networks = [], []
+        names, networks, by_port = [], [], []
         for entry in filter(None, map(str.strip, no_proxy)):
+            if with_port := _WITH_PORT.fullmatch(entry):
+                by_port.append((int(with_port[2]), cls.parse(url, [with_port[1]])))
+                continue
             try:
                 networks.append(ip_network(entry.strip("[]"), False))
             except ValueError:
                 names.append(entry.lower().removeprefix("*.").strip("."))
-        return cls(address, unquote_to_bytes(login), tuple(names), tuple(networks))
+        return cls(address, unquote_to_bytes(login), tuple(names), tuple(networks), tuple(by_port))
 
     def __str__(self) -> str:
         return f"the proxy at {format_address(self.address)}"
 
-    def is_used_for(self, host: str) -> bool:
-        """False for loopback and for the destinations in `no_proxy`."""
+    def is_used_for(self, host: str, port: int | None = None) -> bool:
+        """False for loopback and for the destinations in `no_proxy`. No `port` means any."""
+        if any(port in (None, at) and not rule.is_used_for(host) for at, rule in self.by_port):
+            return False
         if "*" in self.direct_names:
             return False
         if is_numeric(host):
@@ -108,13 +117,13 @@ class Proxy:
         lines = [f"CONNECT {place} HTTP/1.1", f"Host: {place}"]
         if self.credentials:
             lines += [f"Proxy-Authorization: Basic {base64.b64encode(self.credentials).decode()}"]
-        untrusted = b""
+        untrusted, room = b"", RESPONSE_BYTES_MAX
         with suppress(trio.BrokenResourceError):  # reported below, as an incomplete response
             await stream.send_all("\r\n".join([*lines, "", ""]).encode())
-            while b"\r\n\r\n" not in untrusted and len(untrusted) < RESPONSE_BYTES_MAX:
-                if not (chunk := await stream.receive_some(RESPONSE_BYTES_MAX - len(untrusted))):
+            while b"\r\n\r\n" not in untrusted and room:
+                if not (chunk := await stream.receive_some(room)):
                     break
-                untrusted += chunk
+                untrusted, room = _INTERIM.sub(b"", untrusted + chunk), room - len(chunk)
         status = _STATUS_LINE.match(untrusted)
         if status is None or b"\r\n\r\n" not in untrusted:
             hint = "check that this host and port belong to an HTTP proxy"

@@ -129,7 +129,7 @@ class TlsStreams:
 
     async def _open(self, address: Address, source: str | None) -> trio.SocketStream:
         deadline_s = seconds(self._config.dial_deadline_us)
-        if self._proxy is not None and self._proxy.is_used_for(address[0]):
+        if self._proxy is not None and self._proxy.is_used_for(*address):
             try:
                 transport = await self._proxy.connect(address, deadline_s)
             except ProxyError as error:

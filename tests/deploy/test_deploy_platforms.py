@@ -6,6 +6,7 @@ import os
 import re
 import resource
 import socket
+import subprocess
 import sys
 import tempfile
 from pathlib import Path
@@ -130,9 +131,7 @@ assert lmdb.version()[0] == 1
 laptop, backup = Laptop(sys.argv[1]), sys.argv[2]
 laptop.ask("init")
 resource.setrlimit(resource.RLIMIT_AS, (32 << 30, 32 << 30))
-refusal = laptop.type("status").stderr
-assert "map_mib_max" in refusal and "ulimit -v" in refusal, refusal
-os.environ["HIVE_MAP_MIB_MAX"] = "1024"
+assert laptop.ask("status")["store"]["bytes_max"] == 4 << 30
 laptop.ask("remember", "pump seven")
 secret = laptop.ask("remember", "pump secret")["id"]
 laptop.ask("backup", backup)
@@ -143,6 +142,15 @@ print([hit["text"] for hit in laptop.ask("recall", "pump")["hits"]])
 """
     printed = python(code, tmp_path / "node", tmp_path / "backup", LMDB_DEFAULT_LIB_VERSION="1")
     assert printed == "['pump seven']\n"
+
+
+@pytest.mark.integration
+def test_init_and_import_work_in_four_gigabytes_of_address_space(tmp_path):
+    (tmp_path / "notes.txt").write_text("Pump seven is new")
+    script = 'ulimit -v 3900000; "$@" init && "$@" import notes.txt && "$@" recall pump'
+    command = ["sh", "-c", script, "sh", sys.executable, "-m", "hive.cli"]
+    env = os.environ | {"HIVE_HOME": str(tmp_path / "home")}
+    assert "Pump seven" in subprocess.check_output(command, cwd=tmp_path, env=env, text=True)
 
 
 def test_restore_does_not_take_a_lack_of_memory_for_damage(laptop, tmp_path, monkeypatch):

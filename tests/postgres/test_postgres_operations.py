@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import signal
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
@@ -191,6 +192,21 @@ def test_transactions_need_no_session_state(opened):
     with opened.transaction(writes=True) as connection:
         sql = "SELECT current_setting('synchronous_commit') FROM log_state"
         assert connection.execute(sql).fetchall() == [("on",)]
+
+
+def test_a_rewrite_behind_a_pooler_changes_no_session_setting(opened, monkeypatch):
+    write(opened)
+    before, statements, execute = opened.files("deltas"), [], psycopg.Connection.execute
+
+    def recording(self, query, *arguments):
+        statements.append(query)
+        return execute(self, query, *arguments)
+
+    monkeypatch.setattr(psycopg.ConnectionInfo, "backend_pid", 0)  # as a pooler announces it
+    monkeypatch.setattr(psycopg.Connection, "execute", recording)
+    opened.rewrite("deltas")
+    assert opened.files("deltas") != before
+    assert not re.search(r"SET statement_timeout|'public'\), false\)", "".join(statements))
 
 
 def test_a_server_that_became_read_only_is_left(opened):

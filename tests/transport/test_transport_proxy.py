@@ -119,3 +119,16 @@ def test_settings_with_a_password_are_private(tmp_path):
     assert config.load(path, {}) == settings
     assert path.stat().st_mode & 0o077 == 0
     assert "sesame" not in repr(settings) + repr(settings.outbound_proxy)
+
+
+def test_interim_responses_are_skipped():
+    interim = b"HTTP/1.1 100 Continue\r\n\r\n"
+    assert connect(interim * 2 + b"HTTP/1.1 200 OK\r\n\r\n")[1] is None
+    assert "HTTP 403" in str(connect(interim + b"HTTP/1.1 403 No\r\n\r\n")[1])
+
+
+@pytest.mark.parametrize("host", ["n.a.example", "192.0.2.5", "2001:db8::1"])
+def test_an_exception_with_a_port_applies_to_that_port(host):
+    proxy = Proxy.parse("127.0.0.1:1", ["a.example:7440", "192.0.2.5:7440", "[2001:db8::1]:7440"])
+    assert not proxy.is_used_for(host, 7440)
+    assert proxy.is_used_for(host, 443)

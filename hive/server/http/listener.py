@@ -61,7 +61,7 @@ async def serve_app(
     url = f"{'https' if tls else 'http'}://{format_address(listener.socket.getsockname()[:2])}"
     async with trio.open_nursery() as nursery:
         with listener.socket:
-            server = _Server(node.log, tls)
+            server = _Server(node.log, tls, node.settings.http_idle_s or IDLE_S)
             if tls:
                 node.on_reload.append(partial(server.reload_certificate, node))
             with trio.CancelScope(shield=True):  # `run` ends only by `stopping`
@@ -75,13 +75,13 @@ async def serve_app(
 
 
 class _Server:
-    def __init__(self, log: Log, tls: ssl.SSLContext | None) -> None:
+    def __init__(self, log: Log, tls: ssl.SSLContext | None, idle_s: int) -> None:
         self.stopping = trio.Event()
         self._log, self._tls = log, tls
         self._connections: dict[Connection, None] = {}
         self._context = WorkerContext(None)
         self._config = Config.from_mapping(
-            keep_alive_timeout=IDLE_S,
+            keep_alive_timeout=idle_s,
             ssl_handshake_timeout=IDLE_S,
             include_server_header=False,
             h2_max_concurrent_streams=1,  # so that the connection limit also bounds requests

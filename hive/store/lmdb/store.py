@@ -47,6 +47,14 @@ _WRITE_BYTES_MAX: Final = 2 * DELTA_BYTES_MAX
 """More than one write can add to the file, its index pages included."""
 
 
+def fitting_config(map_bytes_max: int) -> LmdbStoreConfig:
+    """A store of this size. If `ulimit -v` forbids mapping that, a share of the limit instead."""
+    limit, _ = resource.getrlimit(resource.RLIMIT_AS)
+    if limit == resource.RLIM_INFINITY or map_bytes_max < limit:
+        return LmdbStoreConfig(map_bytes_max=map_bytes_max)
+    return LmdbStoreConfig(reserve_bytes=min(LmdbStoreConfig().reserve_bytes, limit // 32))
+
+
 def _default_map_bytes() -> int:
     """64 GiB, or a share of `ulimit -v`: backup and restore map several stores at once."""
     limit, _ = resource.getrlimit(resource.RLIMIT_AS)

@@ -137,7 +137,8 @@ class Database:
     def connection(self) -> Iterator[Connection]:
         """A connection in autocommit mode for maintenance, whoever owns the database."""
         with self._borrowed() as (connection, deadline):
-            connection.execute(_SEARCH_PATH.format(is_local="false"))
+            if _is_direct(connection):
+                connection.execute(_SEARCH_PATH.format(is_local="false"))
             deadline.restart(REWRITE_S, _too_slow(REWRITE_S))
             yield connection
 
@@ -183,13 +184,15 @@ class Database:
         before = self.files(tables)
         with self.connection() as connection:
             # Waiting for a standby here would keep a table locked. The commit below waits instead.
-            connection.execute(
-                "SET statement_timeout = 0; SET lock_timeout = '10s';SET synchronous_commit = local"
-            )
+            if is_direct := _is_direct(connection):
+                connection.execute(
+                    "SET statement_timeout = 0; SET lock_timeout = '10s';"
+                    "SET synchronous_commit = local"
+                )
             try:
                 connection.execute(f"VACUUM (FULL, ANALYZE) {', '.join(_qualified(tables))}")
             finally:
-                if not connection.closed:
+                if is_direct and not connection.closed:
                     connection.execute(
                         "RESET statement_timeout; RESET lock_timeout; RESET synchronous_commit"
                     )
@@ -310,6 +313,15 @@ def _transaction(
         connection.remove_notice_handler(note)
     if writes and warnings:  # a cancelled wait for the standby is a success with a warning
         raise StoreError(f"Postgres: {warnings[0]}", hint=_STANDBY_HINT)
+
+
+def _is_direct(connection: Connection) -> bool:
+    """False behind a pooler, where a session's settings would stay for its other clients.
+
+    A pooler announces a process id of its own, so that it can route cancellations.
+    """
+    [(pid,)] = connection.execute("SELECT pg_backend_pid()")
+    return bool(pid == connection.info.backend_pid)
 
 
 def _expect_answer(deadline: Deadline) -> None:

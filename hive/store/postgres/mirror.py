@@ -58,7 +58,8 @@ class Mirror:
                 "SELECT last_row, last_record, current_setting('fsync') FROM log_state FOR UPDATE"
             )
             if fsync != "on":
-                raise StoreError("Postgres runs without fsync", hint="set fsync = on")
+                hint = "set fsync = on; services that cannot, such as Neon, are not supported"
+                raise StoreError("Postgres runs without fsync", hint=hint)
             last = self._store.last_row()  # read first: later writes belong to the next batch
             batch = self._store.rows_after(row, BATCH_ROWS)
             row = batch[-1].row if batch else last

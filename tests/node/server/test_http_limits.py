@@ -129,8 +129,8 @@ def test_abandoned_and_unread_requests_free_their_slot(tmp_path, monkeypatch):
 
 def test_idle_connections_time_out_and_do_not_block_new_clients(tmp_path, monkeypatch):
     monkeypatch.setattr(listener, "CONNECTION_COUNT_MAX", 4)
-    monkeypatch.setattr(listener, "IDLE_S", 1)
-    with serving(tmp_path) as served, ExitStack() as stack:
+    monkeypatch.setattr(listener, "IDLE_S", 600)  # only the setting can end the connection in time
+    with serving(tmp_path, http_idle_s=1) as served, ExitStack() as stack:
         idle = [stack.enter_context(served.raw(b"GET /")) for _ in range(12)]
         assert served.http.post("/v1/destination").is_success
         assert served.living.logged("http_connection_limit")
