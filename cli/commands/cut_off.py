@@ -62,8 +62,8 @@ def list_(session: Session, **options: Any) -> None:
         session.say(f"There are more: repeat with --cursor {found['cursor']}")
     elif not found["entries"]:
         session.say(
-            "This node keeps none that its organisation wrote and has not restored. A node keeps "
-            "only what it held at the time of the cut."
+            "This node keeps none that its organisation wrote and has not restored. Holders that "
+            "are out of contact may have more."
         )
 
 

@@ -45,7 +45,8 @@ async def require_admissible(
     if call.node.is_copy:
         raise StateError(
             "this store was restored or copied and needs a new identity before it can write",
-            hint="run `hive up` while a node with your organisation's issuer key is reachable",
+            hint="run `hive up` while a node with your organisation's issuer key is reachable; if "
+            "the original node was revoked, `hive join` with a new invite in a new home",
         )
     _require_interest(call, namespace, drafts)
     if not is_restore:

@@ -37,6 +37,8 @@ async def revoke(
                 node, copy.inception.hex(), reason, is_dry_run=is_dry_run, kept=kept, wait_s=wait_s
             )
             done["warnings"] = list(dict.fromkeys((*done["warnings"], *ended["warnings"])))
+    if node.own.inception in kept and not is_dry_run:  # see `Vouching.is_own_tag_outdated`
+        await node.renewer.renew_what_is_due()
     return {**done, "copies": [full_label(each.name, each.inception) for each in copies]}
 
 

@@ -100,6 +100,9 @@ class Network:
     def describe_freshness(self) -> str:
         return self._core.freshness.described(clocks.read())
 
+    def is_fresh_within_org(self) -> bool:
+        return self._core.freshness.is_fresh_within_org(clocks.read())
+
     def is_clock_ahead(self) -> bool:
         """True if the issuers' freshness statements show that this node's clock is ahead."""
         return self._core.freshness.is_clock_ahead(clocks.read())

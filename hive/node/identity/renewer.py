@@ -69,8 +69,13 @@ class Renewer:
         for letter in await node.renewal.searches() if is_online else ():
             await self.renew(letter)
         lacks_certificate = is_online and not node.certificate.kept_or_made()
-        former = node.own.record
-        for letter in await node.renewal.due_letters(is_leaf_missing=lacks_certificate):
+        former, service = node.own.record, node.issuer_service
+        lacks_tag = bool(
+            service.vouching and service.vouching.is_own_tag_outdated() and service.is_open
+        )
+        for letter in await node.renewal.due_letters(
+            is_leaf_missing=lacks_certificate or lacks_tag
+        ):
             await self.renew(letter)
         if node.own.record != former:  # the agents that this node issued may now last longer
             for letter in await node.renewal.due_letters():

@@ -126,7 +126,7 @@ class HeadCollector:
             why = "" if self._is_online() else ", because this node is not running (`hive up`)"
             found.append(
                 f"no log heads from {', '.join(names)}{why}: writes that only they hold are cut "
-                "off; see `hive cut-off list` there"
+                "off; see `hive cut-off list` once they are back"
             )
         if collected.unknown_orgs:
             found.append(

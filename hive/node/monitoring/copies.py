@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from hive.node.labels import full_label, listed_names
+from hive.node.monitoring.lost_voters import is_replaced
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.views import View
@@ -29,7 +30,7 @@ def findings(node: Node) -> list[View]:
         )
         since_ms = getattr(first.record if first else copy, "not_before_ms", 0)
         is_own = copy.inception == node.own.inception
-        if is_own and (absent := _absent_holders(node, [x.inception for x in sources_of(copy)])):
+        if is_own and (absent := _absent_holders(node)):
             keep = "" if node.issuer_service.is_open else f" --keep {new}"
             found.append(_incomplete(old, keep, absent))
             continue
@@ -49,14 +50,15 @@ def findings(node: Node) -> list[View]:
     return found
 
 
-def _absent_holders(node: Node, former: list[bytes]) -> list[str]:
+def _absent_holders(node: Node) -> list[str]:
     """The nodes out of contact, and the organisations of which no node is known."""
     known, absent = node.governance.known_nodes(), []
     for each in known:
         peer = peer_id(each.node, each.org)
-        if each.node in (node.own.inception, *former) or _is_revoked(node, each.node):
+        if each.node == node.own.inception or _is_revoked(node, each.node):
             continue
-        if not node.network.is_connected(peer) and state_of(node, peer) != "alive":
+        is_up = node.network.is_connected(peer) or state_of(node, peer) == "alive"
+        if not is_up and not is_replaced(node, each.org, each.node):
             absent.append(each.name)
     return absent + node.governance.orgs_without(known)
 

@@ -16,6 +16,7 @@ from hive.memory.namespaces import is_namespace
 from hive.node import clocks
 from hive.node.labels import NAME_COUNT_MAX as NAME_COUNT_MAX
 from hive.node.labels import NodeLabels, listed_names
+from hive.node.monitoring.lost_voters import lease_remedy
 from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol import refusals
@@ -34,11 +35,8 @@ COPIED_STORE: Final = Reason(
     11,
     Fault.OURSELVES,
     "This store was restored or copied; the original may have signed later entries.",
-    "Run `hive up` while your organisation's issuer is reachable.",
-)
-RESET_REMEDY: Final = (
-    "This home was restored or copied from a voter, and its new identity does not vote. Run "
-    "`hive governance reset` here, unless the original node can be started again."
+    "Run `hive up` while your organisation's issuer is reachable. If the original node was "
+    "revoked, the issuer refuses: `hive join` with a new invite in a new home.",
 )
 INTENDED: Final = (
     refusals.NOT_COVERED,
@@ -118,8 +116,8 @@ def with_nodes(node: Node, refusal: Refusal, namespace: str = "") -> Refusal:
             nodes = _silent_issuers(node)
         case refusals.NO_LEASE:
             nodes = describe_voters(node)
-            if node.governance.needs_former_identity():
-                refusal = replace(refusal, reason=replace(refusal.reason, remedy=RESET_REMEDY))
+            remedy = lease_remedy(node, namespace, refusal.reason.remedy)
+            refusal = replace(refusal, reason=replace(refusal.reason, remedy=remedy))
         case refusals.REPLICATION_LAG | refusals.DURABILITY_NOT_MET:
             nodes = describe_holders(node, namespace)
         case refusals.CLOCK_AHEAD:

@@ -295,7 +295,7 @@ class Eraser:
         oldest, facades = self._store.cut_offs(1), self._driver.facades
         if oldest and facades.history.kept_until_ms(oldest[0]) <= facades.retention.confirmed_ms():
             with trio.move_on_after(FRESHNESS_WAIT_S):
-                await until(facades.network.is_fresh)
+                await until(facades.network.is_fresh_within_org)
             await self.sweep_cut_off()
         elif self._storage.status().is_sweeping_cut_off:
             await self.sweep_cut_off()
@@ -312,7 +312,7 @@ class Eraser:
         if not (has_retention or self._storage.has_due_expiries(now_us // 1_000)):
             return
         with trio.move_on_after(FRESHNESS_WAIT_S):
-            await until(facades.network.is_fresh)
+            await until(facades.network.is_fresh_within_org)
         await self._storage.sweep_expired()
         # The writer works in order, so this also waits for the sweep's writes.
         await trio.to_thread.run_sync(self._store.apply, [PutMeta(SWEPT_META, now_us.to_bytes(8))])

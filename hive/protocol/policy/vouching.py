@@ -24,6 +24,7 @@ from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Core
 from hive.protocol.policy.proposals import binding, live_orgs
 from hive.trust.capability import REGION_COUNT_MAX
+from hive.trust.copies import sources_of
 from hive.trust.offline_recall import RECALL_DAYS, with_recall_days
 from hive.trust.records import NodeRecord
 from hive.wire.clock import Now
@@ -76,6 +77,15 @@ class Vouching:
         if not may_vouch and self._speaks_for_org():
             added.append(f"own-epoch:{self._core.policies.newest_epoch}@{not_before_ms}")
         return *kept[: REGION_COUNT_MAX - len(added)], *added
+
+    def is_own_tag_outdated(self) -> bool:
+        """Whether renewing its record would let this restored issuer write without the voters."""
+        own = self._core.trust.signed(self._core.own.record)
+        if not (own and isinstance(own.record, NodeRecord) and sources_of(own.record)):
+            return False
+        is_listed = self._core.own.inception in self._log.members.nodes
+        is_untagged = private_epoch(own.record)[0] == UNKNOWN_EPOCH
+        return is_untagged and not is_listed and self._speaks_for_org()
 
     def _speaks_for_org(self) -> bool:
         """False if another issuer node may have confirmed a policy in this one's place."""

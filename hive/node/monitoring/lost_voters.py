@@ -1,0 +1,72 @@
+"""Names the way out when a write lacks a lease and waiting for the voters would not help."""
+
+from __future__ import annotations
+
+from hive.node.home import ROOT
+from hive.node.labels import full_label, listed_names
+from hive.node.node import Node
+from hive.protocol.consensus.entries import Voter
+from hive.trust.copies import copies_in, sources_of
+from hive.trust.records import NodeRecord
+
+
+def lease_remedy(node: Node, namespace: str, default: str) -> str:
+    return (_voter_remedy(node) or default) + _restored_issuer_remedy(node, namespace)
+
+
+def _voter_remedy(node: Node) -> str:
+    status = node.governance.status()
+    if status.configuration.electorate == (node.own.peer,) and node.retention.clock_jump()[0] > 0:
+        return "This voter's clock has jumped. Correct it, or run `hive confirm-clock`."
+    lost = {each.peer: loss for each in status.voters if (loss := _loss_of(node, each))}
+    left = [each.peer for each in status.voters if each.peer not in lost]
+    if not lost or status.configuration.is_quorum(left):
+        return ""
+    return f"The voters have no quorum: {listed_names(lost.values())}. {_reset(node)}"
+
+
+def _loss_of(node: Node, voter: Voter) -> str:
+    if (chain := node.trust.node_chain(voter.node)) and node.trust.is_revoked(chain):
+        return f"{voter.name} is revoked"
+    if voter.peer == node.own.peer or node.network.is_connected(voter.peer):
+        return ""
+    if is_replaced(node, voter.org, voter.node):
+        return f"{voter.name} was restored or copied, and only the original can vote"
+    return ""
+
+
+def is_replaced(node: Node, org: bytes, identity: bytes) -> bool:
+    """Whether a valid node has enrolled from a copy or backup of this identity's home."""
+    sources = (each for copy in copies_in(node.trust, org) for each in sources_of(copy))
+    return any(each.inception == identity for each in sources)
+
+
+def _reset(node: Node) -> str:
+    assert node.trust.root is not None
+    root = node.trust.root.record
+    holders = listed_names(each.holder for each in root.keys)
+    if root.threshold > 1:
+        return f"Run `hive governance reset -o FILE`, for {root.threshold} of {holders} to sign."
+    if ROOT in node.keyring.names():
+        return "Run `hive governance reset` here."
+    return (
+        f"A root holder ({holders}) must run `hive governance reset` on the node with its root "
+        "key, or with `--dir DIR` if that key is offline."
+    )
+
+
+def _restored_issuer_remedy(node: Node, namespace: str) -> str:
+    """Until its former identity is revoked, that one could have confirmed a policy in its place."""
+    own, access = node.trust.signed(node.own.record), node.access
+    if not (own and isinstance(own.record, NodeRecord) and node.issuer_service.is_open):
+        return ""
+    if not access.is_private(namespace) or access.policies.of(namespace).active.needs_lease:
+        return ""
+    for each in sources_of(own.record):
+        if not node.trust.is_ever_revoked(node.own.org, each.inception):
+            return (
+                " To write private memories without the voters, retire this home's former "
+                f"identity: `hive revoke {full_label(node.own.name, each.inception)} --reason "
+                "retired`."
+            )
+    return ""
