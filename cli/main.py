@@ -19,6 +19,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
         "remember",
         "update",
         "wait",
+        "claim",
         "import",
         "recall",
         "search",

@@ -82,6 +82,8 @@ def get(session: Session, **options: Any) -> None:
     memory = session.call("get", **_named(options))
     fields = {name: memory[name] or None for name in ("tags", "kind", "priority", "supersedes")}
     fields["key"] = memory.get("key")
+    if others := [f"{x['id'][:12]} by {x['author_name']}" for x in memory.get("conflicts", ())]:
+        fields["conflicts"] = f"{', '.join(others)} (see `hive history`)"
     fields["confidence"] = memory["confidence"]
     if memory["metadata"]:
         fields["metadata"] = json.dumps(memory["metadata"], ensure_ascii=False)

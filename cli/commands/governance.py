@@ -179,6 +179,8 @@ def status(session: Session) -> None:
         "final up to": moment(found["frontier_ms"]),
     }
     notes = ["A voter change is in progress."] if found["changing"] else []
+    for prefix, (orderer, *backups) in found.get("orderers", {}).items():
+        notes.append(f"{orderer} orders {prefix}; backups: {', '.join(backups) or 'none'}")
     notes += [f"warning: {unbroken(each)}" for each in found["warnings"]]
     text = "\n".join([outline(summary), "", _voters(found), *notes])
     session.emit(found, text if found["enabled"] else _DISABLED)

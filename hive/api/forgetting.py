@@ -14,6 +14,7 @@ from typing import Annotated, Unpack, cast
 
 import trio
 
+from hive.api.admission import decide, require_repeatable
 from hive.api.arguments import (
     ITEM_COUNT_MAX,
     DryRun,
@@ -25,6 +26,7 @@ from hive.api.arguments import (
     Prefix,
 )
 from hive.api.call import Call
+from hive.api.coordination.ordered_keys import OrderedKeys, ordered_write, require_immediate
 from hive.api.cut_off.lookup import (
     cut_off_with_key,
     find_to_forget,
@@ -47,6 +49,7 @@ from hive.api.versions import live_memory
 from hive.errors import ConfigError, NotPermitted, Refused
 from hive.lazy_dataclass import dataclass
 from hive.memory.authoring import Draft, OnConflict
+from hive.memory.delta import Kind
 from hive.memory.filters import RecallFilter
 from hive.memory.log import Held
 from hive.memory.parts import item_key
@@ -54,6 +57,7 @@ from hive.memory.scopes import id_of
 from hive.node import views
 from hive.node.split_items import Item, item_of, pieces_of, with_whole_items
 from hive.policy.actions import Action
+from hive.policy.decisions import ALLOW
 from hive.protocol.refusals import APPROVAL_REQUIRED
 from hive.trust.capability import FORGET_ANY, FORGET_OWN
 from hive.wire.ids import DeltaId
@@ -116,12 +120,12 @@ async def _forget_key(
 ) -> Forgotten:
     """A key without a memory is no error, so that a retry succeeds."""
     await call.node.writes.wait_for_log(call.agent, namespace)
-    async with call.shared.editing:
+    async with ordered_write(call, namespace, [key]) as ordered, call.shared.editing:
         await call.node.driver.wait_for_writes()
         (life,) = await lives_by_key(call, namespace, [key], whole=True)
-        current = current_in(call, life)
+        current = ordered.current[key] if ordered else current_in(call, life)
         if if_version is not None:
-            require_version(key, current, if_version)
+            require_version(key, current, if_version, or_copy=bool(ordered))
         memory = live_memory(call, current)
         versions = list(filter(None, await paced_map(call.get, life.stored_ids)))
         versions += await cut_off_with_key(call, namespace, key)
@@ -135,8 +139,31 @@ async def _forget_key(
         targets = _forgettable(call, await with_whole_items(call.node, versions, item))
         plan = _Plan(Leftovers(call), targets, keys={(namespace, key)})
         plan.on_conflict = OnConflict.FAIL if if_version else OnConflict.DEFAULT
+        if ordered and not dry_run:
+            await _remove_key(call, ordered, namespace, key, plan)
         done = await _erase(call, plan, reason, dry_run)
     return {**done, "memory": memory} if memory else done
+
+
+async def _remove_key(
+    call: Call, ordered: OrderedKeys, namespace: str, key: str, plan: _Plan
+) -> None:
+    """Makes a coordinated key absent on all nodes at once, before its versions are erased."""
+    current = ordered.current[key]
+    is_foreign = current and all(x.delta.id != current.delta.id for x in plan.targets)
+    require_repeatable(call, namespace, [Kind.FORGET])
+    if is_foreign or plan.on_conflict is OnConflict.FAIL:
+        require_immediate(call, namespace, Kind.FORGET)
+    if current and is_foreign:
+        if not call.allows(FORGET_ANY, namespace):
+            hint = "it needs `forget_any`"
+            raise NotPermitted("this agent may not remove another agent's key", hint=hint)
+        call.warnings.append(
+            f"the key is removed, but its version {current.delta.id.hex()[:12]} is not erased: "
+            "only the organisation that wrote it can forget it"
+        )
+    if decide(call, Kind.FORGET, namespace).effect == ALLOW:  # or else the key ends when approved
+        await ordered.commit_removal(key)
 
 
 @operation(

@@ -38,6 +38,8 @@ class Operation:
     """Capability action bits, any of which makes it useful; reported by `capabilities`."""
     outbox: bool = False
     """Whether it sees queued writes and, if it writes, can be queued."""
+    stores_deltas: bool = True
+    """False if it `needs` a right to write, but changes something else."""
 
     @property
     def description(self) -> str:
@@ -57,7 +59,7 @@ class Operation:
     @cached_property
     def is_write(self) -> bool:
         """Whether its purpose is to store deltas of the acting agent."""
-        return not self.read_only and bool(self.needs & ~RECALL)
+        return self.stores_deltas and not self.read_only and bool(self.needs & ~RECALL)
 
     @cached_property
     def confines_ids(self) -> bool:
@@ -155,13 +157,16 @@ def operation(
     tool: str = "",
     needs: int = 0,
     outbox: bool = False,
+    stores_deltas: bool = True,
 ) -> Callable[[H], H]:
     """Registers `async def handler(call: Call, ...)`. See `Operation` for the options."""
 
     def register(handler: H) -> H:
         key = name or handler.__name__
         assert key not in DECLARED, f"operation {key} is declared twice"
-        DECLARED[key] = Operation(key, handler, agents, read_only, destructive, tool, needs, outbox)
+        DECLARED[key] = Operation(
+            key, handler, agents, read_only, destructive, tool, needs, outbox, stores_deltas
+        )
         return handler
 
     return register

@@ -16,6 +16,7 @@ TOPICS: Final = (
     "log",
     "durability",
     "capabilities",
+    "coordination.claims",
     "credentials.tasks",
     "graph.queries",
     "graph.links",

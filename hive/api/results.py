@@ -167,6 +167,20 @@ class Memory(Provenance, Evidence, Attributes):
     invalidated_from_ms: NotRequired[Annotated[int, "No longer true from this time."]]
 
 
+class ConcurrentVersion(TypedDict):
+    """A version that another node wrote at the same time. `history` has its content."""
+
+    id: str
+    author_name: str
+    created_at_ms: int
+
+
+class Current(Memory):
+    """The current version of a memory."""
+
+    conflicts: NotRequired[Annotated[list[ConcurrentVersion], "Shown until the next write."]]
+
+
 class Statement(TypedDict):
     """Another memory that states the same as a hit."""
 
@@ -373,3 +387,12 @@ class Capabilities(TypedDict):
     write_blocked_by: Annotated[str, "Why `can_write` is false."]
     operations: list[str]
     limits: dict[str, int]
+
+
+class Claim(TypedDict):
+    """An agent's hold on a name."""
+
+    name: str
+    namespace: str
+    fence: Annotated[int, "Higher than that of every earlier claim of the name."]
+    expires_at_ms: Annotated[int, "By the orderer's clock."]

@@ -7,28 +7,38 @@ for the memory, so a client may keep the id that it got first.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Annotated, Unpack, cast
+from typing import Annotated, Final, Unpack, cast
 
 from hive.api.arguments import Cursor, Id, Item, Key, KeyNamespace, KeyOrg, MemoryChanges
 from hive.api.call import Call
+from hive.api.coordination.ordered_keys import ordered_write, require_immediate
+from hive.api.coordination.requests import is_coordinated
 from hive.api.cursors import open_cursor, seal_cursor
 from hive.api.drafts import checked_content, require_authority
 from hive.api.graph.evidence import get_everywhere, mark_memories
-from hive.api.memories.keys import current_in, find_memory, life_of
+from hive.api.memories.keys import current_in, find_memory, life_of, lives_by_key, require_version
 from hive.api.memories.part_expiry import expire_parts
-from hive.api.memories.succession import given_date_ms, next_version
+from hive.api.memories.succession import (
+    conflicts_of,
+    given_date_ms,
+    next_ordered_version,
+    next_version,
+)
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.queueing import queued_memory
 from hive.api.reach.gathering import TIMEOUT_S, Reach, Timeout
-from hive.api.results import Memory, Page, Updated
+from hive.api.results import ConcurrentVersion, Current, Memory, Page, Updated
 from hive.api.schema import Range
 from hive.errors import ConfigError, NotFound, StateError
+from hive.memory.delta import Kind
 from hive.memory.life_cycle import Life
 from hive.memory.log import Held, State
 from hive.node import views
 from hive.trust.capability import RECALL, SUPERSEDE
 from hive.wire.ids import DeltaId
+
+CONFLICT_COUNT_MAX: Final = 8
 
 
 def live_memory(call: Call, held: Held | None) -> Memory | None:
@@ -71,17 +81,25 @@ async def get(
     org: KeyOrg = None,
     reach: Reach = "local",
     timeout_s: Timeout = TIMEOUT_S,
-) -> Memory:
+) -> Current:
     """Get the current version of a memory by its key, or by the id of any of its versions."""
     if reach == "federation":
         if id is None or key is not None:
             raise ConfigError("reach `federation` needs an id", hint="find it with `recall`")
         queued = call.overlay.writes if call.overlay else ()
         if not any(each.hex().startswith(id.lower()) for each in queued):
-            return await get_everywhere(call, id, timeout_s)
+            return cast("Current", await get_everywhere(call, id, timeout_s))
     named = await find_memory(call, id, key, namespace, org)
-    _, memory = _current(call, named, await life_of(call, named) if key is None else None)
-    await mark_memories(call, [memory])
+    is_ordered = key is not None and not org and is_coordinated(call, named.delta.header.namespace)
+    life = None if is_ordered else await life_of(call, named)
+    held, found = _current(call, named, life if key is None else None)
+    await mark_memories(call, [memory := cast("Current", found)])
+    if is_ordered and memory.get("state") == "superseded":  # by a write that is not committed
+        memory["state"] = "current"
+    if life and life.current and life.current.id == held.delta.id:
+        for other in await live_memories(call, conflicts_of(life, held)[-CONFLICT_COUNT_MAX:]):
+            shown = {k: v for k, v in other.items() if k in ConcurrentVersion.__annotations__}
+            memory.setdefault("conflicts", []).append(cast("ConcurrentVersion", shown))
     return memory
 
 
@@ -129,25 +147,40 @@ async def update(
         fields = ", ".join(name for name in MemoryChanges.__annotations__ if name != "text")
         raise ConfigError("update: nothing to change", hint=f"give new content or one of {fields}")
     named = call.find(id)
-    await call.node.writes.wait_for_log(call.agent, named.delta.header.namespace)
-    async with call.shared.editing:
+    namespace = named.delta.header.namespace
+    await call.node.writes.wait_for_log(call.agent, namespace)
+    keys = await _keys_of(call, named) if is_coordinated(call, namespace) else []
+    async with ordered_write(call, namespace, keys) as ordered, call.shared.editing:
         await call.node.driver.wait_for_writes()
         life = await life_of(call, named)
         held, memory = _current(call, named, life)
+        if ordered:
+            current = ordered.current[keys[0]]
+            if if_current or current is None:
+                require_version(keys[0], current, named.delta.id.hex())
+            held, memory = _current(call, current or held, None)
+            (life,) = await lives_by_key(call, namespace, keys)
+            require_immediate(call, namespace, Kind.SUPERSEDE)
         require_authority(call.node, call.chain.leaf, held, "update")
         if if_current and held.delta.id != named.delta.id:
             raise StateError(
                 f"{named.delta.id.hex()[:12]} was superseded by {memory['id'][:12]}",
                 hint="read the current version and update that",
             )
-        kept = {**memory, "created_at_ms": given_date_ms(life, held)}
+        kept = {**memory, "created_at_ms": given_date_ms(life, held) if life.current else 0}
         if changes.get("ttl_s"):
             kept["expires_at_ms"] = 0
         new = checked_content(cast("Item", {**kept, **changes}))
-        draft = await next_version(call, life, held, new)
+        draft = await (next_ordered_version if ordered else next_version)(call, life, held, new)
         if draft is None:
             return {**call.written(held.delta.id), "supersedes": None}
         (made,) = await call.write(memory["namespace"], (draft,))
         if new.expires_at_ms != memory.get("expires_at_ms", 0):
             await expire_parts(call, [made], extends=True)
     return {**call.written(made), "supersedes": memory["id"]}
+
+
+async def _keys_of(call: Call, named: Held) -> list[str]:
+    """The key of a memory, if it has one."""
+    _, memory = _current(call, named, await life_of(call, named))
+    return [memory["key"]] if "key" in memory else []

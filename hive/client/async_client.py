@@ -156,6 +156,24 @@ class AsyncClient(AsyncGraphMethods):
         done = await self.call("remember_many", items=list(items), **more)
         return list(done["ids"])
 
+    async def claim(self, name: str, **more: Unpack[shapes.ClaimOptions]) -> results.Claim:
+        """Claims a name for a time; raises `Conflict` while it is held."""
+        return cast("results.Claim", await self.call("claim", name=name, **more))
+
+    async def claim_renew(
+        self, name: str, fence: int, **more: Unpack[shapes.ClaimOptions]
+    ) -> results.Claim:
+        """Extends a claim; raises `Conflict` if it has ended."""
+        return cast("results.Claim", await self.call("claim_renew", name=name, fence=fence, **more))
+
+    async def claim_release(
+        self, name: str, fence: int, **more: Unpack[shapes.Place]
+    ) -> results.Claim:
+        """Ends a claim now; raises `Conflict` if it has ended."""
+        return cast(
+            "results.Claim", await self.call("claim_release", name=name, fence=fence, **more)
+        )
+
     async def wait_durable(
         self, ids: Sequence[str], **more: Unpack[shapes.WaitOptions]
     ) -> results.WrittenIds:
@@ -170,9 +188,11 @@ class AsyncClient(AsyncGraphMethods):
         """Finds memories that contain every word of the query."""
         return cast("results.Recollection", await self.call("search", text=text, **more))
 
-    async def get(self, id: str | None = None, **more: Unpack[shapes.GetOptions]) -> results.Memory:
+    async def get(
+        self, id: str | None = None, **more: Unpack[shapes.GetOptions]
+    ) -> results.Current:
         """The current version of a memory, by id or `key`; raises `NotFound`."""
-        return cast("results.Memory", await self.call("get", id=id, **more))
+        return cast("results.Current", await self.call("get", id=id, **more))
 
     async def update(self, id: str, **more: Unpack[shapes.UpdateOptions]) -> results.Updated:
         """Writes a new version with the given fields replaced."""

@@ -71,6 +71,20 @@ class Client(GraphMethods):
         done = self.call("remember_many", items=list(items), **more)
         return list(done["ids"])
 
+    def claim(self, name: str, **more: Unpack[shapes.ClaimOptions]) -> results.Claim:
+        """Claims a name for a time; raises `Conflict` while it is held."""
+        return cast("results.Claim", self.call("claim", name=name, **more))
+
+    def claim_renew(
+        self, name: str, fence: int, **more: Unpack[shapes.ClaimOptions]
+    ) -> results.Claim:
+        """Extends a claim; raises `Conflict` if it has ended."""
+        return cast("results.Claim", self.call("claim_renew", name=name, fence=fence, **more))
+
+    def claim_release(self, name: str, fence: int, **more: Unpack[shapes.Place]) -> results.Claim:
+        """Ends a claim now; raises `Conflict` if it has ended."""
+        return cast("results.Claim", self.call("claim_release", name=name, fence=fence, **more))
+
     def wait_durable(
         self, ids: Sequence[str], **more: Unpack[shapes.WaitOptions]
     ) -> results.WrittenIds:
@@ -85,9 +99,9 @@ class Client(GraphMethods):
         """Finds memories that contain every word of the query."""
         return cast("results.Recollection", self.call("search", text=text, **more))
 
-    def get(self, id: str | None = None, **more: Unpack[shapes.GetOptions]) -> results.Memory:
+    def get(self, id: str | None = None, **more: Unpack[shapes.GetOptions]) -> results.Current:
         """The current version of a memory, by id or `key`; raises `NotFound`."""
-        return cast("results.Memory", self.call("get", id=id, **more))
+        return cast("results.Current", self.call("get", id=id, **more))
 
     def update(self, id: str, **more: Unpack[shapes.UpdateOptions]) -> results.Updated:
         """Writes a new version with the given fields replaced."""

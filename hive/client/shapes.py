@@ -53,6 +53,12 @@ class AggregateOptions(Scoped, total=False):
     timeout_s: float
 
 
+class ClaimOptions(Place, total=False):
+    """Options of `claim` and `claim_renew`."""
+
+    ttl_s: int
+
+
 class WaitOptions(Acting, total=False):
     """Options of `wait_durable`."""
 

@@ -12,8 +12,10 @@ from typing import Final, NamedTuple
 
 FIRST_BYTES: Final = 8
 TEXT_BYTES: Final = 4
-_LABEL: Final = b"hv/1"
-_TEXT_AT: Final = len(_LABEL) + FIRST_BYTES
+_LABEL: Final = b"hv/"
+_COUNT_ZERO: Final = ord("1")
+_FIRST_AT: Final = len(_LABEL) + 1
+_TEXT_AT: Final = _FIRST_AT + FIRST_BYTES
 _END: Final = _TEXT_AT + TEXT_BYTES
 
 
@@ -24,6 +26,8 @@ class Hints(NamedTuple):
     """Of the memory's first version."""
     text: bytes = b""
     """Of the version that introduced the text; empty if the text is new."""
+    conflict_count: int = 0
+    """The concurrent versions that the writer knew. `get` no longer reports those."""
 
 
 NO_HINTS: Final = Hints()
@@ -33,10 +37,12 @@ def hints_in(salt: bytes) -> Hints:
     if not salt.startswith(_LABEL):
         return NO_HINTS
     text = salt[_TEXT_AT:_END]
-    return Hints(salt[len(_LABEL) : _TEXT_AT], text if any(text) else b"")
+    count = max(0, salt[len(_LABEL)] - _COUNT_ZERO)
+    return Hints(salt[_FIRST_AT:_TEXT_AT], text if any(text) else b"", count)
 
 
 def with_hints(salt: bytes, hints: Hints) -> bytes:
     if not hints.first:
         return salt
-    return _LABEL + hints.first + hints.text.ljust(TEXT_BYTES, b"\0") + salt[_END:]
+    count = bytes([min(255, _COUNT_ZERO + hints.conflict_count)])
+    return _LABEL + count + hints.first + hints.text.ljust(TEXT_BYTES, b"\0") + salt[_END:]

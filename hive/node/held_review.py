@@ -174,6 +174,9 @@ class HeldReview:
     ) -> str:
         node, base = self._node, content.supersedes
         base = base and node.history.current_id(base)
+        is_put = content.key is not None and not origins_in(draft.parents)
+        if is_put and node.driver.facades.policies.of(proposal.namespace).coordination:
+            return "the namespace has become coordinated, where a key cannot wait for approval"
         if draft.on_conflict is OnConflict.OVERWRITE:
             replaced = (await node.lives.of(base)).get(base) if base else None
             return _gone(replaced.id) if replaced and replaced.is_forgotten else ""

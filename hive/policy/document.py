@@ -236,6 +236,7 @@ SETTINGS: Final[dict[str, Reader]] = {
     "custody": _custody,
     "audit_reads": Value.flag,
     "keep_without_voters": Value.flag,
+    "coordinated": Value.flag,
     "retired": Value.flag,
     "rules": Value.text,
     "aggregates": _aggregates,

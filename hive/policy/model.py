@@ -22,7 +22,7 @@ from hive.policy.grants import Grant
 from hive.policy.regions import intersect
 from hive.trust.records import DAY_MS
 from hive.wire.ids import Inception
-from hive.wire.version import AGGREGATES, EXTENSIONS, OWN_AUTHORITY, RECOVERY
+from hive.wire.version import AGGREGATES, COORDINATION, EXTENSIONS, OWN_AUTHORITY, RECOVERY
 
 ACTION_NAMES: Final[dict[int, str]] = {
     Kind.MEMORY: "remember",
@@ -53,6 +53,7 @@ NEWER_SETTINGS: Final = {
     "custody": AGGREGATES,
     "audit_reads": RECOVERY,
     "keep_without_voters": OWN_AUTHORITY,
+    "coordinated": COORDINATION,
     "retired": RECOVERY,
 }
 """The wire protocol that introduced each setting, if policies are older."""
@@ -129,6 +130,7 @@ class Policy:
     custody: tuple[str, ...] = ()
     audit_reads: bool = False
     keep_without_voters: bool = False
+    coordinated: bool = False
     retired: bool = False
 
     tests: tuple[Expectation, ...] = ()

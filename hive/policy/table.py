@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import field, replace
 from functools import cached_property
-from typing import Final
+from typing import Final, NamedTuple
 
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import prefixes_of
@@ -51,6 +51,13 @@ class Version:
         policy = replace(self.policy, regions=())
         restricts = policy.rules or policy.custody or (policy.approval and policy.approval.actions)
         object.__setattr__(self, "write_rules", EffectivePolicy((policy,)) if restricts else None)
+
+
+class Coordinated(NamedTuple):
+    """The prefix whose orderer decides a namespace's keys and claims, and since which epoch."""
+
+    prefix: str
+    epoch: int
 
 
 class NamespacePolicy:
@@ -108,6 +115,18 @@ class NamespacePolicy:
     def audits_reads(self) -> bool:
         """Whether the active or the prepared policy requires a read log."""
         return not self.is_retired and any(each.values("audit_reads") for each in self.in_force)
+
+    @cached_property
+    def coordination(self) -> Coordinated | None:
+        """The innermost coordinated prefix. It starts when prepared, and ends at an activation."""
+        found = None
+        for version in () if self.is_retired else self.versions:
+            prefixes = [x.namespace for x in self.at(version.epoch).policies if x.coordinated]
+            if not prefixes:
+                found = None if version.activated_at_ms else found
+            elif found is None or found.prefix != prefixes[-1]:
+                found = Coordinated(prefixes[-1], version.epoch)
+        return found
 
     def was_audited(self, epochs: tuple[int, ...]) -> bool:
         """Whether these epochs were in force, and a policy had required a read log by then."""

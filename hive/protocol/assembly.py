@@ -25,6 +25,7 @@ from hive.protocol.connections.handshake import Handshakes, KnownPeer, home_of
 from hive.protocol.connections.metering import Metering
 from hive.protocol.consensus.service import Governance
 from hive.protocol.consensus.upgrade_gossip import UpgradeGossip
+from hive.protocol.coordination.service import Coordination
 from hive.protocol.core import Core, OwnNode
 from hive.protocol.directory import Directories
 from hive.protocol.discovery.records import SignedRecord
@@ -136,6 +137,7 @@ class Assembly:
             self.repairs,
             self.governance,
             UpgradeGossip(self.governance),
+            self.coordination,
             self.version_survey,
             self.head_collection,
             self.policy,
@@ -306,6 +308,7 @@ class Assembly:
         )
         log = self.governance.log
         self.head_collection = HeadCollection(core, log.members, pins)
+        self.coordination = Coordination(self.governance, pins)
         self.version_survey = VersionSurvey(core, log.members, pins)
         placement = Placement(core, self.handshakes, log.members)
         self.receipts = ReceiptCollector(

@@ -50,5 +50,8 @@ NEW_FORMATS: Final = 7
 OWN_AUTHORITY: Final = 8
 """The first version in which private namespaces work without the rest of the federation."""
 
+COORDINATION: Final = 8
+"""The first version with coordinated namespaces."""
+
 OWN: Final = Versions(4, 8)
 """The versions that this code speaks."""

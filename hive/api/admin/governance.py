@@ -64,6 +64,7 @@ class GovernanceStatus(TypedDict):
     nodes: int
     frontier_ms: int
     protocol: int
+    orderers: Annotated[dict[str, list[str]], "By coordinated prefix: the orderer, then backups."]
     first: Annotated[int, "The oldest entry from which this node holds all later ones."]
     archive: Annotated[bool, "Whether this node keeps the whole log."]
     warnings: list[str]
@@ -149,6 +150,7 @@ async def governance_status(call: Call) -> GovernanceStatus:
         "nodes": len(governance.members()),
         "frontier_ms": log.frontier_ms,
         "protocol": log.protocol,
+        "orderers": call.node.governance.orderers(),
         "first": log.first,
         "archive": log.keeps_history,
         "warnings": governance.warnings(),

@@ -6,12 +6,15 @@ from collections.abc import Sequence
 
 from hive.api.arguments import digits_of
 from hive.api.call import Call
+from hive.api.coordination.ordered_keys import ordered_version
+from hive.api.coordination.requests import is_coordinated
 from hive.api.drafts import checked_key
 from hive.api.filters import orgs_named
 from hive.api.schema import ECHO_MAX
 from hive.errors import ConfigError, Conflict, NotFound
 from hive.memory.life_cycle import Life
 from hive.memory.log import Held
+from hive.memory.reissue import origins_of
 from hive.node import views
 
 
@@ -54,8 +57,11 @@ async def find_memory(
         problem = "the argument 'id' is missing" if id is None else "an id and a key are mixed"
         raise ConfigError(problem, hint="give either `id`, or `key` and its namespace")
     name = call.namespace(namespace)
-    (life,) = await lives_by_key(call, name, [key], org)
-    if (held := current_in(call, life)) is None:
+    if not org and is_coordinated(call, name) and call.may_read(name):
+        held = await ordered_version(call, name, key)
+    else:
+        held = current_in(call, *await lives_by_key(call, name, [key], org))
+    if held is None:
         raise NotFound(
             f"no memory has the key {key[:ECHO_MAX]!r} in {name}",
             hint="a key is exact, and belongs to one namespace and organisation: see `hive list`",
@@ -63,10 +69,14 @@ async def find_memory(
     return held
 
 
-def require_version(key: str, current: Held | None, version: str) -> None:
-    """Raises `Conflict` unless the key's current version has this id or id prefix."""
+def require_version(key: str, current: Held | None, version: str, *, or_copy: bool = False) -> None:
+    """Raises `Conflict` unless the key's current version has this id or id prefix.
+
+    `or_copy` accepts a restored copy of it, which an orderer counts as the same version.
+    """
     found = current.delta.id.hex() if current else ""
-    if not found.startswith(digits_of(version)):
+    copied = (x.id.hex() for x in origins_of(current.delta.header)) if current and or_copy else ()
+    if not any(id.startswith(digits_of(version)) for id in (found, *copied)):
         state = f"is at version {found[:12]}" if current else "has no memory"
         raise Conflict(
             f"the key {key[:ECHO_MAX]!r} {state}, not version {version[:12]}",

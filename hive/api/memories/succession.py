@@ -8,6 +8,7 @@ from typing import Final
 
 from hive.api.call import Call
 from hive.api.drafts import memory_draft
+from hive.api.memories.keys import current_in
 from hive.errors import NotPermitted, StateError
 from hive.memory.authoring import Draft
 from hive.memory.bodies import Content
@@ -15,7 +16,7 @@ from hive.memory.delta import PARENT_COUNT_MAX
 from hive.memory.expiry import expires_at_ms
 from hive.memory.life_cycle import Life
 from hive.memory.log import Held
-from hive.memory.version_hints import with_hints
+from hive.memory.version_hints import hints_in, with_hints
 from hive.node import views
 from hive.protocol.persistence.deadlines import VERSION_COUNT_MAX
 from hive.wire.ids import DeltaId
@@ -47,6 +48,35 @@ async def next_version(
     assert life.current is not None
     if is_unchanged(life, current, new):
         return None
+    return await _successor(call, life, current, new, parents)
+
+
+async def next_ordered_version(
+    call: Call, life: Life, current: Held, new: Content, parents: Sequence[DeltaId] = ()
+) -> Draft | None:
+    """Like `next_version`, where an orderer says which version is current.
+
+    That can be another organisation's, so the draft replaces this organisation's latest version.
+    """
+    own = current_in(call, life)
+    if own is None:
+        return memory_draft(new, parents)
+    if own.delta.id == current.delta.id:
+        return await next_version(call, life, own, new, parents)
+    return await _successor(call, life, own, new, parents)
+
+
+def conflicts_of(life: Life, current: Held) -> list[DeltaId]:
+    """The concurrent versions that the writer of the current one did not know, oldest first."""
+    others = [each.id for each in life.unreplaced if each.id != current.delta.id]
+    body = views.body_of(current.delta) if others else None
+    return others[hints_in(body.salt).conflict_count :] if body else []
+
+
+async def _successor(
+    call: Call, life: Life, current: Held, new: Content, parents: Sequence[DeltaId]
+) -> Draft:
+    assert life.current is not None
     old, others = _dated(current), []
     hints = life.hints_after(life.current, keeps_text=new.text == old.text)
     if new.expires_at_ms:
@@ -56,6 +86,8 @@ async def next_version(
         first = [x.id for x in life.versions if x.id.startswith(hints.first) and not x.is_cut_off]
         if len(others) + len(parents) + 2 + _MARKER_COUNT_MAX <= PARENT_COUNT_MAX:
             others += [id for id in first if id not in (current.delta.id, *others)]
+    known = [x for x in life.unreplaced if x.id not in (current.delta.id, *others)]
+    hints = hints._replace(conflict_count=len(known))
     draft = memory_draft(
         replace(_following(old, new), supersedes=current.delta.id), parents, others
     )

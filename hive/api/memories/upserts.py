@@ -6,7 +6,7 @@ Every condition is checked before anything is written, under the lock that updat
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import AsyncExitStack, contextmanager
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, contextmanager
 from dataclasses import replace
 from typing import Final
 
@@ -14,11 +14,12 @@ import trio
 
 from hive.api.arguments import Item
 from hive.api.call import Call
+from hive.api.coordination.ordered_keys import OrderedKeys, ordered_write, require_immediate
 from hive.api.drafts import checked_content, memory_draft
 from hive.api.idempotency import LOOK_BACK_COUNT, Statement, recent_memories, statement_of
 from hive.api.memories.keys import current_in, life_of, lives_by_key, require_version
 from hive.api.memories.part_expiry import expire_parts
-from hive.api.memories.succession import is_unchanged, next_version
+from hive.api.memories.succession import is_unchanged, next_ordered_version, next_version
 from hive.api.pacing import paced_map
 from hive.api.schema import ECHO_MAX
 from hive.errors import ConfigError, Conflict, HiveError, NotPermitted
@@ -56,6 +57,7 @@ class Batch:
         """With `numbered`, an error names the position of its item."""
         self._call, self._namespace = call, call.namespace(namespace)
         self._once, self._numbered = once, numbered
+        self._ordered: OrderedKeys | None = None
 
     async def store(
         self, items: Sequence[Item], look_back_count: int = LOOK_BACK_COUNT
@@ -67,6 +69,8 @@ class Batch:
         if has_keys or self._once:
             await call.node.writes.wait_for_log(call.agent, self._namespace)
         async with AsyncExitStack() as locks:
+            if has_keys:
+                self._ordered = await locks.enter_async_context(self._ordering(puts))
             if has_keys or (self._once and call.overlay):  # the outbox is sent under this lock
                 await locks.enter_async_context(call.shared.editing)
             if self._once:
@@ -82,12 +86,19 @@ class Batch:
                 )
                 await self._drop_repeats(unkeyed, stored | self._queued())
             drafts = [self._with_condition(put.draft, put.item) for put in puts if put.draft]
+            for kind in {each.kind for each in drafts} if self._ordered else ():
+                require_immediate(call, self._namespace, kind)
             made = iter(await call.write(self._namespace, drafts) if drafts or not puts else ())
             for put in puts:
                 put.id = next(made) if put.draft else (put.repeats or put).id
             if expiring := [put.id for put in puts if put.replaces and put.content.expires_at_ms]:
                 await expire_parts(call, expiring)
         return puts
+
+    def _ordering(self, puts: Sequence[Put]) -> AbstractAsyncContextManager[OrderedKeys | None]:
+        items = {put.content.key: put.item for put in puts if put.content.key is not None}
+        plain = [k for k, x in items.items() if not (x.get("if_absent") or x.get("if_version"))]
+        return ordered_write(self._call, self._namespace, list(items), plain)
 
     def _queued(self) -> dict[Statement, Held]:
         """The agent's memories that wait in the outbox."""
@@ -149,18 +160,20 @@ class Batch:
                 await self._apply_key(puts[at], key, life)
 
     async def _apply_key(self, put: Put, key: str, life: Life) -> None:
-        current, content = current_in(self._call, life), put.content
+        ordered, own, content = self._ordered, current_in(self._call, life), put.content
+        current = ordered.current[key] if ordered else own
         if (version := put.item.get("if_version")) is not None:
-            require_version(key, current, version)
+            require_version(key, current, version, or_copy=bool(ordered))
         if current is None:
             return
         put.id, put.draft = current.delta.id, None
         if not put.item.get("if_absent"):
-            if self._once and _has_same_expiry(put, current):
+            if self._once and own and own.delta.id == put.id and _has_same_expiry(put, current):
                 kept = replace(content, expires_at_ms=expires_at_ms(current.delta.header))
                 if is_unchanged(life, current, kept):
                     return
-            put.draft = await next_version(self._call, life, current, content, put.parents)
+            succeed = next_ordered_version if ordered else next_version
+            put.draft = await succeed(self._call, life, current, content, put.parents)
             put.replaces = current.delta.id if put.draft else None
         elif not self._once:
             raise Conflict(

@@ -20,6 +20,7 @@ from hive.protocol.consensus.members import Member
 from hive.protocol.consensus.quorum import Configuration
 from hive.protocol.consensus.reconfiguration import Target
 from hive.protocol.consensus.service import RequestClose
+from hive.protocol.coordination.leases import Lease
 from hive.protocol.recovery.head_collection import known_nodes
 from hive.trust.copies import sources_of
 from hive.trust.records import NodeRecord, OrgRecord
@@ -158,6 +159,16 @@ class Governance:
     def outdated(self, protocol: int) -> list[str]:
         """The names of the log's nodes that are known to run an older protocol."""
         return self._log.upgrades.outdated(protocol, clocks.read())
+
+    def orderer_lease(self, prefix: str) -> Lease:
+        """The replicas of a coordinated prefix; none before its first request."""
+        return self._driver.peer.coordination.leases.of(prefix)
+
+    def orderers(self) -> dict[str, list[str]]:
+        """The names of each coordinated prefix's replicas, the orderer first."""
+        leases = self._driver.peer.coordination.leases
+        current = filter(leases.is_coordinated, leases.by_prefix)
+        return {prefix: [x.name for x in leases.of(prefix).replicas] for prefix in current}
 
     def members(self) -> list[Member]:
         """The nodes that have registered in the log."""

@@ -216,6 +216,9 @@ class OutboxSender:
     async def _drafts(self, queued: Queued) -> list[Draft]:
         """What to write now; nothing for an item that its condition omits. Raises `_Conflict`."""
         real_id, rule = self._outbox.real_id, OnConflict(queued.write.on_conflict)
+        has_key = queued.content and queued.content.key is not None
+        if has_key and self._node.access.policies.of(queued.write.namespace).coordination:
+            raise _Conflict("the namespace has become coordinated, so write the key again")
         base, current = queued.base and real_id(queued.base), await self._current(queued)
         if current and current.id != base:
             if current.signed_ms > queued.write.overwrites_until_ms:

@@ -123,6 +123,7 @@ class LeanView:
                 "state_reason": excerpt(item.get("state_reason") or "", NOTE_LENGTH),
                 "author_revoked": item.get("author_revoked"),
                 **self._evidence(item),
+                "conflicts": [short_id(each["id"]) for each in item.get("conflicts", ())],
                 "is_cut": item.get("is_cut"),
             }
         )

@@ -1,0 +1,1 @@
+"""Keys and claims that have one winner in the federation."""

@@ -1,0 +1,101 @@
+"""Claims: exclusive, expiring holds on a name. A claim is an entry in the orderer's table."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+import trio
+
+from hive.api.arguments import Namespace
+from hive.api.call import Call
+from hive.api.coordination.requests import Ordering, is_coordinated
+from hive.api.drafts import checked_key, refused
+from hive.api.operation import operation
+from hive.api.results import Claim
+from hive.api.schema import ECHO_MAX, Range
+from hive.errors import Conflict, StateError
+from hive.node import clocks
+from hive.node.monitoring.writes import with_nodes
+from hive.protocol.commands import Declined
+from hive.protocol.coordination.messages import ANY_REVISION, Change, Status, Verb
+from hive.protocol.refusals import NO_LEASE
+from hive.trust.capability import REMEMBER
+
+TTL_S: Final = 60
+LEASE_WAIT_S: Final = 5
+POLL_S: Final = 0.05
+
+_Name = Annotated[str, Range(1, 1_024), "What is claimed, such as the id of a task."]
+_Ttl = Annotated[int, Range(1, 86_400), "Seconds from now until the claim ends."]
+_Fence = Annotated[int, Range(1, ANY_REVISION - 1), "The number that `claim` returned."]
+
+
+@operation(agents=True, needs=REMEMBER, stores_deltas=False)
+async def claim(call: Call, name: _Name, namespace: Namespace = None, ttl_s: _Ttl = TTL_S) -> Claim:
+    """Claim a name for a time, so that no other worker takes the same task. Fails if it is held."""
+    return await _change(call, name, call.namespace(namespace), 0, ttl_s)
+
+
+@operation(agents=True, needs=REMEMBER, stores_deltas=False)
+async def claim_renew(
+    call: Call, name: _Name, fence: _Fence, namespace: Namespace = None, ttl_s: _Ttl = TTL_S
+) -> Claim:
+    """Extend a claim of this agent; its fencing number stays. Fails if the claim has ended."""
+    return await _change(call, name, call.namespace(namespace), fence, ttl_s)
+
+
+@operation(agents=True, needs=REMEMBER, stores_deltas=False)
+async def claim_release(
+    call: Call, name: _Name, fence: _Fence, namespace: Namespace = None
+) -> Claim:
+    """End a claim of this agent now. Fails if the claim has ended."""
+    return await _change(call, name, call.namespace(namespace), fence, 0)
+
+
+async def _change(call: Call, name: str, namespace: str, fence: int, ttl_s: int) -> Claim:
+    await _require_may_write(call, namespace)
+    _require_one_orderer(call, namespace)
+    ordering, shown = Ordering(call, namespace), repr(name[:ECHO_MAX])
+    change = Change(ordering.digest("claim", checked_key(name)), fence, call.agent, ttl_s * 1_000)
+    answer = await ordering.ask(Verb.EXTEND if fence else Verb.SWAP, [change])
+    (entry,) = answer.entries
+    if answer.status is Status.OK:
+        end_ms = entry.until_ms
+        return Claim(name=name, namespace=namespace, fence=entry.revision, expires_at_ms=end_ms)
+    if not fence:
+        holder = "this agent" if entry.value == call.agent else f"agent {entry.value.hex()[:12]}"
+        left_s = max(1, round(entry.until_ms / 1e3 - clocks.read().wall_us / 1e6))
+        raise Conflict(
+            f"{shown} is claimed by {holder} for another {left_s} s",
+            hint="take other work, or try again later",
+        )
+    if answer.is_uncertain and not ttl_s:
+        raise ordering.unavailable("the claim ended while the orderer changed", True)
+    raise Conflict(
+        f"this agent does not hold {shown} with the fencing number {fence}",
+        hint="the claim has expired or was released: stop the work, or claim the name again",
+    )
+
+
+async def _require_may_write(call: Call, namespace: str) -> None:
+    """A claim needs what a new memory needs: the capability, the policy and a fresh node."""
+    node, deadline = call.node, trio.current_time() + LEASE_WAIT_S
+    while refusal := node.writes.refusal(call.agent, namespace):
+        if refusal.reason is not NO_LEASE or trio.current_time() >= deadline:
+            raise refused(Declined(with_nodes(node, refusal, namespace)))
+        await trio.sleep(POLL_S)
+
+
+def _require_one_orderer(call: Call, namespace: str) -> None:
+    """Without a policy, a node orders claims itself if no other node may hold the namespace."""
+    node = call.node
+    if node.is_copy:
+        raise StateError("this store was restored or copied", hint="run `hive up` first")
+    if is_coordinated(call, namespace):
+        return
+    if node.access.holders.of(namespace)[1:] or node.writes.holders(namespace)[1:]:
+        raise StateError(
+            f"several nodes hold {namespace}, so claims there need a coordinated namespace",
+            hint=f'write the lines `namespace = "{namespace}"` and `coordinated = true` to a file, '
+            "and run `hive policy propose FILE --approve`",
+        )

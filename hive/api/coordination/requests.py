@@ -1,0 +1,77 @@
+"""How an operation asks the orderer of a namespace."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from hive.api.call import Call
+from hive.errors import QuorumNotMet, StateError
+from hive.node import clocks
+from hive.protocol.coordination.messages import Change, Status, Verb
+from hive.protocol.coordination.replica import SOLO
+from hive.protocol.coordination.service import Order, Ordered
+from hive.protocol.coordination.table import KEY_BYTES
+from hive.wire.ids import digest
+
+
+def is_coordinated(call: Call, namespace: str) -> bool:
+    return call.node.access.policies.of(namespace).coordination is not None
+
+
+class Ordering:
+    """The requests of one call about one namespace."""
+
+    def __init__(self, call: Call, namespace: str) -> None:
+        self._node, self._namespace, self._nonce = (
+            call.node,
+            namespace,
+            int.from_bytes(clocks.entropy(8)) >> 1,
+        )
+        self.prefix, self.epoch = call.node.access.policies.of(namespace).coordination or (SOLO, 0)
+
+    def digest(self, kind: str, name: str) -> bytes:
+        """With the epoch, so that entries from an earlier period of coordination are not found."""
+        named = f"{kind} {self.epoch} {self._namespace} {name}"
+        return digest("hive/ordered", named.encode())[:KEY_BYTES]
+
+    async def ask(self, verb: Verb, changes: Iterable[Change]) -> Ordered:
+        """Returns a success or a conflict, and raises a `HiveError` for anything else."""
+        if self.prefix not in (SOLO, self._namespace):
+            self._require_same_holders()
+        answer = await self._node.driver.ask(Order(self.prefix, verb, self._nonce, tuple(changes)))
+        if not isinstance(answer, Ordered):  # the node is stopping, or its store has failed
+            answer = Ordered(Status.UNAVAILABLE, is_uncertain=True)
+        if answer.status is Status.FULL:
+            raise StateError(
+                f"{self.prefix or 'this node'} has too many keys and claims",
+                hint="forget keys by `key`, or use several coordinated namespaces",
+            )
+        if answer.status is Status.UNAVAILABLE:
+            is_write = verb in (Verb.SWAP, Verb.EXTEND)
+            raise self.unavailable("no orderer answered", is_write and answer.is_uncertain)
+        return answer
+
+    def unlock(self) -> None:
+        self._node.driver.tell(Order(self.prefix, Verb.UNLOCK, self._nonce))
+
+    def unavailable(self, cause: str, is_uncertain: bool) -> QuorumNotMet:
+        replicas = self._node.facades.governance.orderer_lease(self.prefix).replicas
+        names = f" (replicas: {', '.join(x.name for x in replicas)})" if replicas else ""
+        outcome = "the request may have taken effect" if is_uncertain else "nothing has changed"
+        return QuorumNotMet(
+            f"{self._namespace}: {cause}{names}; {outcome}",
+            hint="try again when this node is running and reaches the namespace's other holders "
+            "and the voters (`hive peers`); revoke a replica that is lost for good. `get` with "
+            "`org` and `forget` by id need no orderer",
+        )
+
+    def _require_same_holders(self) -> None:
+        """The table holds ids of the namespace, and any holder of the prefix may get it (P7)."""
+        access, names = self._node.access, (self.prefix, self._namespace)
+        places = {(access.rules.regions(x), access.holders.of(x)) for x in names}
+        if len(places) > 1:
+            raise StateError(
+                f"{self._namespace} has other holders or regions than {self.prefix}, so it needs "
+                "an orderer of its own",
+                hint=f"set `coordinated = true` in the policy of {self._namespace}",
+            )

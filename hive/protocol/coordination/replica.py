@@ -1,0 +1,331 @@
+"""One node's part in replicating a table: as orderer, as backup, or as candidate for the lease.
+
+This is primary-backup replication with the governance log as configuration master, as in Vertical
+Paxos. The orderer answers only after *every* replica of its lease has stored the batch, and that
+includes reads. So any replica has all acknowledged changes, and any replica can end a term by not
+answering. No clock is involved in that.
+
+To take over, or to replace a backup, a replica probes for live holders, leaves the old session,
+copies its table to them, and proposes the next lease. The log accepts one successor for each term.
+
+A node cannot tell a restart from a revert of its disk. It is *intact* only if it joined the lease's
+session in this process. A candidate that is not needs another replica of the lease to confirm that
+its table is not behind.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Final, NamedTuple, Protocol
+
+from hive.protocol.coordination.leases import REPLICA_COUNT, Lease, OrdererLeases
+from hive.protocol.coordination.messages import OrderRequest, Replicate, Replicated, Step
+from hive.protocol.coordination.orderer import LOCK_GRACE_US, Batch, Orderer
+from hive.protocol.coordination.table import PAGE_COUNT, Position, Table
+from hive.protocol.coordination.transfer import Transfer
+from hive.protocol.core import Core
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.machine import earliest
+from hive.protocol.ports import DropMeta, PutMeta
+from hive.wire.clock import SECOND_US, Now
+from hive.wire.ids import PeerId
+from hive.wire.schema import Record
+
+SOLO: Final = ""
+"""The prefix of the table for claims in namespaces that no other node holds. It needs no lease."""
+HEARTBEAT_US: Final = SECOND_US
+SILENCE_US: Final = 3 * SECOND_US
+"""A backup campaigns after this long without a frame from the orderer, plus up to a second."""
+PROBE_US: Final = SECOND_US // 2
+PROBE_COUNT_MAX: Final = 8
+DISK_PAUSE_US: Final = 10 * SECOND_US
+"""How long a node stays out after a failed write, so that the others replace it."""
+_EMPTY: Final = dict.fromkeys(range(PAGE_COUNT), b"")
+
+
+class Host(Protocol):
+    core: Core
+    leases: OrdererLeases
+
+    def post(self, peer: PeerId, prefix: str, message: Record) -> None:
+        """Sends a frame, perhaps to this node."""
+
+    def store(self, prefix: str, writes: tuple[PutMeta | DropMeta, ...]) -> None:
+        """Leads to `Replica.stored` or `Replica.store_failed`."""
+
+    def propose(self, lease: Lease, now: Now) -> None:
+        """Submits a lease to the governance log."""
+
+
+class _Write(NamedTuple):
+    position: Position
+    pages: Mapping[int, bytes]
+    cause: tuple[PeerId, Replicate] | None
+
+
+class Replica:
+    """Call `advance` after every other method, and at `deadline`."""
+
+    def __init__(self, host: Host, prefix: str) -> None:
+        self._host, self._core, self._own = host, host.core, host.core.own.peer
+        self.prefix, self.lease = prefix, Lease(prefix)
+        self.table = Table(host.core.reader, prefix)
+        self.orderer = Orderer(self.table, 0) if prefix == SOLO else None
+        self.probed: list[PeerId] = []
+        self._session = 0
+        """The only session whose updates this node accepts."""
+        self._joined: BoundedMap[int, None] = BoundedMap(64)
+        self._timer_us: int | None = None
+        """The orderer's next heartbeat, or another node's next step towards a campaign."""
+        self._paused_until_us = 0
+        self._is_probing = False
+        self._alive: dict[PeerId, None] = {}
+        self._transfer: Transfer | None = None
+        self._purpose: Batch | Lease | None = None
+        self._write: _Write | None = None
+        self._incoming: tuple[int, int, dict[int, bytes]] = (0, 0, {})
+        """A transfer, its next part and its pages so far."""
+
+    @property
+    def deadline(self) -> int | None:
+        if self._write:
+            return None
+        if self._transfer:
+            return self._transfer.deadline
+        return earliest(self._timer_us, self.orderer.deadline if self.orderer else None)
+
+    def is_intact(self) -> bool:
+        return self.lease.session in self._joined
+
+    def follow(self, lease: Lease, now: Now) -> None:
+        """Takes the role that the log's current lease gives this node."""
+        if lease.term == self.lease.term:
+            return
+        self.lease, self.probed = lease, []
+        self._stand_by(now)
+        if lease.peers[:1] == [self._own] and lease.session == self._session:
+            grace_us = LOCK_GRACE_US if lease.peers[1:] else 0
+            self.orderer = Orderer(self.table, lease.term, now.monotonic_us + grace_us)
+            self._timer_us = now.monotonic_us
+        elif self._own not in lease.peers or len(lease.peers) == 1:
+            self._timer_us = None  # until a request needs an orderer
+
+    def needed(self, now: Now) -> None:
+        """A request is waiting for an orderer."""
+        if self._timer_us is None and not self.orderer:
+            self._timer_us = now.monotonic_us
+
+    def submit(self, sender: PeerId, request: OrderRequest, now: Now) -> None:
+        self.needed(now)
+        if self.orderer and request.term == self.lease.term:
+            self.orderer.submit(sender, request)
+
+    def advance(self, now: Now) -> None:
+        while not self._write and self._step(now):
+            pass
+        for peer, message in self._transfer.take_due(now.monotonic_us) if self._transfer else ():
+            self._host.post(peer, self.prefix, message)
+
+    def _step(self, now: Now) -> bool:
+        """Returns whether there may be more to do."""
+        is_due = self._timer_us is not None and self._timer_us <= now.monotonic_us
+        if transfer := self._transfer:
+            if not transfer.awaited:
+                self._transferred(now)
+            elif transfer.fails_at_us <= now.monotonic_us:
+                self._transfer_failed(now)
+            return self._transfer is None
+        if self.orderer:
+            return self._order(self.orderer, is_due, now)
+        if self._is_probing and (is_due or len(self._alive) == len(self.probed)):
+            self._campaign(now)
+            return True
+        if is_due:
+            self._timer_us = None
+            if self._may_succeed(self._own):
+                self._is_probing, self._timer_us = True, now.monotonic_us + PROBE_US
+                self._probe()
+        return is_due
+
+    def _stand_by(self, now: Now) -> None:
+        """Stops ordering or campaigning. The senders of unanswered requests repeat them."""
+        self.orderer = self._transfer = self._purpose = None
+        self._is_probing, self._alive = False, {}
+        self._timer_us = now.monotonic_us + SILENCE_US + self._core.stream.bits(20)
+
+    # The orderer.
+
+    def backups(self) -> list[PeerId]:
+        return [peer for peer in self.lease.peers if peer != self._own]
+
+    def _order(self, orderer: Orderer, is_heartbeat: bool, now: Now) -> bool:
+        if any(peer not in self.lease.peers for peer in self._alive):
+            self._stand_by(now)  # to campaign with one more backup
+            self._timer_us = now.monotonic_us
+            return True
+        if is_heartbeat:
+            self._timer_us = now.monotonic_us + HEARTBEAT_US
+            if len(self.lease.replicas) < REPLICA_COUNT:
+                self._probe()
+        batch = orderer.decide(now)
+        if not (batch.replies or is_heartbeat):
+            return False
+        if batch.pages:
+            self._store(_Write(batch.position, batch.pages, None))
+        header, self._purpose = self._header(Step.UPDATE, batch.position), batch
+        self._transfer = Transfer(header, batch.pages, self.backups(), now.monotonic_us)
+        return True
+
+    def _header(self, step: Step, position: Position) -> Replicate:
+        number = 1 + self._core.stream.bits(62)
+        return Replicate(self.prefix, self.lease.term, int(step), self._session, number, *position)
+
+    def acknowledged(self, sender: PeerId, answer: Replicated, now: Now) -> None:
+        transfer = self._transfer
+        if answer.transfer == 0 and sender in self.probed:
+            self._alive[sender] = None
+        elif (
+            transfer and answer.transfer == transfer.header.transfer and sender in transfer.awaited
+        ):
+            if answer.is_refused:
+                self._transfer_failed(now)
+            else:
+                transfer.acknowledged(sender, answer.next_part, now.monotonic_us)
+
+    def _transferred(self, now: Now) -> None:
+        purpose, self._transfer = self._purpose, None
+        if isinstance(purpose, Batch):
+            for peer, reply in purpose.replies:
+                self._host.post(peer, self.prefix, reply)
+        elif purpose:
+            self._stand_by(now)
+            self._host.propose(purpose, now)
+
+    def _transfer_failed(self, now: Now) -> None:
+        was_orderer = self.orderer is not None
+        self._stand_by(now)
+        if was_orderer:
+            self._timer_us = now.monotonic_us
+
+    # A candidate.
+
+    def _may_succeed(self, peer: PeerId) -> bool:
+        leases = self._host.leases
+        return peer in (leases.successors(self.lease) or leases.holders(self.prefix))
+
+    def _probe(self) -> None:
+        """Asks the replicas first, then connected holders, then others in a random order."""
+        core, replicas = self._core, self.lease.peers
+        others = [x for x in self._host.leases.holders(self.prefix) if x != self._own]
+        others.sort(
+            key=lambda x: (x not in replicas, x not in core.connected, core.stream.bits(16))
+        )
+        self.probed, self._alive = others[:PROBE_COUNT_MAX], {}
+        probe = Replicate(self.prefix, self.lease.term, int(Step.PROBE))
+        for peer in self.probed:
+            self._host.post(peer, self.prefix, probe)
+
+    def _campaign(self, now: Now) -> None:
+        lease, table, holders = self.lease, self.table, self._host.leases.holders(self.prefix)
+        successors = self._host.leases.successors(lease)
+        backups = [x for x in self.probed if x in self._alive and x in holders]
+        is_unsure = len(successors) > 1 and not self.is_intact()
+        backups = [x for x in backups if x in successors or not is_unsure][: REPLICA_COUNT - 1]
+        self._stand_by(now)
+        if self._own not in holders or (not backups and (is_unsure or len(holders) > 2)):
+            self._timer_us = now.monotonic_us + HEARTBEAT_US
+            return
+        is_new = bool(lease.term) and (not successors or (table.is_damaged and not is_unsure))
+        position, pages = (Position(), _EMPTY) if is_new else (table.position, table.pages)
+        if is_new and not table.is_damaged:
+            self._store(_Write(position, pages, None))
+        self._session = 1 + self._core.stream.bits(62)
+        self._joined.put(self._session, None)
+        self._purpose = replace(
+            lease,
+            session=self._session,
+            began_ms=0 if is_new else lease.began_ms,
+            replicas=tuple(holders[peer] for peer in (self._own, *backups)),
+        )
+        header = self._header(Step.OFFER_AFTER_RESTART if is_unsure else Step.OFFER, position)
+        self._transfer = Transfer(header, pages, backups, now.monotonic_us)
+
+    # A backup.
+
+    def replicate(self, sender: PeerId, untrusted: Replicate, now: Now) -> None:
+        """A frame that cannot be handled now is dropped; its sender repeats it."""
+        if untrusted.term != self.lease.term or now.monotonic_us < self._paused_until_us:
+            return
+        if untrusted.step == Step.PROBE:
+            self._host.post(sender, self.prefix, Replicated(self.prefix, 0))
+        elif self._write:
+            return
+        elif self._accepts(sender, untrusted):
+            self._stand_by(now)
+            self._session = untrusted.session
+            self._receive(sender, untrusted)
+        else:
+            refusal = Replicated(self.prefix, untrusted.transfer, is_refused=True)
+            self._host.post(sender, self.prefix, refusal)
+
+    def _accepts(self, sender: PeerId, message: Replicate) -> bool:
+        lease, is_behind = self.lease, message.position < self.table.position
+        if message.step == Step.UPDATE:
+            is_current = message.session == self._session == lease.session and self.is_intact()
+            return is_current and lease.peers[:1] == [sender] and not is_behind
+        is_log_behind = self.table.position.term > lease.term
+        if is_behind and (message.step == Step.OFFER_AFTER_RESTART or is_log_behind):
+            return False
+        if self._transfer and not self.orderer:  # one of two candidates gives way
+            own = self._transfer.header
+            if (message.position, message.session) < (own.position, own.session):
+                return False
+        return self._may_succeed(sender)
+
+    def _receive(self, sender: PeerId, message: Replicate) -> None:
+        if message.position == self.table.position:
+            self._confirm(sender, message)
+            return
+        transfer, next_part, pages = self._incoming
+        if transfer != message.transfer:
+            next_part, pages = 0, {}
+        if message.part == next_part:
+            pages |= {each.number: each.entries for each in message.pages}
+            next_part += 1
+            if message.is_last:
+                self._incoming = 0, 0, {}
+                self._store(_Write(message.position, pages, (sender, message)))
+                return
+        if next_part:
+            self._incoming = message.transfer, next_part, pages
+            answer = Replicated(self.prefix, message.transfer, next_part)
+            self._host.post(sender, self.prefix, answer)
+
+    def _confirm(self, sender: PeerId, message: Replicate) -> None:
+        self._joined.put(message.session, None)
+        self._host.post(sender, self.prefix, Replicated(self.prefix, message.transfer))
+
+    # The disk.
+
+    def _store(self, write: _Write) -> None:
+        self._write = write
+        self._host.store(self.prefix, self.table.writes(write.position, write.pages))
+
+    @property
+    def is_writing(self) -> bool:
+        return self._write is not None
+
+    def stored(self) -> None:
+        assert self._write is not None
+        (position, pages, cause), self._write = self._write, None
+        self.table.apply(position, pages)
+        if cause:
+            self._confirm(*cause)
+
+    def store_failed(self, now: Now) -> None:
+        self._stand_by(now)
+        self._write, self._session = None, 0
+        self._timer_us = self._paused_until_us = now.monotonic_us + DISK_PAUSE_US
+        if self.prefix == SOLO:
+            self.orderer, self._timer_us = Orderer(self.table, 0), None

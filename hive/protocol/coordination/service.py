@@ -1,0 +1,233 @@
+"""The peer's component for coordination: sends requests to orderers, and hosts replicas."""
+
+from __future__ import annotations
+
+from dataclasses import field
+from typing import Final
+
+from hive.lazy_dataclass import dataclass
+from hive.protocol.commands import Answer, BackgroundCommand, Command
+from hive.protocol.component import Component, Cost
+from hive.protocol.connections.pins import StreamPins
+from hive.protocol.consensus.service import Governance
+from hive.protocol.coordination.leases import LEASE, Lease, OrdererLeases
+from hive.protocol.coordination.messages import (
+    Change,
+    OrderReply,
+    OrderRequest,
+    Replicate,
+    Replicated,
+    Status,
+    Verb,
+)
+from hive.protocol.coordination.replica import SOLO, Replica
+from hive.protocol.coordination.table import Entry, unpack
+from hive.protocol.core import Effects
+from hive.protocol.events import Reply, RequestId, Store
+from hive.protocol.limits.backoff import Delays, Retry
+from hive.protocol.machine import Token, earliest
+from hive.protocol.ports import DropMeta, PutMeta
+from hive.protocol.refusals import Refusal
+from hive.wire.clock import SECOND_US, MonotonicUs, Now
+from hive.wire.ids import PeerId
+from hive.wire.schema import Record
+from hive.wire.version import COORDINATION
+
+TIMEOUT_US: Final = 15 * SECOND_US
+DELAYS: Final = Delays(SECOND_US // 4, SECOND_US)
+REQUEST_COUNT_MAX: Final = 1_024
+
+
+@dataclass(frozen=True, slots=True)
+class Order(BackgroundCommand):
+    """Asks the orderer of a prefix, or its successor; answered by `Ordered`."""
+
+    prefix: str
+    verb: Verb
+    nonce: int
+    changes: tuple[Change, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Ordered(Answer):
+    status: Status
+    entries: tuple[Entry, ...] = ()
+    is_uncertain: bool = False
+    """Whether an orderer that did not answer may have carried the request out."""
+
+
+@dataclass(slots=True)
+class _Pending:
+    id: RequestId
+    order: Order
+    ends_us: int
+    retry: Retry = field(default_factory=lambda: Retry(DELAYS))
+    asked: dict[int, PeerId] = field(default_factory=dict)
+    """The orderer of each term in which the request was sent."""
+
+
+class Coordination(Component):
+    version = COORDINATION
+    frames = (OrderRequest, OrderReply, Replicate, Replicated)
+    commands = (Order,)
+
+    def __init__(self, governance: Governance, pins: StreamPins) -> None:
+        super().__init__(governance.core)
+        self._governance, self._pins = governance, pins
+        self.leases = OrdererLeases(self.core, governance.members, self._leases_changed)
+        governance.log.register(self.leases)
+        self._replicas: dict[str, Replica] = {}
+        self._pending: dict[tuple[int, int], _Pending] = {}
+        self._writing: dict[Token, Replica] = {}
+        self._effects: Effects = []
+        self._deadline: MonotonicUs | None = None
+        self._has_new_leases = False
+
+    def _leases_changed(self) -> None:
+        self._has_new_leases, self._deadline = True, MonotonicUs(0)
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        return self._deadline
+
+    def cost(self, message: Record) -> Cost:
+        return 1 + len(message.changes) // 4 if isinstance(message, OrderRequest) else 1, 0
+
+    def ticked(self, now: Now) -> Effects:
+        is_due = self._deadline is not None and self._deadline <= now.monotonic_us
+        return self._advance(now) if is_due else []
+
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
+        assert isinstance(command, Order)
+        pending = _Pending(request, command, now.monotonic_us + TIMEOUT_US)
+        if command.verb == Verb.UNLOCK:  # sent once, because a lock also times out
+            if cancelled := self._pending.get((command.nonce, Verb.LOCK)):
+                self._finish(cancelled, Ordered(Status.UNAVAILABLE))
+            self._ask(pending, now)
+            self._finish(pending, Ordered(Status.OK))
+        elif len(self._pending) < REQUEST_COUNT_MAX:
+            self._pending[command.nonce, command.verb] = pending
+        else:
+            self._finish(pending, Ordered(Status.UNAVAILABLE))
+        return self._advance(now)
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        if isinstance(message, OrderReply):
+            self._answered(sender, message)
+            return self._advance(now)
+        assert isinstance(message, OrderRequest | Replicate | Replicated)
+        core, prefix = self.core, message.prefix
+        may_hold = prefix in core.policies.prefixes and core.access.may_hold(sender, prefix)
+        if not may_hold or (replica := self._replica(prefix, now)) is None:
+            return []
+        if isinstance(message, Replicate):
+            replica.replicate(sender, message, now)
+        elif isinstance(message, Replicated):
+            replica.acknowledged(sender, message, now)
+        elif message.verb == Verb.READ or self._is_owner(sender, prefix):
+            replica.submit(sender, message, now)
+        return self._advance(now)
+
+    def _is_owner(self, peer: PeerId, prefix: str) -> bool:
+        return self.core.contacts.org_of(peer) in self.core.access.holders.owners(prefix)
+
+    def stored(self, token: Token, now: Now) -> Effects:
+        if (replica := self._writing.pop(token, None)) is None:
+            return []
+        replica.stored()
+        return self._advance(now)
+
+    def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
+        if replica := self._writing.pop(token, None):
+            replica.store_failed(now)
+            self._deadline = MonotonicUs(0)
+        return []
+
+    def _replica(self, prefix: str, now: Now) -> Replica | None:
+        """This node's replica, with the current lease; None if it may not have one."""
+        core, replica = self.core, self._replicas.get(prefix)
+        if prefix != SOLO and not (
+            self.leases.is_coordinated(prefix) and core.access.may_hold(core.own.peer, prefix)
+        ):
+            if replica and not replica.is_writing:
+                del self._replicas[prefix]
+            return None
+        if replica is None:
+            replica = self._replicas[prefix] = Replica(self, prefix)
+        replica.follow(self.leases.of(prefix), now)
+        return replica
+
+    def _advance(self, now: Now) -> Effects:
+        prefixes, own = list[str](), self.core.own.peer
+        if self._has_new_leases:
+            self._has_new_leases = False
+            prefixes = [x.prefix for x in self.leases.by_prefix.values() if own in x.peers]
+            for pending in self._pending.values():
+                pending.retry.reset()
+        for pending in list(self._pending.values()):
+            if pending.ends_us <= now.monotonic_us:
+                self._finish(pending, Ordered(Status.UNAVAILABLE, (), bool(pending.asked)))
+            elif pending.retry.is_due(now.monotonic_us):
+                pending.retry.attempted(now.monotonic_us)
+                self._ask(pending, now)
+        for prefix in dict.fromkeys((*self._replicas, *prefixes)):
+            if replica := self._replica(prefix, now):
+                replica.advance(now)
+        replicas = self._replicas.values()
+        self._pins.keep(self, sorted({x for r in replicas for x in (*r.lease.peers, *r.probed)}))
+        self._deadline = earliest(
+            *(each.deadline for each in replicas),
+            *(min(each.ends_us, each.retry.due_us) for each in self._pending.values()),
+        )
+        effects, self._effects = self._effects, []
+        return effects
+
+    # This node's requests.
+
+    def _ask(self, pending: _Pending, now: Now) -> None:
+        order, own = pending.order, self.core.own.peer
+        if (replica := self._replica(order.prefix, now)) is None:
+            return
+        term, orderer = replica.lease.term, next(iter(replica.lease.peers), own)
+        request = OrderRequest(order.prefix, term, order.nonce, int(order.verb), order.changes)
+        if replica.orderer:
+            pending.asked[term] = own
+            replica.submit(own, request, now)
+        elif orderer in self.core.connected:
+            pending.asked[term] = orderer
+            self.post(orderer, order.prefix, request)
+        if pending.retry.attempt_count > 1 or term not in pending.asked:
+            replica.needed(now)
+
+    def _answered(self, sender: PeerId, reply: OrderReply) -> None:
+        pending = self._pending.get((reply.nonce, reply.verb))
+        if pending is None or sender not in pending.asked.values():
+            return
+        entries = tuple(unpack(reply.entries))
+        if [x.key for x in entries] == [x.key for x in pending.order.changes]:
+            self._finish(pending, Ordered(Status(reply.status), entries, len(pending.asked) > 1))
+
+    def _finish(self, pending: _Pending, answer: Ordered) -> None:
+        self._pending.pop((pending.order.nonce, pending.order.verb), None)
+        self._effects.append(Reply(pending.id, answer))
+
+    # `replica.Host`.
+
+    def post(self, peer: PeerId, prefix: str, message: Record) -> None:
+        if peer == self.core.own.peer:
+            assert isinstance(message, OrderReply)
+            self._answered(peer, message)
+        elif self.core.access.may_hold(peer, prefix):
+            self._effects += self.send(peer, message)
+
+    def store(self, prefix: str, writes: tuple[PutMeta | DropMeta, ...]) -> None:
+        token = self.core.tokens.fresh()
+        self._writing[token] = self._replicas[prefix]
+        self._effects.append(Store(token, writes))
+
+    def propose(self, lease: Lease, now: Now) -> None:
+        log = self._governance.log
+        if log.voter and self._pending:
+            log.voter.has_client = True
+        log.propose(LEASE, lease.to_body(), now)
+        self._governance.wake()

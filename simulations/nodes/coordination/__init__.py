@@ -1,0 +1,1 @@
+"""Concurrent workers in a coordinated namespace, and the checks of their histories."""
