@@ -71,6 +71,7 @@ def reads_of(served):
         "forget_matching": ({"contains": "otitis", "dry_run": True}, id),
         "get": ({"key": "ada", "namespace": SPACE}, id),
         "history": ({"id": id}, id),
+        "key_prefixes": ({"namespace": SPACE}, None),
         "kg_contradictions": ({}, link),
         "kg_links": ({}, link),
         "kg_query": ({"entity": "Quince"}, link),
