@@ -141,7 +141,7 @@ def _show_all(ctx: click.Context, option: click.Parameter, is_given: bool) -> No
     formatter.write_text(
         "If no node is running (`hive up`), commands open the store in the home directory "
         "directly. Data goes to stdout and messages to stderr. Exit codes are listed in "
-        "docs/cli.md."
+        "docs/reference/cli.md."
     )
     click.echo(formatter.getvalue(), nl=False)
     ctx.exit()

@@ -49,8 +49,8 @@ use no home have no `--home`."""
 API_INTRODUCTION = """\
 Every interface calls these operations. Unknown arguments and wrong types are errors. Agent
 operations also take `agent`, with which the operator chooses whom to act as: see
-[callers and tokens](access.md). Those that read memories also take `must_see` and
-`must_see_timeout_s`: see [read your writes](durability.md#read-your-writes)."""
+[callers and tokens](../compliance/access.md). Those that read memories also take `must_see` and
+`must_see_timeout_s`: see [read your writes](../operate/durability.md#read-your-writes)."""
 
 CONFIGURATION_INTRODUCTION = """\
 A node reads `config.toml` in its home when it starts. Environment variables override the file, and
@@ -194,9 +194,9 @@ def api_reference() -> Iterator[str]:
 def pages() -> dict[str, str]:
     """The text of each generated page, by file name."""
     parts = {
-        "cli.md": cli_reference(),
-        "api.md": api_reference(),
-        "configuration.md": configuration_reference(),
+        "reference/cli.md": cli_reference(),
+        "reference/api.md": api_reference(),
+        "reference/configuration.md": configuration_reference(),
     }
     return {name: "\n\n".join(filter(None, texts)) + "\n" for name, texts in parts.items()}
 
@@ -211,6 +211,6 @@ def client_table() -> str:
 
 if __name__ == "__main__":
     for file_name, page in pages().items():
-        Path(__file__).with_name(file_name).write_text(page, encoding="utf-8")
+        (Path(__file__).parent / file_name).write_text(page, encoding="utf-8")
     CLIENT_TABLE_FILE.write_text(client_table(), encoding="utf-8")
     catalogue.FILE.write_text(catalogue.render(), encoding="utf-8")

@@ -134,7 +134,7 @@ class Operation:
             match invalid.path:
                 case ("items", int(position), *rest):
                     where, invalid.path = f"item {position}", tuple(rest)
-            hint = invalid.hint or "docs/api.md lists the arguments of each operation"
+            hint = invalid.hint or "docs/reference/api.md lists the arguments of each operation"
             error = DeltaTooLarge if isinstance(invalid, TooLarge) else ConfigError
             raise error(f"{where}: {invalid}", hint=hint) from None
 

@@ -59,7 +59,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeConfig:
-    """One node's settings. The fields' docstrings become docs/configuration.md."""
+    """One node's settings. The fields' docstrings become docs/reference/configuration.md."""
 
     name: str = ""
     """The node's name; must match its record."""
@@ -506,7 +506,7 @@ def _typed(name: str, value: object, source: str) -> object:
 
 def write(path: Path, config: NodeConfig) -> None:
     """Writes every setting that differs from its default, readable by `load`."""
-    lines = ["# Settings for this hive node; see docs/configuration.md.\n"]
+    lines = ["# Settings for this hive node; see docs/reference/configuration.md.\n"]
     for field in dataclasses.fields(NodeConfig):
         value = getattr(config, field.name)
         if value == field.default:

@@ -2,7 +2,7 @@
 
 An approval binds the exact bytes of a write, so a write cannot be adapted to later changes. It is
 either carried out or dropped. A forget is carried out, and the versions that were added meanwhile
-get a follow-up action. docs/policies.md has the rules.
+get a follow-up action. docs/compliance/policies.md has the rules.
 
 The protocol's `HeldWrites` drops the drafts that a forget reaches. The checks here need the
 versions of a memory, which the protocol does not know. The last check and the write happen under

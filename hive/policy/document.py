@@ -282,7 +282,7 @@ def _require_plain(source: str) -> None:
 
 
 def _toml(source: str) -> dict[str, Any]:
-    hint = "a policy is a TOML file: see docs/policies.md"
+    hint = "a policy is a TOML file: see docs/compliance/policies.md"
     try:
         return tomllib.loads(source)
     except RecursionError:

@@ -437,7 +437,7 @@ class SearchIndex:
                 f"the search index reached its memory limit of {self._config.memory_mib_max} MiB; "
                 "all memories are still stored",
                 hint="raise search_memory_mib_max, or set postgres_url to search in Postgres "
-                "(docs/postgres.md), then restart the node",
+                "(docs/operate/postgres.md), then restart the node",
             )
         self._headroom_bytes -= needed
 

@@ -169,7 +169,8 @@ class Runner:
         return "done"
 
     async def _revert(self, node: str) -> None:
-        """The only voter must catch up before it orders anything, as docs/operations.md says."""
+        """The only voter must catch up before it orders anything, as docs/operate/operations.md
+        says."""
         if node == FOUNDER:
             await self._converge()
         await self._world.revert(node)
@@ -256,7 +257,7 @@ class Runner:
 
     async def _converge(self) -> None:
         """A cut-off forget holds only on the nodes that saw it first, until an operator repeats it
-        (docs/security.md). That is the one reason for which replicas may need help."""
+        (docs/internals/security.md). That is the one reason for which replicas may need help."""
         try:
             await self._world.settle()
         except NotSettled:

@@ -72,8 +72,8 @@ def names():
 
 def _listed_names():
     """Without the adapters, which need their frameworks: `adapter_items.py` calls those."""
-    page = Path(hive.__file__).parents[1] / "docs/python-api.md"
-    section = page.read_text().partition("## Public names")[2] if page.exists() else ""
+    page = next(Path(hive.__file__).parents[1].glob("docs/**/python-api.md"), None)
+    section = page.read_text().partition("## Public names")[2] if page else ""
     found = {}
     for module, listed in re.findall(r"^\| `(hive[\w.]*)` \|(.*)", section, re.MULTILINE):
         if ".adapters." not in module:

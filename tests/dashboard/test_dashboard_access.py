@@ -99,7 +99,7 @@ def test_static_files_have_a_strict_policy_and_stay_in_their_folder(http):
 
 
 def test_the_graph_library_is_the_documented_release(http):
-    manual = (Path(__file__).parents[2] / "docs/dashboard.md").read_text(encoding="utf-8")
+    manual = (Path(__file__).parents[2] / "docs/operate/dashboard.md").read_text(encoding="utf-8")
     assert hashlib.sha256(http.get("/static/vendor/cytoscape.js").content).hexdigest() in manual
     assert "Cytoscape Consortium" in http.get("/static/vendor/cytoscape.LICENSE").text
 

@@ -9,7 +9,7 @@ from docs_pages import PAGES, ROOT, SLOW, Shell, script
 
 from tests.forking import forking_hive
 
-CEREMONIES = ROOT / "docs" / "ceremonies.md"
+CEREMONIES = ROOT / "docs/operate/ceremonies.md"
 EXPECTED_OUTPUT = {
     "README": ["    Pump seven was replaced in May", "Pump seven was replaced in May me home"],
     "getting-started": ["2 imported, 0 ", "0 imported, 2 "],

@@ -10,7 +10,7 @@ from docs_pages import PAGES, ROOT
 
 import hive
 
-SECTION = PAGES[ROOT / "docs" / "python-api.md"].partition("## Public names")[2]
+SECTION = PAGES[ROOT / "docs/agents/python-api.md"].partition("## Public names")[2]
 PUBLIC = [
     (module, name)
     for module, names in re.findall(r"(?m)^\| `([\w.]+)` \| (.*) \|$", SECTION)

@@ -87,3 +87,21 @@ def test_cited_tests_exist():
     sources = "".join(path.read_text(encoding="utf-8") for path in ROOT.glob("tests/**/*.py"))
     cited = set(re.findall(r"`(test_\w+)`", "".join(PAGES.values())))
     assert cited - set(re.findall(r"def (test_\w+)", sources)) == set()
+
+
+def test_the_pages_that_the_code_names_exist():
+    folders = (ROOT / name for name in ("hive", "cli", "simulations", "examples"))
+    code = "".join(path.read_text() for folder in folders for path in folder.rglob("*.py"))
+    named = set(re.findall(r"(docs/[\w/-]+\.md)(?:#([\w-]+))?", code))
+    assert named
+    assert [page for page, _ in named if ROOT / page not in PAGES] == []
+    assert [(page, at) for page, at in named if at and at not in anchors(ROOT / page)] == []
+
+
+@pytest.mark.integration
+def test_the_site_builds_without_a_broken_link_and_indexes_every_page(tmp_path):
+    build = [sys.executable, "-m", "mkdocs", "build", "-f", ".mkdocs.yml", "-d", tmp_path]
+    done = subprocess.run(build, cwd=ROOT, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    entries = json.loads((tmp_path / "search/search_index.json").read_text())["docs"]
+    assert len({each["location"].partition("#")[0] for each in entries}) == len(PAGES) - 1

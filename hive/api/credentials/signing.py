@@ -214,4 +214,4 @@ def _decode(untrusted: str) -> bytes:
     try:
         return base64.b64decode(untrusted, validate=True)
     except ValueError:
-        raise ConfigError("a value is not valid base64", hint="see docs/api.md") from None
+        raise ConfigError("a value is not valid base64", hint="see docs/reference/api.md") from None

@@ -11,7 +11,7 @@ FOR_THE_USER: Final = "tell the user: "
 
 _PHRASES: Final = {
     "split it with `hive import`": "split it into several memories",
-    "docs/api.md lists the arguments of each operation": "see the tool's input schema",
+    "docs/reference/api.md lists the arguments of each operation": "see the tool's input schema",
     "a `remember` with --once": "memory_store with `once`",
     " (`wait_durable`)": "",
     "`hive log` for ids": "memory_list for ids",

@@ -57,7 +57,7 @@ def test_a_hit_includes_its_validity_period(tmp_path: Path) -> None:
 
 
 def test_a_client_that_lost_a_batch_answer_can_find_what_was_written(tmp_path: Path) -> None:
-    """Follows the procedure in docs/python-api.md."""
+    """Follows the procedure in docs/agents/python-api.md."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         hive.remember_many([{"text": "otters", "tags": ["sea"]}, {"text": "cafe\u0301"}])

@@ -1,0 +1,82 @@
+# The manual as a site: mkdocs serve -f .mkdocs.yml
+site_name: hive
+site_dir: build/site
+strict: true
+exclude_docs: |
+  *.py
+  __pycache__/
+hooks: [docs/site_links.py]
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+theme:
+  name: material
+  font: false # no requests to other hosts
+  features: [navigation.tabs, navigation.footer, content.code.copy]
+markdown_extensions:
+  - pymdownx.superfences
+  - toc:
+      permalink: true
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}} # as on GitHub
+nav:
+  - index.md
+  - Start:
+      - start/getting-started.md
+      - start/concepts.md
+      - start/offline.md
+  - Build agents:
+      - agents/memories.md
+      - agents/keys.md
+      - agents/search.md
+      - agents/models.md
+      - agents/knowledge-graph.md
+      - agents/evidence.md
+      - agents/import.md
+      - agents/reach.md
+      - agents/mcp.md
+      - agents/python-api.md
+      - agents/http-api.md
+      - agents/frameworks.md
+      - agents/credentials.md
+  - Operate:
+      - operate/federation.md
+      - operate/ceremonies.md
+      - operate/moving.md
+      - operate/governance.md
+      - operate/deployment.md
+      - operate/firewalls.md
+      - operate/operations.md
+      - operate/dashboard.md
+      - operate/durability.md
+      - operate/postgres.md
+      - operate/key-custody.md
+      - operate/encryption.md
+      - operate/recovery.md
+      - operate/cut-off.md
+      - operate/seals.md
+      - operate/upgrading.md
+  - Compliance:
+      - compliance/compliance.md
+      - compliance/access.md
+      - compliance/policies.md
+      - compliance/audit.md
+      - compliance/erasure.md
+      - compliance/subject-requests.md
+      - compliance/garbage-collection.md
+      - compliance/aggregates.md
+  - Reference:
+      - reference/cli.md
+      - reference/api.md
+      - reference/configuration.md
+      - reference/limits.md
+      - reference/formats.md
+      - reference/glossary.md
+  - Internals:
+      - internals/architecture.md
+      - internals/security.md
+      - internals/decisions.md
+      - internals/simulation.md
+      - internals/benchmarks.md
+      - internals/contributing.md
