@@ -176,6 +176,8 @@ def analyse_query(text: str, count_max: int, *, is_question: bool = False) -> Qu
     if is_question and code != ENGLISH:
         words = split_elisions(re.sub(UNSPACED_WORDS, ",", " ".join(words))).split()
     stop_code = code if is_question else ENGLISH
+    if stop_code == ENGLISH and len(words) > 1:  # a shortcut for most stop words
+        words[1:] = filterfalse(STOP_WORDS.__contains__, words[1:])
     kept = " ".join([x for at, x in enumerate(words) if not _is_stop_word(x, at, stop_code)])
     if not (found := _query_terms(kept, count_max)).terms:
         found = _query_terms(kept := text, count_max)

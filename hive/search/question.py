@@ -47,7 +47,7 @@ PRIOR_LETTERS: Final = 18
 """Added to the length of the question: half of a short one matches by chance too often."""
 ENOUGH_PERCENT: Final = 33
 """The share of those letters that makes a match strong."""
-ENOUGH_BY_LANGUAGE: Final = {"ar": 30, "de": 30, "tr": 32, "zh": 27, "ja": 41, "th": 51, "vi": 48}
+ENOUGH_BY_LANGUAGE: Final = {"ar": 30, "de": 30, "tr": 32, "zh": 30, "ja": 39, "th": 51, "vi": 51}
 """Compounds and affixes make shared terms rarer; pairs of syllables make them more common."""
 
 _KEY_WORD: Final = re.compile(r"(?<=[\s(\"])[A-Z\d\u00c0-\u00de\u0391-\u03a9\u0400-\u042f]\w*+")
@@ -95,6 +95,11 @@ class Question:
     def all_terms(self) -> int:
         """The mask of all terms."""
         return (1 << min(MASK_BITS, len(self.words.terms))) - 1
+
+    @cached_property
+    def word_terms(self) -> list[tuple[str, int]]:
+        """Each word with its term."""
+        return word_terms(self.text)
 
     @property
     def asks_only_when(self) -> bool:
@@ -159,7 +164,7 @@ class Question:
 
     @cached_property
     def _letter_counts(self) -> list[int]:
-        counts = {term: min(len(word), LETTERS_MAX) for word, term in word_terms(self.text)}
+        counts = {term: min(len(word), LETTERS_MAX) for word, term in self.word_terms}
         counted = self.words.terms[: len(self.words.terms) - self.words.auxiliary_count]
         return [counts.get(term, PAIR_LETTERS) for term in counted]
 
@@ -174,7 +179,7 @@ class Question:
         if not (self.has_vector and isinstance(self.embedder, StaticEmbedder)):
             return None
         rest = {term for bit, term in enumerate(self.words.terms) if not self.names >> bit & 1}
-        weights = {word: 1 for word, term in word_terms(self.text) if term in rest}
+        weights = {word: 1 for word, term in self.word_terms if term in rest}
         return self.embedder.embed_weighted(weights).astype(np.int32)
 
 

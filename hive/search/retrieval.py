@@ -21,7 +21,6 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.memory.ranking import COPY_COUNT_MAX, FIRST_PAGE_COUNT, Candidate, Copy
-from hive.search.analysis import word_terms
 from hive.search.backend import Query
 from hive.search.catalogue import FOREVER, Integers, Mask
 from hive.search.dates import DAY_MS
@@ -72,7 +71,7 @@ def rarity_vector(question: Question, rarities: list[int], embedder: Embedder) -
     if not (isinstance(embedder, StaticEmbedder) and question.has_vector):
         return question.vector
     weights = dict(zip(question.words.terms, rarities, strict=True))
-    weighted = {word: weights[term] for word, term in word_terms(question.text) if term in weights}
+    weighted = {word: weights[term] for word, term in question.word_terms if term in weights}
     return embedder.embed_weighted(weighted) if weighted else question.vector
 
 
@@ -203,10 +202,13 @@ class Retrieval:
         owners = [corpus.org_ids[org] for org in corpus.orgs[best].tolist()]
         leader = corpus.org_ids.index(Counter(owners).most_common(1)[0][0])
         found = self._best(positions[orgs != leader], OTHERS_COUNT, is_distinct=self._query.folds)
+        present = set(corpus.orgs.take(best + found).tolist())
+        if len(present) == len(corpus.org_ids):
+            return found
         highest = np.full(len(corpus.org_ids), -1)
         np.maximum.at(highest, orgs, scores)
         tops = positions[scores == highest[orgs]]
-        present, owned = set(corpus.orgs[best + found].tolist()), dict[int, list[int]]()
+        owned: dict[int, list[int]] = {}
         for org, at in zip(corpus.orgs[tops].tolist(), tops.tolist(), strict=True):
             if org not in present:
                 owned.setdefault(org, []).append(at)
@@ -286,8 +288,8 @@ class Retrieval:
         for seed, terms in zip(seeds, names, strict=True):
             if not (links := self._links(seed, terms, rows)):
                 continue
-            ceiling, lacking = int(scores[seed]), ~int(self._words.masks[seed])
-            masks = [each & lacking for each in self._words.masks[list(links)].tolist()]
+            ceiling, lacking = scores.item(seed), ~self._words.masks.item(seed)
+            masks = [self._words.masks.item(at) & lacking for at in links]
             added = {mask: self._weight(mask) for mask in set(masks)}
             share = ceiling * ceiling * HOP_PERCENT // max(1, 100 * int(scores[seeds[0]]))
             most = max([1, *added.values()])
@@ -336,9 +338,9 @@ class Retrieval:
         """The mentions of a name that count. An outsider cannot spoil a name by overusing it."""
         orgs = self._corpus.orgs
         if len(mentions) > NAME_ROWS_MAX and len(self._corpus.org_ids) > 1:
-            counts = np.bincount(orgs[mentions])
-            counts[orgs[seed]] = 0
-            mentions = mentions[counts[orgs[mentions]] < NAME_ROWS_MAX]
+            counts = np.bincount(owners := orgs.take(mentions))
+            counts[orgs.item(seed)] = 0
+            mentions = mentions[counts.take(owners) < NAME_ROWS_MAX]
         rows: list[int] = mentions.tolist() if len(mentions) <= NAME_COPIES_MAX else []
         return rows
 
