@@ -24,6 +24,7 @@ nav:
   - index.md
   - Start:
       - start/getting-started.md
+      - start/two-organisations.md
       - start/concepts.md
       - start/offline.md
   - Build agents:

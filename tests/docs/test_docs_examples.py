@@ -13,6 +13,7 @@ CEREMONIES = ROOT / "docs/operate/ceremonies.md"
 EXPECTED_OUTPUT = {
     "README": ["    Pump seven was replaced in May", "Pump seven was replaced in May me home"],
     "getting-started": ["2 imported, 0 ", "0 imported, 2 "],
+    "two-organisations": ["me of bell"],
     "federation": [
         "me of bell, through bell-1",
         "agent: bell-2-agent",
