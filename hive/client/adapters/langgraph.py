@@ -74,6 +74,7 @@ class HiveStore(BaseStore):
     ) -> None:
         self._items = Collection(client, "langgraph.store", namespace, scope_id, durability)
         self._may_refresh = True
+        self._refreshing: set[str] = set()
         self._waiting: deque[tuple[Op, Future[Result]]] = deque()
         self._fields, self.ttl_config = fields, ttl
 
@@ -174,15 +175,21 @@ class HiveStore(BaseStore):
         return page
 
     def _refresh(self, memory: Memory) -> None:
-        """Restarts an item's TTL."""
+        """Restarts an item's TTL, unless another thread is doing so."""
         if memory.get("queued") or not (expires_at_ms := memory.get("expires_at_ms")):
             return
         ttl_ms = memory["metadata"].get("ttl_ms", expires_at_ms - memory["hlc_ms"])
         left_ms = expires_at_ms - read_clock().wall_us // 1_000
-        if self._may_refresh and left_ms < (1 - REFRESH_SHARE) * ttl_ms:
-            metadata = memory["metadata"] | {"ttl_ms": ttl_ms, "put_at_ms": _put_at_ms(memory)}
+        is_due = self._may_refresh and left_ms < (1 - REFRESH_SHARE) * ttl_ms
+        if not is_due or memory["key"] in self._refreshing:
+            return
+        metadata = memory["metadata"] | {"ttl_ms": ttl_ms, "put_at_ms": _put_at_ms(memory)}
+        self._refreshing.add(memory["key"])
+        try:
             with self._writing_on_read():
                 self._items.update(memory, ttl_s=ttl_ms / 1_000, metadata=metadata)
+        finally:
+            self._refreshing.discard(memory["key"])
 
     def _latest_put(self, memory: Memory) -> Memory:
         """A refresh on one node must not displace a concurrent put on another."""

@@ -90,8 +90,23 @@ def check_that_a_late_refresh_does_not_displace_a_put(one, two):
     assert store.get(("a",), "k").value == two.get(**place)["metadata"]["value"] == {"n": 2}
 
 
+def check_that_a_coordinated_namespace_loses_nothing(nodes):
+    text = view(edited_on_both(nodes, "acme/ordered"))
+    assert (text.count("entry"), LOST_EDITS_NOTE in text) == (30, False)
+    sessions = [HiveSession("s", each, "acme/ordered", **SAFE) for each in nodes]
+    items = [{"role": "user", "content": f"{number}"} for number in range(20)]
+    asyncio.run(sessions[0].add_items(items))
+    one, two = on_both(lambda x: [asyncio.run(x.pop_item()) for _ in range(10)], sessions)
+    assert sorted(one + two, key=items.index) == items
+
+
 with connect(sys.argv[1]) as first, connect(sys.argv[2]) as second:
     eventually(lambda: second.remember("ready", namespace="acme/ready", **SAFE))
     check_that_a_quorum_write_is_on_the_other_node(first, second)
     check_that_displaced_edits_are_shown([first, second])
     check_that_a_late_refresh_does_not_displace_a_put(first, second)
+    policy = 'namespace = "acme/ordered"\ncoordinated = true'
+    assert first.policy_propose(source=policy, approve=True, wait_s=60)["state"] == "active"
+    probe = {"key": "k", "if_absent": True, "once": True, "namespace": "acme/ordered"}
+    eventually(lambda: second.remember("ready", **probe))
+    check_that_a_coordinated_namespace_loses_nothing([first, second])
