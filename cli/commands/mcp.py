@@ -11,6 +11,8 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
+from hive.errors import HiveError
+
 from ..command import SETTINGS, F, HiveCommand, command
 from ..flags import typed_flags, warn_ignored
 from ..inputs import checked_prefix
@@ -130,6 +132,11 @@ def config(
     show_default=True,
     help="Print at most this many tokens, counted as 4 bytes each.",
 )
+@click.option(
+    "--per-prompt",
+    is_flag=True,
+    help="Print only strong matches of the prompt: QUERY, or the hook's JSON or text on stdin.",
+)
 @_node_options
 def context_(
     session: Session,
@@ -138,8 +145,9 @@ def context_(
     namespace: str,
     agent: str,
     url: str | None,
+    per_prompt: bool = False,
 ) -> None:
-    """Print a project's most relevant memories, for a host's session-start hook.
+    """Print a project's most relevant memories, for a host's session-start or per-prompt hook.
 
     Strong matches of QUERY come first, then the namespace's memories by priority and recency.
     Without QUERY and --namespace, the query is the name of the current folder. With --json, the
@@ -148,12 +156,23 @@ def context_(
     url, namespace = _chosen_url(url), checked_prefix(namespace)
     import trio
 
-    from ..mcp.briefing import briefing
+    from ..mcp.briefing import PROMPT_EVENT, briefing, read_prompt
 
-    if query is None:
-        query = "" if namespace else re.sub(r"[\W_]+", " ", Path.cwd().name)
-    text = trio.run(briefing, session, agent, url, namespace, query, budget_tokens)
-    output = {"hookEventName": "SessionStart", "additionalContext": text}
+    event = PROMPT_EVENT if per_prompt else "SessionStart"
+    try:
+        if query is None and per_prompt:
+            event, query = read_prompt(sys.stdin.buffer)
+        elif query is None:
+            query = "" if namespace else re.sub(r"[\W_]+", " ", Path.cwd().name)
+        text = trio.run(briefing, session, agent, url, namespace, query, budget_tokens, per_prompt)
+    except HiveError as error:
+        if not per_prompt:
+            raise
+        session.say(f"hive added no memories: {error}; {error.hint}")
+        click.get_current_context().exit(1)  # status 2 would make the host discard the prompt
+    if per_prompt and not text:
+        return
+    output = {"hookEventName": event, "additionalContext": text}
     session.emit({"hookSpecificOutput": output}, text)
 
 
