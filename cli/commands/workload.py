@@ -36,6 +36,20 @@ def workload() -> None:
     "--audience", "audiences", required=True, multiple=True, help="An accepted `aud` (repeatable)."
 )
 @click.option("--subject", required=True, help="The accepted `sub`, with at most one *.")
+@click.option("--subject-claim", help="Match --subject against this claim.  [default: sub]")
+@click.option(
+    "--claim",
+    "claims",
+    multiple=True,
+    metavar="NAME=VALUE",
+    help="Require a claim, with at most one * (repeatable). A repeated NAME accepts any VALUE.",
+)
+@click.option(
+    "--scope",
+    "scopes",
+    multiple=True,
+    help="Tell MCP hosts to sign in at this issuer and ask for this scope (repeatable).",
+)
 @click.option(
     "--allow",
     "allowed",
@@ -83,7 +97,8 @@ def add(
     rights = [
         {**each, "regions": list(regions), "assertions": list(assertions)} for each in allowed
     ]
-    made = session.call("workload_add", capabilities=rights, **options)
+    given = {name: value for name, value in options.items() if value not in (None, ())}
+    made = session.call("workload_add", capabilities=rights, **given)
     session.emit(made, _shown(made))
     session.warn(made)
 
@@ -108,7 +123,9 @@ def remove(session: Session, name: str) -> None:
 
 
 def _shown(rule: dict[str, Any]) -> str:
-    return outline({key: each for key, each in rule.items() if each != "" and key != "warnings"})
+    return outline(
+        {key: each for key, each in rule.items() if each not in ("", []) and key != "warnings"}
+    )
 
 
 for _subcommand in (add, list_, remove):

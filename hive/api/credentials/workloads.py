@@ -19,8 +19,10 @@ from hive.node.workloads.rules import (
     AUDIENCE_COUNT_MAX,
     Rule,
     require_valid,
+    with_options,
     with_rule,
 )
+from hive.node.workloads.shared_issuers import open_rule_warnings
 from hive.trust.capability import CAPABILITY_COUNT_MAX
 from hive.trust.issuing import names_of, narrowed
 from hive.trust.links import issuable_of
@@ -33,6 +35,9 @@ class RuleInfo(Warned):
     issuer: str
     audiences: list[str]
     subject: str
+    subject_claim: str
+    claims: list[str]
+    scopes: list[str]
     agent: str
     capabilities: list[dict[str, Any]]
     max_agents: int
@@ -66,6 +71,9 @@ async def workload_add(
     keys: Annotated[str, "A JWKS URL, or a file on every node. Default: by discovery."] = "",
     ca_file: Annotated[str, "A PEM file on every node, for a private certificate authority."] = "",
     algorithms: Sequence[str] = (),
+    claims: Annotated[Sequence[str], "Required, as NAME=VALUE. A repeated name accepts any."] = (),
+    subject_claim: Annotated[str, "The claim that `subject` is matched against."] = "sub",
+    scopes: Annotated[Sequence[str], "OAuth clients sign in at this issuer with these."] = (),
 ) -> RuleInfo:
     """Trust the JWTs of an OIDC issuer or SPIFFE trust domain on all the organisation's nodes."""
     workloads = call.node.workloads
@@ -86,6 +94,8 @@ async def workload_add(
         is_removed=False,
     )
     require_valid(rule)
+    rule = with_options(rule, claims, subject_claim, scopes)
+    call.warnings += open_rule_warnings(rule)
     parent, _ = workloads.rules.require_issuer()
     narrowed(issuable_of(parent.record), rule.capabilities_of(AGENT_PLACEHOLDER))
     await workloads.sync()  # another node with the issuer's key may have newer rules
@@ -115,6 +125,7 @@ async def workload_list(call: Call) -> RuleList:
     if not call.node.store.is_read_only:
         await workloads.sync()
     listed = [each for each in rules.all if not each.is_removed]
+    call.warnings += [text for each in listed for text in open_rule_warnings(each)]
     if workloads.sync_failure and not call.node.issuer_service.is_open:
         call.warnings.append(f"the rules may be out of date: {workloads.sync_failure}")
     if listed and not rules.active:
@@ -144,8 +155,11 @@ def _info(call: Call, rule: Rule) -> RuleInfo:
     return {
         "name": rule.name,
         "issuer": rule.issuer,
-        "audiences": list(rule.audiences),
+        "audiences": rule.accepted_audiences,
         "subject": rule.subject,
+        "subject_claim": rule.subject_claim,
+        "claims": rule.claims,
+        "scopes": rule.scopes,
         "agent": rule.agent,
         "capabilities": [
             {
@@ -158,7 +172,7 @@ def _info(call: Call, rule: Rule) -> RuleInfo:
         ],
         "max_agents": rule.agent_count_max,
         "keys": rule.keys,
-        "algorithms": list(rule.algorithms),
+        "algorithms": rule.accepted_algorithms,
         "agents": call.node.workloads.enrolment.count(rule),
         "key_count": len(key_set.keys),
         "key_error": key_set.failure,

@@ -1,6 +1,6 @@
 """Finds or creates the agent of a verified subject.
 
-A *subject* is the `sub` claim of a JWT. The issuer's node creates every agent, also on behalf of
+A *subject* is a JWT claim, usually `sub`. The issuer's node creates every agent, also on behalf of
 the other nodes, so it can enforce each rule's limit on agents. Only while it is unreachable does a
 node with `issue_agent` create an agent itself. Such a record can be renewed on that node alone and
 is revoked with that node's key, so the issuer replaces it when it can. Other existing agents bypass
@@ -20,7 +20,7 @@ from hive.node.identity.agent_table import DERIVED
 from hive.node.identity.agents import URGENT_MS, Agents, NewAgent, shared_origin
 from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
-from hive.node.workloads.messages import WorkloadReply
+from hive.node.workloads.messages import AgentCapReached, WorkloadReply
 from hive.node.workloads.rule_store import RuleStore
 from hive.node.workloads.rules import RULE_COUNT_MAX, Rule
 from hive.protocol.limits.token_bucket import TokenBuckets
@@ -34,7 +34,6 @@ WAITING_COUNT_MAX: Final = 64
 ASK_S: Final = 10
 PAUSE_US: Final = 5 * SECOND_US
 """How long the issuer is not asked again after a temporary failure or a rule's agent limit."""
-_FULL: Final = "has reached its cap"
 
 
 class WorkloadEnrolment:
@@ -152,8 +151,8 @@ class WorkloadEnrolment:
 
     async def _create(self, rule: Rule, subject: str, name: str) -> None:
         if self.count(rule) >= rule.agent_count_max:
-            raise NotPermitted(
-                f"rule {rule.name} {_FULL} of {rule.agent_count_max} agents",
+            raise AgentCapReached(
+                f"rule {rule.name} has reached its cap of {rule.agent_count_max} agents",
                 hint="the operator can remove the rule and add it with a higher --max-agents",
             )
         await self._agents.create([_new_agent(rule, subject, name)])
@@ -164,8 +163,7 @@ class WorkloadEnrolment:
         until_us, error = self._last_failures.get(rule.name, (0, None))
         if error is None or until_us < clocks.read().monotonic_us:
             error = await self._ask(rule, subject, agent)
-            if isinstance(error, ResourceError) or _FULL in str(error):
-                assert error is not None
+            if isinstance(error, ResourceError | AgentCapReached):
                 self._last_failures[rule.name] = clocks.read().monotonic_us + PAUSE_US, error
         if isinstance(error, _IssuerUnreachable) and self._issuer.node_as_issuer():
             return False
@@ -188,8 +186,7 @@ class WorkloadEnrolment:
         await self._admit(reply.records)
         if self._agents.record_of(agent) is not None:
             return None
-        kind = ResourceError if reply.may_retry or not reply.refusal else NotPermitted
-        return kind(reply.refusal or "the issuer sent no valid record", hint=reply.hint or "retry")
+        return reply.error()
 
 
 def _new_agent(rule: Rule, subject: str, name: str) -> NewAgent:

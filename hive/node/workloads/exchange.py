@@ -19,7 +19,7 @@ from hive.node.facades.records import Records
 from hive.node.issuer.client import exchange
 from hive.node.issuer.service import DEVICE_UNAVAILABLE, IssuerService
 from hive.node.signers import Signers
-from hive.node.workloads.messages import RuleSet, WorkloadReply, WorkloadRequest
+from hive.node.workloads.messages import AgentCapReached, RuleSet, WorkloadReply, WorkloadRequest
 from hive.node.workloads.rule_store import RuleStore
 from hive.node.workloads.rules import Rule
 from hive.protocol.core import OwnNode
@@ -129,6 +129,8 @@ class WorkloadExchange:
             refusal, hint = str(error)[:250], error.hint[:250]
             if isinstance(error, CustodyUnavailable):  # its text names local files and hosts
                 refusal, hint = DEVICE_UNAVAILABLE, "retry"
+            elif isinstance(error, AgentCapReached):
+                refusal = f"{error.REPLY_CODE}: {refusal}"
             may_retry = isinstance(error, ResourceError)
             reply = replace(reply, refusal=refusal, hint=hint, may_retry=may_retry)
         return replace(reply, signature=self._sign(reply.LABEL, reply.subject(request))).to_body()

@@ -33,6 +33,7 @@ WAIT_S: Final = 3
 """How long a request waits for a fetch, which then goes on without it."""
 DOCUMENT_BYTES_MAX: Final = 256 * 1_024
 KEY_COUNT_MAX: Final = 64
+REDIRECT_COUNT_MAX: Final = 3
 RSA_BITS_MIN: Final = 2_048
 _KEY_FIELDS: Final = frozenset(("kty", "crv", "x", "y", "n", "e"))
 
@@ -57,6 +58,8 @@ class KeySet:
         self._keys: list[Key] = []
         self._read_at_ms = self._tried_at_ms = 0
         self._reading: trio.Event | None = None
+        self.has_login = False
+        """Whether the discovery document named an authorisation endpoint."""
         self.failure = ""
         """Why the last attempt to read the keys failed."""
         if stored := store.meta(self._meta):
@@ -91,7 +94,7 @@ class KeySet:
         return found
 
     def refresh_if_due(self) -> None:
-        if _age_ms(self._read_at_ms) >= REFRESH_MS:
+        if not self._tried_at_ms or _age_ms(self._read_at_ms) >= REFRESH_MS:
             self._start_reading()
 
     async def refresh(self) -> None:
@@ -119,8 +122,8 @@ class KeySet:
             httpx2.HTTPError,
             httpx2.InvalidURL,
         ) as error:
-            is_slow = isinstance(error, trio.TooSlowError)
-            self.failure = f"no answer in {FETCH_S} s" if is_slow else str(error) or repr(error)
+            is_slow = isinstance(error, trio.TooSlowError | httpx2.TimeoutException)
+            self.failure = f"no answer in {FETCH_S} s" if is_slow else _cause_of(error)
             self._log.write(
                 "warning", "workload_keys_failed", rule=self._rule.name, reason=self.failure
             )
@@ -137,16 +140,26 @@ class KeySet:
         ca_file = self._home / rule.ca_file if rule.ca_file else None
         context = await trio.to_thread.run_sync(partial(ssl.create_default_context, cafile=ca_file))
         # A proxy from the environment could replace the keys of a plain HTTP response.
-        async with httpx2.AsyncClient(verify=context, trust_env=not is_plain) as http:
+        async with httpx2.AsyncClient(
+            verify=context, trust_env=not is_plain, timeout=FETCH_S
+        ) as http:
             if not rule.keys:
                 discovered = _json_object(await _get(http, url))
                 if discovered.get("issuer") != rule.issuer:
                     named = str(discovered.get("issuer"))[:200]
                     raise ValueError(f"the discovery document names the issuer {named!r}")
+                self.has_login = "authorization_endpoint" in discovered
                 url = str(discovered.get("jwks_uri"))
                 if not is_protected_url(url, allow_loopback=is_plain):
                     raise ValueError("the discovery document has no https jwks_uri")
             return await _get(http, url)
+
+
+def _cause_of(error: BaseException) -> str:
+    """The first message in a chain of exceptions. The HTTP client wraps TLS errors without one."""
+    while not str(error) and (cause := error.__cause__ or error.__context__):
+        error = cause
+    return str(error) or repr(error)
 
 
 def _read_file(path: Path) -> bytes:
@@ -156,10 +169,15 @@ def _read_file(path: Path) -> bytes:
         return file.read(DOCUMENT_BYTES_MAX + 1)
 
 
-async def _get(http: httpx2.AsyncClient, url: str) -> bytes:
-    """Fetches a URL without following redirects, and stops reading above the size limit."""
+async def _get(http: httpx2.AsyncClient, url: str, redirect_count: int = 0) -> bytes:
+    """Fetches a URL up to the size limit. A redirect from HTTPS must lead to HTTPS."""
     body = bytearray()
     async with http.stream("GET", url, headers={"Accept-Encoding": "identity"}) as response:
+        if response.next_request and redirect_count < REDIRECT_COUNT_MAX:
+            target = str(response.next_request.url)
+            if not is_protected_url(target, allow_loopback=url.startswith("http:")):
+                raise ValueError(f"{url[:200]!r} redirects to a URL that is not https")
+            return await _get(http, target, redirect_count + 1)
         if response.status_code != 200:
             raise ValueError(f"{url[:200]!r} returned HTTP {response.status_code}")
         async for chunk in response.aiter_raw():

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import Annotated, Final
 
+from hive.errors import HiveError, NotPermitted, ResourceError
 from hive.lazy_dataclass import dataclass
 from hive.node.workloads.rules import RULE_COUNT_MAX, TEXT_BYTES_MAX, Rule
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
@@ -23,6 +24,12 @@ RULES_BYTES_MAX: Final = 256 * 1_024
 _Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
 _Signature = Annotated[bytes, Octets(SIGNATURE_BYTES, SIGNATURE_BYTES)]
 _Text = Annotated[str, Text(TEXT_BYTES_MAX)]
+
+
+class AgentCapReached(NotPermitted):
+    """A rule has created all the agents that it may. Sent to clients as `NotPermitted`."""
+
+    REPLY_CODE: Final = "agent_cap"
 
 
 @record("workload-rules", 1, bytes_max=RULES_BYTES_MAX)
@@ -71,6 +78,7 @@ class WorkloadReply(Record):
     """The reply to a `WorkloadRequest`.
 
     `sealed` is empty, or holds an exchange key, a nonce, and the encrypted seed and rule set.
+    `refusal` is a message, optionally after a code and a colon.
     """
 
     is_issuer: Annotated[bool, Flag()]
@@ -86,3 +94,11 @@ class WorkloadReply(Record):
         """What the node signs. It covers the request, whose exchange key is used once."""
         fields = self.is_issuer, self.sealed, self.records, self.refusal, self.hint, self.may_retry
         return digest(self.LABEL, encode((request.subject(), *fields, self.node_record)))
+
+    def error(self) -> HiveError:
+        """Why the reply has no usable record."""
+        code, _, message = self.refusal.partition(": ")
+        if code == AgentCapReached.REPLY_CODE:
+            return AgentCapReached(message, hint=self.hint)
+        kind = ResourceError if self.may_retry or not self.refusal else NotPermitted
+        return kind(self.refusal or "the issuer sent no valid record", hint=self.hint or "retry")

@@ -2,6 +2,10 @@
 
 An agent's key is derived from its name, so the mapping from subjects to names must be one-to-one
 for ever. Two rules therefore never share a name prefix, and a removed rule keeps its prefix.
+
+Every node must be able to decode the rule set, or it would keep applying a removed rule. Options
+therefore travel as marked entries of `audiences`. A rule whose options decide who is admitted also
+marks its `algorithms`, so a node that does not know the options can verify none of its tokens.
 """
 
 from __future__ import annotations
@@ -9,6 +13,7 @@ from __future__ import annotations
 import base64
 import ipaddress
 import re
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Annotated, Final
 from urllib.parse import urlsplit
@@ -40,6 +45,14 @@ _AGENT: Final = re.compile(r"[a-z0-9][a-z0-9_-]{0,31}\*|[a-z0-9]([a-z0-9_-]{0,55
 _PLAIN: Final = re.compile(r"[a-z0-9]+([_-][a-z0-9]+)*")
 _TRUST_DOMAIN: Final = re.compile(SPIFFE + r"[a-z0-9._-]+")
 _HASH_LENGTH: Final = 20
+_OPTION: Final = "\0"
+"""Starts an option. A real audience is printable."""
+_CONDITIONAL: Final = "claims:"
+_CLAIM: Final = re.compile(r"[^=\s]+=(?=.)[^*]*\*?[^*]*")
+_SCOPE: Final = re.compile(r"[!#-\[\]-~]+")
+"""RFC 6749, section 3.3."""
+OPTION_BYTES_MAX: Final = 480
+_ISSUER_SPELLINGS: Final = {"https://accounts.google.com": "accounts.google.com"}
 
 _Text = Annotated[str, Text(TEXT_BYTES_MAX)]
 
@@ -73,6 +86,33 @@ class Rule(Part):
         return digest("hive/workload-rule", encode(self.to_plain())).hex()[:32]
 
     @property
+    def accepted_audiences(self) -> list[str]:
+        return [each for each in self.audiences if not each.startswith(_OPTION)]
+
+    @property
+    def accepted_algorithms(self) -> list[str]:
+        return [each.removeprefix(_CONDITIONAL) for each in self.algorithms]
+
+    @property
+    def claims(self) -> list[str]:
+        """The conditions on other claims, as `NAME=VALUE`."""
+        return self._option("claim")
+
+    @property
+    def subject_claim(self) -> str:
+        """The claim that `subject` is matched against."""
+        return next(iter(self._option("subject")), "sub")
+
+    @property
+    def scopes(self) -> list[str]:
+        """What an OAuth client asks for. A rule with scopes is meant for interactive sign-in."""
+        return self._option("scope")
+
+    def _option(self, name: str) -> list[str]:
+        start = f"{_OPTION}{name} "
+        return [each.removeprefix(start) for each in self.audiences if each.startswith(start)]
+
+    @property
     def is_spiffe(self) -> bool:
         return self.issuer.startswith(SPIFFE)
 
@@ -83,7 +123,9 @@ class Rule(Part):
 
     def trusts(self, issuer: object, subject: str) -> bool:
         """True if a token is from this rule's issuer. For SPIFFE, the subject's domain decides."""
-        return subject.startswith(self.issuer + "/") if self.is_spiffe else issuer == self.issuer
+        if self.is_spiffe:
+            return subject.startswith(self.issuer + "/")
+        return issuer in (self.issuer, _ISSUER_SPELLINGS.get(self.issuer, self.issuer))
 
     def agent_name(self, subject: str) -> str | None:
         """The name of the subject's agent; None if the subject does not match this rule."""
@@ -172,10 +214,42 @@ def _require_valid_source(rule: Rule) -> None:
         )
 
 
+def with_options(
+    rule: Rule, claims: Sequence[str], subject_claim: str, scopes: Sequence[str]
+) -> Rule:
+    """Adds options to a rule that passed `require_valid`. Raises `ConfigError`."""
+    for text in (*claims, subject_claim, *scopes):
+        if not (text and text.isprintable() and len(text.encode()) <= OPTION_BYTES_MAX):
+            hint = f"use 1 to {OPTION_BYTES_MAX} bytes of printable text"
+            raise ConfigError(f"invalid value {text[:80]!r} in the rule", hint=hint)
+    if bad := next((each for each in claims if not _CLAIM.fullmatch(each)), None):
+        hint = "write NAME=VALUE with at most one *, such as hd=acme.example"
+        raise ConfigError(f"invalid claim condition {bad[:80]!r}", hint=hint)
+    if bad := next((each for each in scopes if not _SCOPE.fullmatch(each)), None):
+        hint = "give each scope separately, in ASCII without spaces or quotes"
+        raise ConfigError(f"invalid scope {bad[:80]!r}", hint=hint)
+    if rule.is_spiffe and (scopes or subject_claim != "sub"):
+        raise ConfigError("a SPIFFE rule has no scope or subject claim", hint="leave them out")
+    options = [f"claim {each}" for each in claims]
+    options += [f"subject {subject_claim}"] if subject_claim != "sub" else []
+    if options:
+        rule = replace(rule, algorithms=tuple(_CONDITIONAL + each for each in rule.algorithms))
+    options += [f"scope {each}" for each in scopes]
+    if len(rule.audiences) + len(options) > AUDIENCE_COUNT_MAX:
+        raise ConfigError(
+            f"a rule has at most {AUDIENCE_COUNT_MAX} audiences, claims and scopes together",
+            hint="use a pattern with *, or several rules",
+        )
+    return replace(rule, audiences=(*rule.audiences, *(_OPTION + each for each in options)))
+
+
+def _mapping(rule: Rule) -> tuple[str, ...]:
+    return rule.issuer, rule.subject_claim, rule.subject, rule.agent
+
+
 def with_rule(rules: tuple[Rule, ...], new: Rule) -> tuple[Rule, ...]:
     """The rules after adding one. It replaces a removed rule that had the same mapping."""
-    mapping = new.issuer, new.subject, new.agent
-    kept = [x for x in rules if not (x.is_removed and (x.issuer, x.subject, x.agent) == mapping)]
+    kept = [x for x in rules if not (x.is_removed and _mapping(x) == _mapping(new))]
     for each in kept:
         if each.name == new.name and not each.is_removed:
             hint = f"choose another name, or run `hive workload remove {new.name}` first"

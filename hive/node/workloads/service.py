@@ -106,17 +106,21 @@ class Workloads:
         return found
 
     async def _verify(self, untrusted: str) -> Workload:
-        from hive.node.workloads.verification import NoRule, verify
+        from hive.node.workloads.verification import NoRule, Verified, subject_of, verify
 
-        async def attempt() -> tuple[Rule, str, int]:
+        async def attempt() -> Verified:
             rules = list(self.rules.active.values())
             return await verify(untrusted, rules, self.key_set, signing.now_ms())
 
         try:
-            rule, subject, expires_at_ms = await attempt()
+            rule, subject, expires_at_ms, claims = await attempt()
         except NoRule:
             await self.sync_if_due()
-            rule, subject, expires_at_ms = await attempt()
+            rule, subject, expires_at_ms, claims = await attempt()
+        for each in self.rules.all:  # another rule may know this account by another claim
+            name = each.agent_name(subject_of(each, claims))
+            if name and each.trusts(claims.get("iss"), claims["sub"]):
+                self.enrolment.require_unrevoked(self.rules.inception_of(name))
         return Workload(await self.enrolment.agent_of(rule, subject), rule.id, expires_at_ms)
 
     def key_set(self, rule: Rule) -> KeySet:
@@ -131,9 +135,21 @@ class Workloads:
 
     @property
     def oidc_issuers(self) -> list[str]:
-        """The URLs of the active rules' OIDC issuers, at which an OAuth client can sign in."""
-        issuers = (each.issuer for each in self.rules.active.values())
-        return list(dict.fromkeys(each for each in issuers if each.startswith("http")))
+        """Where an OAuth client can sign in. Clients use the first URL."""
+        return list(dict.fromkeys(each.issuer for each in self._sign_in_rules()))
+
+    @property
+    def oauth_scopes(self) -> list[str]:
+        """The scopes to ask the first of `oidc_issuers` for."""
+        rules = self._sign_in_rules()
+        scopes = (x for rule in rules if rule.issuer == rules[0].issuer for x in rule.scopes)
+        return list(dict.fromkeys(scopes))
+
+    def _sign_in_rules(self) -> list[Rule]:
+        """The rules with scopes, or else all OIDC rules, those with a login page first."""
+        rules = [each for each in self.rules.active.values() if each.issuer.startswith("http")]
+        marked = [each for each in rules if each.scopes]
+        return marked or sorted(rules, key=lambda each: not self.key_set(each).has_login)
 
     async def sync_if_due(self) -> None:
         """Like `sync`, but rate-limited, because unauthenticated callers trigger it."""

@@ -14,11 +14,12 @@ from typing import Any, Final, NamedTuple
 import jwt
 
 from hive.errors import Unauthenticated
+from hive.node.workloads.claims import by_name, claim_of, unmet_claim
 from hive.node.workloads.key_sets import Key, KeySet
 from hive.node.workloads.rules import TEXT_BYTES_MAX, Rule
 from hive.wire.clock import iso_time
 
-TOKEN_BYTES_MAX: Final = 8_192
+TOKEN_BYTES_MAX: Final = 24 * 1_024
 LEEWAY_S: Final = 60
 """How far `nbf` and `iat` may lie ahead. An expiry has no leeway."""
 _YEAR_9999_S: Final = 253_370_764_800
@@ -32,6 +33,7 @@ class Verified(NamedTuple):
     rule: Rule
     subject: str
     expires_at_ms: int
+    claims: dict[str, Any]
 
 
 async def verify(
@@ -59,15 +61,23 @@ async def verify(
         raise _refusal("has too long a subject", f"the limit is {TEXT_BYTES_MAX} bytes")
     expires_at_ms = _expiry_ms(claims, now_ms)
     rule = _rule_for(rules, claims, subject)
-    if algorithm not in rule.algorithms:
-        hint = f"the rule accepts {', '.join(rule.algorithms)}"
+    if algorithm not in rule.accepted_algorithms:
+        hint = f"the rule accepts {', '.join(rule.accepted_algorithms)}"
         raise _refusal(f"has the algorithm {_quoted(algorithm)}", hint)
     if not (keys := await key_set(rule).find(key_id)):
         hint = "get a new token; if the issuer has just changed its keys, retry in five seconds"
         raise _refusal(f"names the unknown key {_quoted(key_id)}", hint)
     if not any(_is_signed_by(untrusted, algorithm, key) for key in keys):
         raise _refusal("has an invalid signature", "send the token as its issuer made it")
-    return Verified(rule, subject, expires_at_ms)
+    return Verified(rule, subject_of(rule, claims), expires_at_ms, claims)
+
+
+def subject_of(rule: Rule, claims: dict[str, Any]) -> str:
+    """The value of the rule's subject claim; empty if it is missing or invalid."""
+    found = claim_of(claims, rule.subject_claim)
+    if isinstance(found, str) and found.isprintable() and len(found.encode()) <= TEXT_BYTES_MAX:
+        return found
+    return ""
 
 
 def _expiry_ms(claims: dict[str, Any], now_ms: int) -> int:
@@ -89,21 +99,24 @@ def _seconds(date: object) -> float:
 
 
 def _rule_for(rules: Sequence[Rule], claims: dict[str, Any], subject: str) -> Rule:
-    """Of several rules that fit, the one with the longest subject pattern."""
+    """Of several rules that fit, the one with the longest subject pattern, then most claims."""
     issuer, audience = claims.get("iss"), claims.get("aud")
     audiences = audience if isinstance(audience, list) else [audience]
     fitting = [each for each in rules if each.trusts(issuer, subject)]
     problem = f"the issuer {_quoted(issuer or subject)}"
     if fitting:
-        fitting = [each for each in fitting if any(name in audiences for name in each.audiences)]
+        fitting = [x for x in fitting if any(name in audiences for name in x.accepted_audiences)]
         problem = f"the audience {_quoted(audience)}"
     if fitting:
-        fitting = [each for each in fitting if each.agent_name(subject)]
-        problem = f"the subject {_quoted(subject)}"
+        problem = f"the subject {_quoted(subject_of(fitting[0], claims))}"
+        fitting = [each for each in fitting if each.agent_name(subject_of(each, claims))]
+    if fitting:
+        problem = f"this token's claim {_quoted(unmet_claim(fitting[0].claims, claims))}"
+        fitting = [each for each in fitting if unmet_claim(each.claims, claims) is None]
     if not fitting:
         hint = "the operator lists the rules with `hive workload list`"
         raise NoRule(f"no workload rule accepts {problem}", hint=hint)
-    return max(fitting, key=lambda rule: len(rule.subject.replace("*", "")))
+    return max(fitting, key=lambda x: (len(x.subject.replace("*", "")), len(by_name(x.claims))))
 
 
 def _is_signed_by(untrusted: str, algorithm: str, key: Key) -> bool:

@@ -31,6 +31,7 @@ def router(api: Api) -> APIRouter:
             "authorization_servers": workloads.oidc_issuers,
             "bearer_methods_supported": ["header"],
             "resource_name": "hive",
+            **({"scopes_supported": scopes} if (scopes := workloads.oauth_scopes) else {}),
         }
 
     return routes
@@ -42,7 +43,10 @@ def challenge(api: Api, scope: Scope) -> dict[str, str] | None:
         return None
     resource = "/mcp" if scope["path"].rstrip("/") == "/mcp" else ""
     url = _origin(api, scope) + METADATA_PATH + resource
-    return {"WWW-Authenticate": f'Bearer realm="hive", resource_metadata="{url}"'}
+    header = f'Bearer realm="hive", resource_metadata="{url}"'
+    if scopes := " ".join(api.node.workloads.oauth_scopes):
+        header += f', scope="{scopes}"'
+    return {"WWW-Authenticate": header}
 
 
 def _origin(api: Api, scope: Scope) -> str:

@@ -21,7 +21,7 @@ def now_s():
 class Issuer:
     def __init__(self, url):
         self.url, self.keys, self.requests = url, {}, 0
-        self.is_down = False
+        self.is_down, self.redirects = False, {}
         self.is_responsive = threading.Event()
         self.is_responsive.set()
         self.discovery = {"issuer": url, "jwks_uri": f"{url}/keys"}
@@ -62,7 +62,8 @@ def running_issuer():
             if issuer.is_down:
                 return
             body = json.dumps(issuer.jwks() if self.path == "/keys" else issuer.discovery).encode()
-            self.send_response(200)
+            self.send_response(307 if self.path in issuer.redirects else 200)
+            self.send_header("Location", issuer.redirects.get(self.path, ""))
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()
             self.wfile.write(body)
