@@ -101,6 +101,9 @@ def _show(session: Session, report: Report, files: int, other_files: int) -> Non
     counts += [
         f"{data[key]} {key}" for key in ("updated", "removed", "entities", "links") if data[key]
     ]
+    if not report.warnings:
+        del data["warnings"]
+    session.warn(data)
     session.emit(data, "; ".join(counts))
     if report.forgotten:
         session.say(f"Skipped {report.forgotten} forgotten or expired memories; see `--again`.")

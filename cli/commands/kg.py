@@ -193,6 +193,7 @@ def split(session: Session, **arguments: Any) -> None:
 
 def _write(session: Session, operation: str, arguments: Mapping[str, Any]) -> None:
     written = session.call(operation, **arguments)
+    session.warn(written)
     session.emit(written, written["id"])
 
 
@@ -225,6 +226,7 @@ def import_(
     An ai-memory or MCP memory export is imported with its memories, as by `hive import`.
     """
     from hive.importers.links import FILE_BYTES_MAX, LinkFile, MemoryExport
+    from hive.importers.writing import screen
 
     from ..progress import bar
 
@@ -257,6 +259,9 @@ def import_(
             bar("Importing links", count) as advance,
             reporting_progress(lambda: f"{written:,} links were imported" if written else ""),
         ):
+            links = (each.values() for batch in source.batches() for each in batch)
+            placed = ((f"link {at}", each) for at, each in enumerate(links, 1))
+            session.warn({"warnings": screen(client.call("destination", **where), placed)})
             for batch in source.batches():
                 written += client.call("link_many", links=batch, **where)["written"]
                 advance(len(batch))
@@ -279,6 +284,7 @@ def _import_export(
         importer = Importer(client, marks, [document], **where)
         with reporting_progress(importer.progress):
             report = importer.run()
+    session.warn({"warnings": report.warnings})
     session.say(
         f"Memories: {report.imported:,} imported, {report.known:,} already known, "
         f"{report.updated + report.removed:,} superseded"

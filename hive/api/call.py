@@ -32,6 +32,7 @@ from hive.errors import (
 from hive.lazy_dataclass import dataclass
 from hive.memory.authoring import Draft, Unsigned, drafts_of
 from hive.memory.copies import LOCAL, require_class
+from hive.memory.credentials import credential_in
 from hive.memory.delta import ACTION_OF, Header, Kind
 from hive.memory.log import Held
 from hive.memory.tasks import task_markers
@@ -45,6 +46,7 @@ from hive.node.monitoring.writes import with_nodes
 from hive.node.node import Node
 from hive.node.outbox.overlay import Overlay
 from hive.node.pending_writes import request_approval
+from hive.node.screening import credential_warning, refuses_credentials
 from hive.node.views import is_damaged
 from hive.policy.model import CLIENT_CUSTODY
 from hive.protocol.commands import Author, Authored, Declined
@@ -488,7 +490,7 @@ class Call:
         """
         if task := self.caller.task:
             drafts = _for_task(task, namespace, drafts)
-        await paced_map(require_sayable, drafts)
+        self.warnings += await self._screen(namespace, drafts)
         if not (self.may_queue and drafts):
             return await self._write(namespace, drafts, is_restore)
         self.require_key_on_node("sign this write")
@@ -496,6 +498,16 @@ class Call:
         ids, queued = await write_or_queue(self, namespace, drafts, write)
         self.queued |= {each.id: each for each in queued}
         return ids
+
+    async def _screen(self, namespace: str, drafts: Sequence[Draft]) -> list[str]:
+        """Checks the drafts' format, and warns of credentials or refuses them."""
+        kinds = await paced_map(lambda each: credential_in(require_sayable(each)), drafts)
+        if not any(kinds):
+            return []
+        placed = [f"{kind} in write {at}" for at, kind in enumerate(kinds, 1) if kind]
+        refuses = refuses_credentials(self.node, namespace)
+        text = credential_warning(namespace, placed if len(kinds) > 1 else kinds, refuses=refuses)
+        return [] if text in self.warnings else [text]
 
     async def _write(
         self, namespace: str, drafts: Sequence[Draft], is_restore: bool
@@ -548,6 +560,7 @@ class Call:
                 require_repeatable(self, namespace, [kind])
         else:
             command = Author(self.agent, namespace, drafts_of(batch), (batch, signature))
+            await self._screen(namespace, command.drafts)  # the prepared result had the warning
             await require_admissible(self, namespace, command.drafts)
             if isinstance(answer := await self.node.driver.ask(command), Declined):
                 raise refused(Declined(with_nodes(self.node, answer.refusal, namespace)))

@@ -167,15 +167,15 @@ def forgetting(targets: Sequence[Held], reason: str) -> list[tuple[str, Draft]]:
     ]
 
 
-def require_sayable(draft: Draft) -> None:
-    """Raises `ConfigError` where the format has no room for a draft."""
+def require_sayable(draft: Draft) -> bytes:
+    """The encoded body. Raises `ConfigError` where the format has no room for a draft."""
     if len(draft.parents) > PARENT_COUNT_MAX:
         raise ConfigError(
             "too many parents",
             hint=f"at most {PARENT_COUNT_MAX}, counting a replaced version, an expiry and a task",
         )
     try:
-        draft.body.to_body()
+        return draft.body.to_body()
     except MalformedFrame as error:
         raise ConfigError(
             f"the memory cannot be written: {error}", hint="shorten the longest fields"

@@ -41,6 +41,7 @@ from hive.api.erasure.selection import match_of
 from hive.api.filters import parse_filter
 from hive.api.log import entry
 from hive.api.memories.keys import current_in, lives_by_key, require_version
+from hive.api.mistakes import null_warnings
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.results import Forgotten, ForgottenMatches, Written
@@ -183,6 +184,7 @@ async def forget_matching(
     wanted = parse_filter(call, {**filters, "as_of": None, "include_superseded": False})
     if not (prefix or contains) and wanted == RecallFilter():
         raise ConfigError("no filter was given", hint="filter by namespace, tag, text or time")
+    call.warnings += dict.fromkeys(null_warnings(filters.get("where")))
     selector = ForgetFilter(call, prefix or "", wanted, contains or "")
     plan, matches, skipped, more = _Plan(Leftovers(call)), list[list[Held]](), 0, False
 

@@ -131,6 +131,22 @@ def where_warnings(where: Mapping[str, Any], *, is_nested: bool = False) -> Iter
                 yield from where_warnings(wanted, is_nested=True)
 
 
+def null_warnings(where: object, field: str = "") -> Iterator[str]:
+    """For a forget, where a null is often a variable that was never set."""
+    if where is None and field:
+        yield (
+            f"`where` has null for {field[:ECHO_MAX]!r}, which selects every memory without that "
+            "field. Check the value, and use `dry_run` to see what a filter selects."
+        )
+    elif isinstance(where, Mapping):
+        for name, wanted in where.items():
+            if name in ("$eq", "$in", *GROUP_OPERATORS):
+                for each in [wanted] if name == "$eq" else wanted:
+                    yield from null_warnings(each, field)
+            elif not name.startswith("$"):
+                yield from null_warnings(wanted, name)
+
+
 def _where_advice(name: str, wanted: object, is_nested: bool) -> str:
     if name in _CONNECTIVES and isinstance(wanted, Mapping | list | tuple):
         return f"To combine or negate filters, use {_CONNECTIVES[name]}."

@@ -45,6 +45,7 @@ from hive.errors import DeltaTooLarge
 from hive.memory.attributes import Attributes
 from hive.memory.log import Held, State
 from hive.node import views
+from hive.node.screening import refuses_credentials
 from hive.trust.capability import RECALL, REMEMBER
 
 AUTHORED_PAGE_COUNT: Final = 128
@@ -58,6 +59,7 @@ class Destination(TypedDict):
     alias: NotRequired[Annotated[str, "What the namespace was called before a move."]]
     durability: NotRequired[list[str]]
     outbox: NotRequired[Annotated[bool, "The node queues writes unless `queue` is false."]]
+    refuses_credentials: NotRequired[bool]
 
 
 class Digests(TypedDict):
@@ -140,6 +142,8 @@ async def destination(call: Call, namespace: Namespace = None) -> Destination:
         found["durability"] = list(classes)
     if call.node.settings.outbox:
         found["outbox"] = True
+    if call.may_read(where) and refuses_credentials(call.node, where):
+        found["refuses_credentials"] = True
     return found
 
 

@@ -23,7 +23,9 @@ from hive.memory.bodies import (
     LinkBodyV2,
     content_of,
 )
+from hive.memory.credentials import credential_in
 from hive.memory.storage_receipts import PAGE_COUNT
+from hive.node.screening import credential_warning
 
 if TYPE_CHECKING:
     from hive.client.client import Client
@@ -52,6 +54,7 @@ class Report:
     entities: int = 0
     links: int = 0
     left_out: dict[str, int] = field(default_factory=dict)
+    warnings: list[str] = field(default_factory=list)
 
 
 class Importer:
@@ -82,6 +85,19 @@ class Importer:
         self._report = Report()
         self._graph_count = 0
         self._left_out: Counter[str] = Counter()
+        self._report.warnings = screen(found, self._new_texts())
+
+    def _new_texts(self) -> Iterator[tuple[str, Iterable[object]]]:
+        for plan in self._plans:
+            for item in (*plan.added, *(new for _, new in plan.updated)):
+                fields = item.text, item.title, item.source, item.kind, item.metadata, *item.tags
+                is_place = item.source and not credential_in(item.source.encode())
+                yield item.source if is_place else plan.document.name, fields
+            links = (*plan.document.links, *plan.document.memory_links)
+            yield (
+                plan.document.name,
+                (*plan.document.entities, *(x for link in links for x in link)),
+            )
 
     @property
     def write_count(self) -> int:
@@ -198,6 +214,20 @@ class Importer:
             self._graph_count += self._client.call(operation, **values, **self._place)["written"]
             self._marks.take(batch)
         return self._graph_count - before
+
+
+def screen(where: Mapping[str, Any], texts: Iterable[tuple[str, Iterable[object]]]) -> list[str]:
+    """Looks for credentials in (place, fields), before any batch is written.
+
+    `where` is the result of `destination`. Returns warnings, or raises `NotPermitted`.
+    """
+    findings = [
+        f"{kind} in {place}"
+        for place, fields in texts
+        if (kind := credential_in("\0".join(map(str, fields)).encode()))
+    ]
+    refuses = where.get("refuses_credentials", False)
+    return [credential_warning(where["namespace"], findings, refuses=refuses)] if findings else []
 
 
 def batches(items: Iterable[Item], count_max: int = 256) -> Iterator[list[Item]]:

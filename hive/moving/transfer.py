@@ -33,6 +33,7 @@ ORIGINALS_COUNT_MAX: Final = 16_384
 """Deltas in one file of originals."""
 KEPT_SETTINGS: Final = (
     "map_mib_max",
+    "refuse_credentials",
     "erase_within_s",
     "cut_off_keep_s",
     "embedder",

@@ -119,6 +119,9 @@ class NodeConfig:
     deletes nothing."""
     strict_interest: bool = False
     """Queries and super-peer duty do not widen `interest`, and writes outside it are refused."""
+    refuse_credentials: tuple[str, ...] = ()
+    """Namespace prefixes, or `*`, in which this node refuses a write that contains a private key or
+    a well-known token. Elsewhere such a write gets a warning, unless a policy refuses it."""
     retention: tuple[str, ...] = ()
     """`prefix=days` rules. A memory's body is erased that long after it was written; its header
     stays. If prefixes nest, the shortest period applies. Use the same rules on every node."""
@@ -241,6 +244,9 @@ class NodeConfig:
         for prefix in self.interest:
             if not is_namespace(prefix):
                 raise ConfigError(f"{prefix!r} is not a valid interest prefix", hint=GRAMMAR_HINT)
+        for prefix in self.refuse_credentials:
+            if prefix != "*" and not is_namespace(prefix):
+                raise ConfigError(f"{prefix!r} in refuse_credentials is invalid", hint=GRAMMAR_HINT)
         if self.strict_interest and not self.interest:
             hint = 'list the prefixes to replicate, such as interest = ["acme/support"]'
             raise ConfigError("strict_interest is set, but interest is empty", hint=hint)

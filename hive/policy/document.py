@@ -237,6 +237,7 @@ SETTINGS: Final[dict[str, Reader]] = {
     "audit_reads": Value.flag,
     "keep_without_voters": Value.flag,
     "coordinated": Value.flag,
+    "refuse_credentials": Value.flag,
     "retired": Value.flag,
     "rules": Value.text,
     "aggregates": _aggregates,

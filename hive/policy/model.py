@@ -22,7 +22,14 @@ from hive.policy.grants import Grant
 from hive.policy.regions import intersect
 from hive.trust.records import DAY_MS
 from hive.wire.ids import Inception
-from hive.wire.version import AGGREGATES, COORDINATION, EXTENSIONS, OWN_AUTHORITY, RECOVERY
+from hive.wire.version import (
+    AGGREGATES,
+    COORDINATION,
+    EXTENSIONS,
+    OWN_AUTHORITY,
+    RECOVERY,
+    SCREENING,
+)
 
 ACTION_NAMES: Final[dict[int, str]] = {
     Kind.MEMORY: "remember",
@@ -54,6 +61,7 @@ NEWER_SETTINGS: Final = {
     "audit_reads": RECOVERY,
     "keep_without_voters": OWN_AUTHORITY,
     "coordinated": COORDINATION,
+    "refuse_credentials": SCREENING,
     "retired": RECOVERY,
 }
 """The wire protocol that introduced each setting, if policies are older."""
@@ -131,6 +139,7 @@ class Policy:
     audit_reads: bool = False
     keep_without_voters: bool = False
     coordinated: bool = False
+    refuse_credentials: bool = False
     retired: bool = False
 
     tests: tuple[Expectation, ...] = ()

@@ -53,5 +53,8 @@ OWN_AUTHORITY: Final = 8
 COORDINATION: Final = 8
 """The first version with coordinated namespaces."""
 
+SCREENING: Final = 8
+"""The first version whose policies can refuse credentials."""
+
 OWN: Final = Versions(4, 8)
 """The versions that this code speaks."""

@@ -16,6 +16,7 @@ import trio
 from hive.errors import DeltaTooLarge, HiveError, QuorumNotMet, StateError
 from hive.memory.authoring import Draft, OnConflict
 from hive.memory.bodies import TARGET_COUNT_MAX, ForgetBody
+from hive.memory.credentials import credential_in
 from hive.memory.delta import SALT_BYTES, Kind
 from hive.memory.expiry import expiry_in
 from hive.memory.life_cycle import Version
@@ -28,6 +29,7 @@ from hive.node.held_review import Reviewing
 from hive.node.outbox.queue import Outbox
 from hive.node.pending_writes import request_approval
 from hive.node.remains import remains_of, versions_of
+from hive.node.screening import refuses_credentials
 from hive.policy.decisions import ALLOW
 from hive.protocol import refusals
 from hive.protocol.commands import Author, Declined
@@ -185,6 +187,10 @@ class OutboxSender:
 
     async def _submit(self, batch: Sequence[Queued], drafts: Sequence[Draft]) -> str:
         node, write = self._node, batch[0].write
+        if refuses_credentials(node, write.namespace):  # the rule may be newer than the write
+            for draft in drafts:
+                if kind := credential_in(draft.body.to_body()):
+                    raise _Conflict(f"{write.namespace} refuses credentials, and it has {kind}")
         if write.kind != Kind.FORGET and node.writes.depends_on_replicas(write.namespace):
             answer = await node.driver.ask(CheckWrite(write.namespace, ""))
             if isinstance(answer, Declined):

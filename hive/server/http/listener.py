@@ -83,6 +83,7 @@ class _Server:
         self._config = Config.from_mapping(
             keep_alive_timeout=idle_s,
             ssl_handshake_timeout=IDLE_S,
+            h11_max_incomplete_size=32 * 1_024,  # a JWT that lists its groups can have 24 KiB
             include_server_header=False,
             h2_max_concurrent_streams=1,  # so that the connection limit also bounds requests
         )

@@ -83,7 +83,7 @@ def test_a_bad_jwt_is_refused_with_its_reason_and_creates_nothing(served, issuer
         (token("job:a", key=stranger), "invalid signature"),
         (token("job:a", stranger, headers={"jku": f"{issuer.url}/keys"}), "invalid signature"),
         (".".join((head, token("job:b").split(".")[1], signature)), "invalid signature"),
-        (token("job:a", padding="x" * 9_000), "longer than 8192"),
+        (token("job:a", padding="x" * 19_000), "longer than 24576"),
         ("a.b.c", "malformed"),
     ]:
         response = sign_in(served, bad)

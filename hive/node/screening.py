@@ -1,0 +1,38 @@
+"""Decides whether a write that contains a credential gets a warning or is refused."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+from hive.errors import NotPermitted
+from hive.trust.capability import covers_namespace
+
+if TYPE_CHECKING:
+    from hive.node.node import Node
+
+NAMED_COUNT_MAX: Final = 20
+
+
+def refuses_credentials(node: Node, namespace: str) -> bool:
+    """Whether this node's setting or a policy in force says so."""
+    if any(x == "*" or covers_namespace(x, namespace) for x in node.settings.refuse_credentials):
+        return True
+    return any(x.values("refuse_credentials") for x in node.access.policies.of(namespace).in_force)
+
+
+def credential_warning(namespace: str, findings: Sequence[str], *, refuses: bool) -> str:
+    """The warning, or raises `NotPermitted`. A finding names a kind and place, never the secret."""
+    listed = ", ".join(findings[:NAMED_COUNT_MAX])
+    if len(findings) > NAMED_COUNT_MAX:
+        listed += f" and {len(findings) - NAMED_COUNT_MAX:,} more"
+    if refuses:
+        raise NotPermitted(
+            f"{namespace} refuses credentials: found what looks like {listed}",
+            hint="remove the credential and try again; the rule is `refuse_credentials` in the "
+            "namespace's policy or the node's settings",
+        )
+    return (
+        f"found what looks like {listed}. Every reader of {namespace} can see it: if it is real, "
+        "revoke the credential and forget the memory"
+    )

@@ -1,0 +1,78 @@
+"""Credential screening on whole nodes of several organisations."""
+
+from functools import partial
+
+import pytest
+
+from hive.errors import NotPermitted
+
+TOKEN = "ghp_" + "aB3" * 12
+
+pytestmark = pytest.mark.integration
+
+
+async def refuse_in_commons(world):
+    source = 'namespace = "commons"\nrefuse_credentials = true'
+    action = await world.call("acme-1", "policy_propose", source=source)
+    for node in ("acme-1", "bell-1"):
+        await world.call(node, "policy_approve", id=action["id"])
+    await world.advance(90)
+
+
+async def writes(call, token):
+    place = {"namespace": "commons/ops"}
+    id = (await call("remember", text="harmless", **place))["id"]
+    link = {"subject": "ci", "relation": "uses", "object": token}
+    fields = {"title": token, "key": token, "tags": [token], "metadata": {"a": ["\n" + token]}}
+    return [
+        partial(call, "remember", text=token, **place),
+        *(partial(call, "remember", text="a", **{k: v}, **place) for k, v in fields.items()),
+        partial(call, "remember_many", items=[{"text": "b"}, {"text": token}], **place),
+        partial(call, "link", **link, **place),
+        partial(call, "link_many", links=[link | {"subject": "cd"}], **place),
+        partial(call, "entity_register", name="ci", aliases=[token], **place),
+        partial(call, "dispute", id=id, because=token),
+        partial(call, "update", id=id, text=token),
+        partial(call, "kg_invalidate", id=id, reason=token),
+        partial(call, "forget", ids=[id], reason=token),
+    ]
+
+
+def test_every_write_warns_until_a_policy_refuses(in_world):
+    @in_world
+    async def scenario(world):
+        call = partial(world.call, "bell-1")
+        for write in await writes(call, TOKEN):
+            warnings = str((await write())["warnings"])
+            assert "a GitHub token" in warnings
+            assert TOKEN not in warnings
+        await refuse_in_commons(world)
+        for write in await writes(call, other := TOKEN.replace("B", "C")):
+            with pytest.raises(NotPermitted, match="refuses credentials"):
+                await write()
+        assert not world.files_containing("bell-1", other)
+        assert (await call("remember", text=other, namespace="bell"))["warnings"]
+
+
+def test_a_queued_credential_is_refused_by_a_policy_that_came_later(in_world):
+    @in_world
+    async def scenario(world):
+        world.partition("cora-1")
+        await world.advance(120)
+        done = await world.call("cora-1", "remember", text=TOKEN, namespace="commons", queue=True)
+        assert done["queued"]
+        assert "a GitHub token" in str(done["warnings"])
+        await refuse_in_commons(world)
+        world.heal()
+        await world.advance(120)
+        assert "refuses credentials" in str(await world.call("cora-1", "outbox_list"))
+        assert not world.files_containing("acme-1", TOKEN)
+
+
+def test_a_forget_by_a_null_field_warns(in_world):
+    @in_world
+    async def scenario(world):
+        forget = partial(world.call, "acme-1", "forget_matching", dry_run=True)
+        for where in ({"user": None}, {"$or": [{"user": {"$in": ["a", None]}}]}):
+            assert "null for 'user'" in (await forget(where=where))["warnings"][0]
+        assert not (await forget(where={"user": {"$ne": None}})).get("warnings")
