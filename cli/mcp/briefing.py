@@ -24,6 +24,8 @@ PROMPT_HEADING: Final = (
 )
 PROMPT_EVENT: Final = "UserPromptSubmit"
 INPUT_BYTES_MAX: Final = 32 * 2**20
+QUERY_BYTES_MIN: Final = 12
+"""A reply such as "continue" would be a strong match for every memory with that word."""
 QUERY_LENGTH_MAX: Final = 1_000
 _TERMINAL_CONTROL: Final = re.compile("[\\x7f-\\x9f\\u2028-\\u202e\\u2066-\\u2069]")
 """Controls, line separators and direction marks, which JSON does not escape."""
@@ -82,7 +84,7 @@ async def _strong_hits(call: Caller, namespace: str, prompt: str) -> list[Mappin
     asked |= {"strong_only": True, "exclude_disputed": True}
     hits = []
     for query in dict.fromkeys(each[:QUERY_LENGTH_MAX] for each in (prompt, *ends)):
-        if re.search(r"\w", query):
+        if len(query.strip().encode()) >= QUERY_BYTES_MIN:
             hits += (await call("recall", asked | {"text": query}))[0]["hits"]
     return list({each["text"]: each for each in hits}.values())
 

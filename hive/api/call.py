@@ -505,7 +505,7 @@ class Call:
         if not any(kinds):
             return []
         placed = [f"{kind} in write {at}" for at, kind in enumerate(kinds, 1) if kind]
-        refuses = refuses_credentials(self.node, namespace)
+        refuses = refuses_credentials(self.node.settings, self.node.access.policies, namespace)
         text = credential_warning(namespace, placed if len(kinds) > 1 else kinds, refuses=refuses)
         return [] if text in self.warnings else [text]
 

@@ -142,7 +142,8 @@ async def destination(call: Call, namespace: Namespace = None) -> Destination:
         found["durability"] = list(classes)
     if call.node.settings.outbox:
         found["outbox"] = True
-    if call.may_read(where) and refuses_credentials(call.node, where):
+    refuses = refuses_credentials(call.node.settings, call.node.access.policies, where)
+    if refuses and call.may_read(where):
         found["refuses_credentials"] = True
     return found
 

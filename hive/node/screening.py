@@ -9,16 +9,17 @@ from hive.errors import NotPermitted
 from hive.trust.capability import covers_namespace
 
 if TYPE_CHECKING:
-    from hive.node.node import Node
+    from hive.node.config import NodeConfig
+    from hive.policy.table import PolicyTable
 
 NAMED_COUNT_MAX: Final = 20
 
 
-def refuses_credentials(node: Node, namespace: str) -> bool:
+def refuses_credentials(settings: NodeConfig, policies: PolicyTable, namespace: str) -> bool:
     """Whether this node's setting or a policy in force says so."""
-    if any(x == "*" or covers_namespace(x, namespace) for x in node.settings.refuse_credentials):
+    if any(x == "*" or covers_namespace(x, namespace) for x in settings.refuse_credentials):
         return True
-    return any(x.values("refuse_credentials") for x in node.access.policies.of(namespace).in_force)
+    return any(x.values("refuse_credentials") for x in policies.of(namespace).in_force)
 
 
 def credential_warning(namespace: str, findings: Sequence[str], *, refuses: bool) -> str:

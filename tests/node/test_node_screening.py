@@ -11,12 +11,12 @@ TOKEN = "ghp_" + "aB3" * 12
 pytestmark = pytest.mark.integration
 
 
-async def refuse_in_commons(world):
+async def propose_refusal(world):
     source = 'namespace = "commons"\nrefuse_credentials = true'
     action = await world.call("acme-1", "policy_propose", source=source)
-    for node in ("acme-1", "bell-1"):
+    for node in ("cora-1", "bell-1"):
         await world.call(node, "policy_approve", id=action["id"])
-    await world.advance(90)
+    return partial(world.call, "acme-1", "policy_approve", id=action["id"])
 
 
 async def writes(call, token):
@@ -46,7 +46,9 @@ def test_every_write_warns_until_a_policy_refuses(in_world):
             warnings = str((await write())["warnings"])
             assert "a GitHub token" in warnings
             assert TOKEN not in warnings
-        await refuse_in_commons(world)
+        approve = await propose_refusal(world)
+        await approve()
+        await world.advance(10)
         for write in await writes(call, other := TOKEN.replace("B", "C")):
             with pytest.raises(NotPermitted, match="refuses credentials"):
                 await write()
@@ -57,14 +59,15 @@ def test_every_write_warns_until_a_policy_refuses(in_world):
 def test_a_queued_credential_is_refused_by_a_policy_that_came_later(in_world):
     @in_world
     async def scenario(world):
+        approve = await propose_refusal(world)
         world.partition("cora-1")
-        await world.advance(120)
+        await world.advance(60)
         done = await world.call("cora-1", "remember", text=TOKEN, namespace="commons", queue=True)
         assert done["queued"]
         assert "a GitHub token" in str(done["warnings"])
-        await refuse_in_commons(world)
+        await approve()
         world.heal()
-        await world.advance(120)
+        await world.advance(60)
         assert "refuses credentials" in str(await world.call("cora-1", "outbox_list"))
         assert not world.files_containing("acme-1", TOKEN)
 

@@ -23,6 +23,7 @@ from hive.memory.life_cycle import Version
 from hive.memory.moved import with_new_ends
 from hive.memory.reissue import first_signed_ms, reissue_draft
 from hive.node import clocks
+from hive.node.config import NodeConfig
 from hive.node.facades.network import Network
 from hive.node.facades.writes import Writes
 from hive.node.held_review import Reviewing
@@ -64,6 +65,7 @@ class Sending(Reviewing, Protocol):
     """The parts of a node that the sender needs."""
 
     access: AccessPolicy
+    settings: NodeConfig
     writes: Writes
     network: Network
     outbox: Outbox
@@ -187,8 +189,8 @@ class OutboxSender:
 
     async def _submit(self, batch: Sequence[Queued], drafts: Sequence[Draft]) -> str:
         node, write = self._node, batch[0].write
-        if refuses_credentials(node, write.namespace):  # the rule may be newer than the write
-            for draft in drafts:
+        if refuses_credentials(node.settings, node.access.policies, write.namespace):
+            for draft in drafts:  # the rule may be newer than the write
                 if kind := credential_in(draft.body.to_body()):
                     raise _Conflict(f"{write.namespace} refuses credentials, and it has {kind}")
         if write.kind != Kind.FORGET and node.writes.depends_on_replicas(write.namespace):

@@ -1,0 +1,26 @@
+"""Credential screening in commands and imports."""
+
+import pytest
+
+TOKEN = "ghp_" + "aB3" * 12
+
+pytestmark = pytest.mark.integration
+
+
+def test_an_import_names_the_line_and_a_refused_one_writes_nothing(laptop, tmp_path, monkeypatch):
+    (notes := tmp_path / "a.md").write_text("".join(f"note {n}\n\n" for n in range(300)) + TOKEN)
+    (links := tmp_path / "b.csv").write_text(f"subject,relation,object\na,b,c\nci,uses,{TOKEN}\n")
+    commands = {
+        ("import", str(notes)): "a GitHub token in a.md:601",
+        ("kg", "import", str(links)): "a GitHub token in link 2",
+        ("kg", "link", "cd", "uses", TOKEN): "a GitHub token",
+        ("remember", laptop.ask("token", "create", "--agent", "me")["token"]): "a hive token",
+    }
+    for prefix in ("home", "commons"):
+        assert not laptop.ask("log")["entries"]
+        monkeypatch.setenv("HIVE_REFUSE_CREDENTIALS", prefix)
+        for words, finding in commands.items():
+            done = laptop.type(*words)
+            assert finding in " ".join(done.stderr.split())
+            assert bool(done.exit_code) == (prefix == "home")
+            assert TOKEN not in done.output
