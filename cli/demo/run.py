@@ -25,6 +25,7 @@ from . import (
     policy,
     recalling,
     spreading,
+    tasks,
 )
 from .corpus import texts
 from .stage import Stage
@@ -90,6 +91,7 @@ def _play(stage: Stage, federation: Federation) -> None:
     boundaries.play(stage, federation)
     evidence.play(stage, federation)
     policy.play(stage, federation)
+    tasks.play(stage, federation)
 
 
 # What is left behind.

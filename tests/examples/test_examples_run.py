@@ -13,8 +13,9 @@ from tests.custody.key_stores import require
 
 ROOT = Path(__file__).parents[2]
 TOOLS = {"keys_in_hardware": ["softhsm2-util"]}
+SLOW = (*TOOLS, "shared_tasks")
 EXAMPLES = [
-    pytest.param(path, marks=[pytest.mark.slow] if path.stem in TOOLS else [])
+    pytest.param(path, marks=[pytest.mark.slow] if path.stem in SLOW else [])
     for path in sorted(ROOT.glob("examples/*.py"))
 ]
 
@@ -29,7 +30,7 @@ def test_example_runs_and_cleans_up(example: Path, tmp_path: Path, pytestconfig)
         env=environment,
         capture_output=True,
         text=True,
-        timeout=120,
+        timeout=300,
     )
     assert done.returncode == 0, done.stdout + done.stderr
     assert done.stdout

@@ -64,19 +64,19 @@ class Table:
     def __init__(self, reader: StoreReader, prefix: str) -> None:
         self._name = f"coordination/{digest('hive/coordination', prefix.encode()).hex()[:32]}/"
         stored = {at: reader.meta(f"{self._name}{at}") or b"" for at in range(PAGE_COUNT)}
-        head = reader.meta(f"{self._name}head") or bytes(_HEAD.size)
         self.pages, self.position, self._checksum = dict.fromkeys(stored, b""), Position(), 0
+        head = reader.meta(f"{self._name}head") or self._head(Position(), {})
         self.is_damaged = True
         if len(head) == _HEAD.size:
-            term, revision, checksum = _HEAD.unpack(head)
-            if checksum == self._checksum_with(stored):
-                self.apply(Position(term, revision), stored)
+            position = Position(*_HEAD.unpack(head)[:2])
+            if head == self._head(position, stored):
+                self.apply(position, stored)
 
     def writes(
         self, position: Position, pages: Mapping[int, bytes]
     ) -> tuple[PutMeta | DropMeta, ...]:
         """What to store, in one transaction, before `apply`."""
-        head = PutMeta(f"{self._name}head", _HEAD.pack(*position, self._checksum_with(pages)))
+        head = PutMeta(f"{self._name}head", self._head(position, pages))
         changed = {at: page for at, page in pages.items() if page != self.pages[at]}
         return head, *(
             PutMeta(f"{self._name}{at}", page) if page else DropMeta(f"{self._name}{at}")
@@ -86,6 +86,10 @@ class Table:
     def apply(self, position: Position, pages: Mapping[int, bytes]) -> None:
         self.position, self._checksum, self.is_damaged = position, self._checksum_with(pages), False
         self.pages.update(pages)
+
+    def _head(self, position: Position, pages: Mapping[int, bytes]) -> bytes:
+        checksum = zlib.crc32(_HEAD.pack(*position, self._checksum_with(pages)))
+        return _HEAD.pack(*position, checksum)
 
     def _checksum_with(self, pages: Mapping[int, bytes]) -> int:
         checksum = self._checksum
