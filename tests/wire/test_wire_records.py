@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from hive.protocol.coordination.leases import Lease
+from hive.protocol.coordination.service import Coordination
 import importlib
 import pkgutil
 from pathlib import Path
@@ -51,6 +53,8 @@ SIGNED_MESSAGES = (
     Entry,
     Charge,
     Voucher,
+    Lease,
+    *Coordination.frames,
 )
 
 

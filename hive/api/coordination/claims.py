@@ -18,11 +18,12 @@ from hive.node import clocks
 from hive.node.monitoring.writes import with_nodes
 from hive.protocol.commands import Declined
 from hive.protocol.coordination.messages import ANY_REVISION, Change, Status, Verb
-from hive.protocol.refusals import NO_LEASE
+from hive.protocol.refusals import NO_LEASE, NOT_FRESH
 from hive.trust.capability import REMEMBER
 
 TTL_S: Final = 60
-LEASE_WAIT_S: Final = 5
+START_WAIT_S: Final = 5
+"""A node that has just started lacks a policy lease and a freshness statement."""
 POLL_S: Final = 0.05
 
 _Name = Annotated[str, Range(1, 1_024), "What is claimed, such as the id of a task."]
@@ -79,9 +80,9 @@ async def _change(call: Call, name: str, namespace: str, fence: int, ttl_s: int)
 
 async def _require_may_write(call: Call, namespace: str) -> None:
     """A claim needs what a new memory needs: the capability, the policy and a fresh node."""
-    node, deadline = call.node, trio.current_time() + LEASE_WAIT_S
+    node, deadline = call.node, trio.current_time() + START_WAIT_S
     while refusal := node.writes.refusal(call.agent, namespace):
-        if refusal.reason is not NO_LEASE or trio.current_time() >= deadline:
+        if refusal.reason not in (NO_LEASE, NOT_FRESH) or trio.current_time() >= deadline:
             raise refused(Declined(with_nodes(node, refusal, namespace)))
         await trio.sleep(POLL_S)
 

@@ -144,7 +144,9 @@ class OrderedKeys:
     async def _swap(self, values: dict[str, tuple[bytes, int]]) -> None:
         """`values` has each key's new id and the time at which that ends."""
         # An entry must stay for good if an inherited version would reappear without it.
-        kept = await self._inherited([key for key, (_, end_ms) in values.items() if end_ms])
+        checked = {key for key, entry in self._entries.items() if entry.until_ms}
+        ending = [key for key, (_, end_ms) in values.items() if end_ms and key not in checked]
+        kept = await self._inherited(ending)
         changes, now_ms = [], _now_ms()
         for key, (id, end_ms) in values.items():
             old = self._entries.get(key)  # None for a part whose expiry follows its locked head

@@ -15,6 +15,7 @@ its table is not behind.
 
 from __future__ import annotations
 
+from hive.protocol.coordination.messages import ANY_REVISION
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final, NamedTuple, Protocol
@@ -271,6 +272,8 @@ class Replica:
 
     def _accepts(self, sender: PeerId, message: Replicate) -> bool:
         lease, is_behind = self.lease, message.position < self.table.position
+        if message.table_revision >= ANY_REVISION:
+            return False
         if message.step == Step.UPDATE:
             is_current = message.session == self._session == lease.session and self.is_intact()
             return is_current and lease.peers[:1] == [sender] and not is_behind

@@ -12,6 +12,7 @@ from hive.protocol.connections.pins import StreamPins
 from hive.protocol.consensus.service import Governance
 from hive.protocol.coordination.leases import LEASE, Lease, OrdererLeases
 from hive.protocol.coordination.messages import (
+    ANY_REVISION,
     Change,
     OrderReply,
     OrderRequest,
@@ -204,6 +205,8 @@ class Coordination(Component):
         if pending is None or sender not in pending.asked.values():
             return
         entries = tuple(unpack(reply.entries))
+        if any(each.revision >= ANY_REVISION for each in entries):
+            return
         if [x.key for x in entries] == [x.key for x in pending.order.changes]:
             self._finish(pending, Ordered(Status(reply.status), entries, len(pending.asked) > 1))
 
