@@ -30,6 +30,7 @@ nav:
   - Build agents:
       - agents/memories.md
       - agents/keys.md
+      - agents/coordination.md
       - agents/search.md
       - agents/models.md
       - agents/knowledge-graph.md

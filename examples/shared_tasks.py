@@ -63,7 +63,9 @@ def main() -> None:
         federation.found()
         try:
             federation.start(nodes := federation.enrol_first_nodes())
-            federation.wait(lambda x: x.call("status")["peers"]["connected"] == 2, nodes, "peers", 60)
+            federation.wait(
+                lambda x: x.call("status")["peers"]["connected"] == 2, nodes, "peers", 60
+            )
             enable_governance(federation)
             coordinate(federation, 60)  # the owners approve a policy with `coordinated = true`
             share(federation, pool)

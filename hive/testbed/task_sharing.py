@@ -38,10 +38,10 @@ def orderer(federation: Federation) -> Member:
 
 def work(member: Member, tasks: Sequence[str], completed: list[str], within_s: float) -> None:
     """Works until each task has a result or the node is killed. Appends what it completes."""
-    left, deadline = deque(tasks), time.monotonic() + within_s
+    left, deadline = deque(tasks), time.perf_counter() + within_s
     with member.connection() as client:
         while left and member.pid:
-            if time.monotonic() > deadline:
+            if time.perf_counter() > deadline:
                 raise member.failure(f"left {len(left)} tasks undone")
             task = left.popleft()
             try:

@@ -20,7 +20,9 @@ class Rig:
         self.orderer = Orderer(self.table, 1)
 
     def ask(self, verb, nonce, at_s=1, key=KEY, **change):
-        self.orderer.submit(b"peer", OrderRequest("tasks", 1, nonce, verb, (Change(key, **change),)))
+        self.orderer.submit(
+            b"peer", OrderRequest("tasks", 1, nonce, verb, (Change(key, **change),))
+        )
         batch = self.orderer.decide(Now(at_s * 10**6, at_s * 10**6))
         for write in self.table.writes(batch.position, batch.pages):
             self.disk[write.name] = getattr(write, "value", None)

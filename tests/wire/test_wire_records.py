@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from hive.protocol.coordination.leases import Lease
-from hive.protocol.coordination.service import Coordination
 import importlib
 import pkgutil
 from pathlib import Path
@@ -22,6 +20,8 @@ from hive.errors import MalformedFrame
 from hive.protocol.aggregates.messages import Charge, Voucher
 from hive.protocol.consensus.charter import Charter
 from hive.protocol.consensus.entries import Certified, Entry
+from hive.protocol.coordination.leases import Lease
+from hive.protocol.coordination.service import Coordination
 from hive.protocol.discovery.records import PeerRecord, ProviderRecord
 from hive.protocol.membership.messages import Statement
 from hive.trust.envelope import parse_untrusted, sign_record

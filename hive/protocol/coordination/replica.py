@@ -15,13 +15,18 @@ its table is not behind.
 
 from __future__ import annotations
 
-from hive.protocol.coordination.messages import ANY_REVISION
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final, NamedTuple, Protocol
 
 from hive.protocol.coordination.leases import REPLICA_COUNT, Lease, OrdererLeases
-from hive.protocol.coordination.messages import OrderRequest, Replicate, Replicated, Step
+from hive.protocol.coordination.messages import (
+    ANY_REVISION,
+    OrderRequest,
+    Replicate,
+    Replicated,
+    Step,
+)
 from hive.protocol.coordination.orderer import LOCK_GRACE_US, Batch, Orderer
 from hive.protocol.coordination.table import PAGE_COUNT, Position, Table
 from hive.protocol.coordination.transfer import Transfer

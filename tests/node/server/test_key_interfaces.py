@@ -59,3 +59,23 @@ def test_stored_responses_keep_neither_key_nor_text(served):
         again = served.http.post(f"/v1/{operation}", json=arguments, headers=headers)
         assert "private" in first.text
         assert (again.status_code, "private" in again.text) == (200, False)
+
+
+def test_a_claim_is_the_same_through_every_interface(served):
+    def run(*words):
+        return CliRunner().invoke(cli, ["claim", "task", *map(str, words), "--home", served.home])
+
+    fence = int(run().stdout)
+    assert served.http.post("/v1/claim", json={"name": "task"}).status_code == 409
+    assert served.http.post("/v1/claim", json={"name": "x", "ttl_s": 0}).status_code == 400
+    assert run("--release", fence + 1).exit_code != 0
+
+    async def main():
+        async with AsyncClient(served.home) as hive:
+            assert (await hive.claim_renew("task", fence, ttl_s=600))["fence"] == fence
+        async with over_stdio("--home", served.home, "--profile", "full") as client:
+            assert "claimed" in await error_of(client, "claim", name="task")
+            await use(client, "claim_release", name="task", fence=fence)
+
+    anyio.run(main)
+    assert served.http.post("/v1/claim", json={"name": "task"}).json()["fence"] > fence
