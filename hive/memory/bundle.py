@@ -164,6 +164,8 @@ def needed_records(
     trust: TrustState,
     cited: Iterable[RecordId],
     kept: Callable[[RecordId], bytes | None] = lambda _: None,
+    *,
+    with_revocations: bool = True,
 ) -> tuple[bytes, ...]:
     """Every record that judging these rests on, parents first: roots, chains, revocations.
 
@@ -175,7 +177,7 @@ def needed_records(
     for record in cited:
         _want(trust, kept, record, wanted)
     orgs = {org_of(signed): None for signed in wanted.values()}
-    for signed in trust.records_of(RevocationRecord):
+    for signed in trust.records_of(RevocationRecord) if with_revocations else ():
         if isinstance(signed.record, RevocationRecord) and signed.record.org in orgs:
             _want(trust, kept, signed.id, wanted)
     return tuple(signed.to_bytes() for signed in trust.in_order(wanted))

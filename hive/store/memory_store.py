@@ -187,6 +187,12 @@ class MemoryStore:
         for write in writes:
             self._carry_out(write)
 
+    def hold(self) -> None:
+        """Does nothing: there is no sync that batches could share."""
+
+    def release(self) -> None:
+        """Does nothing, like `hold`."""
+
     def submit(self, writes: Sequence[Write], done: Done) -> None:
         """`apply` for drivers: `done` hears None or the error, here at once."""
         try:

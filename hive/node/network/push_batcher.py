@@ -11,7 +11,8 @@ announcement or a receipt request for a delta whose push is still held.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from itertools import groupby
 from typing import Final
@@ -38,15 +39,26 @@ class PushBatcher:
         self._held: dict[PeerId, list[Push]] = {}
         self._counts: Counter[PeerId] = Counter()
         self._window_ends_us = 0
-        self._is_burst = False
+        self._is_burst = self._is_merging = False
 
     @property
     def deadline(self) -> int | None:
         return self._window_ends_us if self._held else None
 
+    @contextmanager
+    def merging(self) -> Iterator[None]:
+        """Merges the pushes of one commit, even outside a burst."""
+        self._is_merging = True
+        try:
+            yield
+        finally:
+            self._is_merging = False
+        if not self._is_burst:
+            self.flush()
+
     def send(self, receiver: PeerId, payload: bytes, now_us: int) -> None:
         push = _local_push(payload)
-        if push is None or not self._count(receiver, now_us):
+        if push is None or not (self._count(receiver, now_us) or self._is_merging):
             self.flush()
             self._send(receiver, payload)
             return

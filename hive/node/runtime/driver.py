@@ -12,13 +12,14 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext, suppress
 from functools import cached_property, partial
-from typing import Final, NamedTuple, Protocol
+from typing import Final, NamedTuple
 
 import trio
 
 from hive.errors import HiveError, StoreDamaged
+from hive.memory.storage_receipts import SignedReceipt
 from hive.node import clocks, signing
 from hive.node.facades.all import Facades
 from hive.node.logs import Log
@@ -29,14 +30,15 @@ from hive.node.network.origins import origin_of
 from hive.node.network.push_batcher import PushBatcher
 from hive.node.runtime.alarm import Alarm
 from hive.node.runtime.follower import Followers
+from hive.node.runtime.group_commit import GroupCommit, WritableStore
 from hive.node.runtime.inbox import Inbox
 from hive.node.runtime.indexer import Indexer
 from hive.node.runtime.scheduling import Flow, Scheduler
 from hive.node.runtime.workers import INLINE_COUNT_MAX, Verifiers, check_all
 from hive.node.signers import Named, Signers
 from hive.protocol import events as ev
-from hive.protocol.commands import Answer, BackgroundCommand, Command
-from hive.protocol.durability.commands import AwaitDurable
+from hive.protocol.commands import Answer, Author, BackgroundCommand, Command
+from hive.protocol.durability.commands import AwaitDurable, CheckWrite
 from hive.protocol.machine import SignatureMade, Ticked, Verified, Verify, earliest
 from hive.protocol.peer import Peer
 from hive.protocol.ports import (
@@ -45,7 +47,6 @@ from hive.protocol.ports import (
     PutDelta,
     PutForget,
     Row,
-    StoreReader,
     Truncate,
     VoidDelta,
     Write,
@@ -55,6 +56,7 @@ from hive.protocol.reach.holder import Evaluated, Findings
 from hive.store.errors import DiskFull, StoreFull
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import PeerId
+from hive.wire.schema import label_of_untrusted
 
 QUEUE_COUNT_MAX: Final = 4_096
 QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
@@ -74,16 +76,11 @@ WAITED_US_PER_SLICE: Final = 8_000
 SLICE_COUNT_MAX: Final = 16
 """The peer gets one more time slice for each 8 ms that other tasks took, unless a local caller is
 active. Otherwise a busy event loop starves the peer, and its queue outgrows every timeout."""
+CONCURRENT_SLICE_COUNT: Final = 4
+"""Time slices in a turn while several clients write, so that their writes stay together."""
 YIELD_TICKS: Final = 3
 """Scheduler turns in one yield. One receives the commit notification, and the next sends the
 reply."""
-
-
-class WritableStore(StoreReader, Protocol):
-    """A store that takes writes from any thread."""
-
-    def submit(self, writes: Sequence[Write], done: Callable[[HiveError | None], None]) -> None:
-        """Queues one atomic batch. Calls `done` with None once it is durable, or with the error."""
 
 
 class Driver:
@@ -125,6 +122,8 @@ class Driver:
         self._scheduler = Scheduler()
         self._alarm = Alarm()
         self._pushes = PushBatcher(self._send_frame)
+        self._commits = GroupCommit(store, self._committed)
+        self._commit_at_us: int | None = None
         self._is_handling = False
         self._fatal_error: Exception | None = None
         self._readers: dict[PeerId, trio.Event] = {}
@@ -157,6 +156,7 @@ class Driver:
         try:
             post_events()
             now = self._work()
+            self._commit_if_due(now)
             self._resume_readers()
         except Exception as error:  # noqa: BLE001 (`run` raises it; a caller might swallow it)
             self._fatal_error = error
@@ -167,7 +167,7 @@ class Driver:
         if self.inbox.has_next():
             self._alarm.ring()
         else:
-            self._alarm.move(self._due_us(now), now.monotonic_us)
+            self._alarm.move(self._due_us(self.peer.deadline, now), now.monotonic_us)
 
     async def has_room(self, sender: PeerId) -> None:
         """Waits while the inbox is full and has frames of this sender.
@@ -201,16 +201,24 @@ class Driver:
         """
         self._last_request += 1
         request = ev.RequestId(self._last_request)
-        if isinstance(command, BackgroundCommand):
-            waiting = self._requests[request] = _Request(is_background=True)
-            if isinstance(command, AwaitDurable):
-                self._scheduler.release()
-            self.post(ev.Asked(request, command))
-            return await waiting.answer()
-        waiting = self._requests[request] = _Request(is_background=False)
-        with self.foreground():
-            self.post_and_run(partial(self.post, ev.Asked(request, command)))
-            return await waiting.answer()
+        is_background = isinstance(command, BackgroundCommand)
+        waiting = self._requests[request] = _Request(is_background=is_background)
+        now_us = clocks.read().monotonic_us
+        if is_write := isinstance(command, Author | AwaitDurable):
+            self._scheduler.count_writes(1, now_us)
+        if isinstance(command, AwaitDurable):
+            self._scheduler.release()
+        is_urgent = not is_background or isinstance(command, AwaitDurable | CheckWrite)
+        try:
+            with nullcontext() if is_background else self.foreground():
+                if is_urgent and not self._scheduler.is_concurrent(now_us):
+                    self.post_and_run(partial(self.post, ev.Asked(request, command)))
+                else:
+                    self.post(ev.Asked(request, command))
+                return await waiting.answer()
+        finally:
+            if is_write:
+                self._scheduler.count_writes(-1, clocks.read().monotonic_us)
 
     def tell(self, command: Command) -> None:
         """Queues a command whose answer nobody needs."""
@@ -259,16 +267,18 @@ class Driver:
                 raise self._fatal_error
             finally:
                 self._nursery = None
+                self._commits.release()
 
     async def _turn(self, slice_count: int) -> int:
         """Works for `slice_count` time slices, then yields or sleeps. Returns the next turn's
         count."""
         now = self._work(slice_count)
         self._resume_readers()
-        self._tick_due(now)
+        deadline = self._tick_due(now)
         now = clocks.read()
+        self._commit_if_due(now)
         if not self.inbox.has_next(with_streams=self._accepts_frames(now)):
-            await self._alarm.sleep(self._due_us(now), now.monotonic_us)
+            await self._alarm.sleep(self._due_us(deadline, now), now.monotonic_us)
             return 1
         for _ in range(YIELD_TICKS):
             await trio.lowlevel.checkpoint()
@@ -281,6 +291,8 @@ class Driver:
         """Handles queued events for up to `slice_count` time slices. Returns the time
         afterwards."""
         now = clocks.read()
+        if self._scheduler.is_concurrent(now.monotonic_us):
+            slice_count = max(slice_count, CONCURRENT_SLICE_COUNT)
         until_us = now.monotonic_us + slice_count * YIELD_AFTER_US
         for _ in range(slice_count * YIELD_EVERY):
             event = self.inbox.take(with_streams=self._accepts_frames(now)) if self.inbox else None
@@ -288,7 +300,7 @@ class Driver:
                 break
             self._handle(event, now)
             now = clocks.read()
-            if isinstance(event, ev.FrameReceived):
+            if isinstance(event, ev.FrameReceived) and not self._is_expected_receipt(event):
                 size, is_behind = len(event.untrusted_payload), self.indexer.is_behind
                 self._scheduler.took_frame(
                     size, now.monotonic_us, is_behind=is_behind, flow=self.inbox.last_flow
@@ -296,6 +308,22 @@ class Driver:
             if now.monotonic_us >= until_us:
                 break
         return now
+
+    def _is_expected_receipt(self, frame: ev.FrameReceived) -> bool:
+        is_receipt = label_of_untrusted(frame.untrusted_payload) == SignedReceipt.LABEL
+        return is_receipt and self._scheduler.take_receipt()
+
+    def _commit_if_due(self, now: Now) -> None:
+        """Commits unless more writes are likely to follow. A lone client never waits for them."""
+        is_concurrent = self._scheduler.is_concurrent(now.monotonic_us)
+        if self._scheduler.has_caller and not is_concurrent:
+            has_backlog = False
+        else:
+            has_events = self.inbox.has_next(with_streams=self._accepts_frames(now))
+            has_backlog = has_events or self._verifying_count > 0
+        self._commit_at_us = self._commits.release_if_due(
+            now.monotonic_us, has_backlog=has_backlog, is_concurrent=is_concurrent
+        )
 
     def _accepts_frames(self, now: Now) -> bool:
         """False while the disk or the verifiers lag. Also records the time for `_is_paused`."""
@@ -309,24 +337,28 @@ class Driver:
     def _is_awaited(self) -> bool:
         return self._scheduler.is_claimed(clocks.read().monotonic_us)
 
-    def _tick_due(self, now: Now) -> None:
+    def _tick_due(self, now: Now) -> int | None:
+        """Runs the timers that are due. Returns the peer's deadline, which is costly to compute."""
         now_us = now.monotonic_us
         if self._pushes.deadline is not None and self._pushes.deadline <= now_us:
             self._pushes.flush()
         deadline = self.peer.deadline
         if deadline is None or deadline <= now_us:
             self._handle(Ticked(), now)
+            deadline = self.peer.deadline
         if self.datagrams is not None:
             due = self.datagrams.deadline
             if due is not None and due <= now_us:
                 self.datagrams.tick()
+        return deadline
 
-    def _due_us(self, now: Now) -> int:
+    def _due_us(self, peer_deadline: int | None, now: Now) -> int:
         """The earliest timer, on the monotonic clock."""
         now_us = now.monotonic_us
         paused = filter(self._is_paused, self.inbox.flows()) if self.inbox else ()
         due_us = earliest(
-            self.peer.deadline,
+            peer_deadline,
+            self._commit_at_us,
             self._pushes.deadline,
             self.datagrams.deadline if self.datagrams is not None else None,
             *map(self._scheduler.resumes_at_us, paused),
@@ -375,16 +407,18 @@ class Driver:
         """Hands writes to the writer thread. The effects in `rest` run after the commit."""
         erased = self._rows_to_erase(effect.writes)
         self._unstored_count += delta_count(effect.writes)
+        done = partial(self._stored, effect, rest, erased)
+        self._commits.submit(effect.writes, done, clocks.read().monotonic_us)
 
-        def done(error: HiveError | None) -> None:
-            assert self._token is not None
-            stored = partial(self._stored, effect, rest, erased, error)
-            try:
-                self._token.run_sync_soon(self.post_and_run, stored)
-            except trio.RunFinishedError:
-                return
+    def _committed(self) -> None:
+        """Called in the writer thread."""
+        assert self._token is not None
+        with suppress(trio.RunFinishedError):
+            self._token.run_sync_soon(self.post_and_run, self._deliver_commits)
 
-        self.store.submit(effect.writes, done)
+    def _deliver_commits(self) -> None:
+        with self._pushes.merging() if self._commits.finished_count > 1 else nullcontext():
+            self._commits.deliver()
 
     def _stored(
         self,

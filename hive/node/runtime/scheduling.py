@@ -35,6 +35,10 @@ BETWEEN_US_MAX: Final = 20 * MILLISECOND_US
 limit. On a slow or busy machine the caller is slow too, and frames would delay it further."""
 LATELY_US: Final = 100 * MILLISECOND_US
 """Indexing yields for this long after a reply, because its steps cannot be interrupted."""
+CONCURRENT_COUNT: Final = 4
+"""With this many writes in progress, and for `LATELY_US` afterwards, writes wait for each other."""
+RECEIPTS_PER_WRITE: Final = 3
+RECEIPT_COUNT_MAX: Final = 256
 
 
 class Scheduler:
@@ -45,6 +49,23 @@ class Scheduler:
         self._answered_at_us = -LATELY_US
         self._pauses: dict[Flow, int] = {}
         self._kept_until_us = 0
+        self._write_count = self._receipt_count = 0
+        self._concurrent_until_us = 0
+
+    @property
+    def has_caller(self) -> bool:
+        """True during a local request."""
+        return self._waiting_count > 0
+
+    def count_writes(self, change: int, now_us: int) -> None:
+        """A write starts (1) or stops (-1) waiting for its commit or its storage receipts."""
+        self._write_count += change
+        if self._write_count >= CONCURRENT_COUNT:
+            self._concurrent_until_us = now_us + LATELY_US
+
+    def is_concurrent(self, now_us: int) -> bool:
+        """Whether several clients are writing."""
+        return now_us < self._concurrent_until_us
 
     def begin(self) -> None:
         """A local request has started."""
@@ -61,6 +82,13 @@ class Scheduler:
         """Ends all pauses, because a local caller now waits for frames from peers."""
         self._pauses.clear()
         self._kept_until_us = 0
+        self._receipt_count = min(self._receipt_count + RECEIPTS_PER_WRITE, RECEIPT_COUNT_MAX)
+
+    def take_receipt(self) -> bool:
+        """Whether a storage receipt needs no pause. Only a few for each local write do."""
+        is_expected = self._receipt_count > 0
+        self._receipt_count -= is_expected
+        return is_expected
 
     def is_claimed(self, now_us: int) -> bool:
         """True during a local request and for `LATELY_US` after it."""

@@ -67,6 +67,8 @@ from hive.wire.randomness import Stream
 Out = Send | Blamed
 PENDING_MAX = 16_384
 """Pushed ids awaiting the result of ingress. The oldest is evicted, as if it had never arrived."""
+PUSHED_MAX = 1_024
+"""Local writes whose receivers are remembered, so that a receipt request need not repeat them."""
 LATE_WAITS = 4
 """A duplicate that is later than this many times `graft_first_us` prunes even a settled edge,
 because every delta on so slow an edge would need a graft. Lower values prune edges after one lost
@@ -104,6 +106,7 @@ class PlumTree:
         self.fresh_count = 0
         self.late_count = 0
         self._arriving: BoundedMap[bytes, Arriving] = BoundedMap(PENDING_MAX)
+        self._pushed_on: BoundedMap[bytes, tuple[Link, ...]] = BoundedMap(PUSHED_MAX)
         self._digests_at: MonotonicUs | None = None
         self._out: list[Out] = []
 
@@ -362,9 +365,19 @@ class PlumTree:
                 self.counts.deferred += len(payloads) - sent
                 self._announce(link, payloads[sent:], now_us)
                 return
+            for each in payloads[sent : sent + count]:
+                if each.origin.source is None:
+                    earlier = self._pushed_on.get(each.last_delta) or ()
+                    others = [x for x in earlier if x.peer != link.peer]
+                    self._pushed_on.put(each.last_delta, (*others, link))
             sent += count
             self.counts.pushed += count
             self._out.append(Send(link.peer, body))
+
+    def has_pushed(self, peer: PeerId, last_delta: bytes) -> bool:
+        """Whether the local write that ends with this delta was sent on the peer's current link."""
+        link = self.links.get(peer)
+        return any(each is link for each in self._pushed_on.get(last_delta) or ())
 
     # Digests.
 

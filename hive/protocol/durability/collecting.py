@@ -41,7 +41,8 @@ WAIT_COUNT_MAX: Final = 4_096
 PIN_COUNT_MAX: Final = 32
 PIN_US: Final = 300 * SECOND_US
 DIRECT_COUNT_MAX: Final = 8
-"""Deltas sent along with a request. Gossip and gap repair bring the rest."""
+"""Deltas sent along with a request, unless gossip has just pushed them. Gap repair brings the
+rest."""
 
 Finished = Callable[[Durable | NotDurable], Effects]
 
@@ -153,21 +154,26 @@ class ReceiptCollector(Component):
         for page, copies in wait.pages.items():
             if not shortfall(self.classes(wait.command), copies):
                 continue
-            is_direct = len(page.ids) <= DIRECT_COUNT_MAX or wait.attempts > 1
-            held = map(core.pending.held, page.ids[-DIRECT_COUNT_MAX:] if is_direct else ())
-            envelopes = [each.delta.to_bytes() for each in held if each and each.delta.body]
+            lacking = []
             for peer in peers:
                 if peer == core.own.peer:
                     if self.signer.backends or all(c.node != core.own.inception for c in copies):
                         effects += self.signer.watch(peer, page, now)
                 elif core.access.may_hold(peer, name):
                     effects += self.send(peer, page)
-                    if envelopes and self.shares(peer, name):
-                        effects += self.send(peer, Deltas(tuple(envelopes)))
+                    is_first = wait.attempts == 1 and wait.command.is_new
+                    is_sent = is_first and self._gossip.tree.has_pushed(peer, page.ids[-1])
+                    if not is_sent and self.shares(peer, name):
+                        lacking.append(peer)
+            if lacking and (len(page.ids) <= DIRECT_COUNT_MAX or wait.attempts > 1):
+                held = map(core.pending.held, page.ids[-DIRECT_COUNT_MAX:])
+                if envelopes := tuple(x.delta.to_bytes() for x in held if x and x.delta.body):
+                    effects += [x for peer in lacking for x in self.send(peer, Deltas(envelopes))]
         return effects
 
     def _waiting_for(self, page: WantReceipt) -> list[Token]:
-        return [request for request, wait in self._waits.items() if page in wait.pages]
+        name, waits = page.namespace, self._waits.items()
+        return [token for token, x in waits if x.command.namespace == name and page in x.pages]
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
         assert isinstance(message, SignedReceipt)

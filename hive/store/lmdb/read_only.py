@@ -60,6 +60,12 @@ class ReadOnlyStore(LmdbStore):
             raise refusal()
         self._overlay.apply(writes)
 
+    def hold(self) -> None:
+        """Does nothing: there is no sync that batches could share."""
+
+    def release(self) -> None:
+        """Does nothing, like `hold`."""
+
     def submit(self, writes: Sequence[Write], done: Done) -> None:
         try:
             self.apply(writes)

@@ -156,6 +156,14 @@ class LmdbStore(LmdbReader):
         """
         self._writer.submit(writes, done)
 
+    def hold(self) -> None:
+        """Delays the following batches until `release`, `apply` or `close`, to share a commit."""
+        self._writer.hold()
+
+    def release(self) -> None:
+        """Starts the commit of the delayed batches."""
+        self._writer.release()
+
     def apply(self, writes: Sequence[Write]) -> None:
         """Writes and waits for the disk; raises `StoreFull`, `StoreError` or `StateError`."""
         self._writer.apply(writes)

@@ -1,7 +1,7 @@
 """The writer thread, with group commit.
 
-Batches that arrive during one sync share the next transaction. If it fails, each batch is retried
-alone.
+Batches that arrive during one sync share the next transaction, as do those between `hold` and
+`release`. If it fails, each batch is retried alone.
 """
 
 from __future__ import annotations
@@ -43,6 +43,7 @@ class Writer:
         self._queue_batches_max = queue_batches_max
         self._queue: SimpleQueue[_Batch | None] = SimpleQueue()
         self._gate = threading.Lock()
+        self._held: list[_Batch] | None = None
         self._is_closed = False
         self._fault: BaseException | None = None
         self._thread = threading.Thread(target=self._run, name="hive-store-writer", daemon=True)
@@ -57,11 +58,27 @@ class Writer:
         with self._gate:
             if self._is_closed:
                 raise StateError("the store is closed", hint="open it again")
-            is_busy = self._queue.qsize() >= self._queue_batches_max
+            is_busy = self._queue.qsize() + len(self._held or ()) >= self._queue_batches_max
             if not is_busy:
-                self._queue.put(_Batch(writes, done))
+                enqueue = self._queue.put if self._held is None else self._held.append
+                enqueue(_Batch(writes, done))
         if is_busy:
             done(StoreError("the writer's queue is full", hint=BUSY_HINT))
+
+    def hold(self) -> None:
+        """Delays the following batches until `release`, `apply` or `close`."""
+        with self._gate:
+            self._held = self._held or []
+
+    def release(self) -> None:
+        """Passes the delayed batches to the thread, in order."""
+        with self._gate:
+            self._enqueue_held()
+
+    def _enqueue_held(self) -> None:
+        for batch in self._held or ():
+            self._queue.put(batch)
+        self._held = None
 
     def apply(self, writes: Sequence[Write]) -> None:
         """Writes and waits until it is durable; raises what `done` would hear."""
@@ -73,6 +90,7 @@ class Writer:
             is_done.set()
 
         self.submit(writes, done)
+        self.release()
         is_done.wait()
         if outcome[0] is not None:
             raise outcome[0]
@@ -82,6 +100,7 @@ class Writer:
         with self._gate:
             if not self._is_closed:
                 self._is_closed = True
+                self._enqueue_held()
                 self._queue.put(None)
         self._thread.join()
         if self._fault is not None:
@@ -151,6 +170,7 @@ class Writer:
         """Nobody may wait for ever: after a bug of ours, whoever waits is told."""
         with self._gate:
             self._is_closed = True
+            self._enqueue_held()
         while not self._queue.empty():
             batch = self._queue.get_nowait()
             if batch is not None:

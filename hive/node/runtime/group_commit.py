@@ -1,0 +1,100 @@
+"""Lets the writes of several events share one commit and one wake-up of the event loop.
+
+The writer thread alone groups batches only while the disk is slower than Python. So the driver has
+the store hold its batches while more are likely to follow, as with PostgreSQL's `commit_delay`.
+Each batch keeps its own outcome, and nothing is acknowledged before it is synced.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import Final, Protocol
+
+from hive.errors import HiveError
+from hive.protocol.ports import StoreReader, Write, delta_count
+from hive.store.memory_store import Done
+from hive.wire.clock import MILLISECOND_US
+
+HOLD_US_MAX: Final = 40 * MILLISECOND_US
+GROUP_SIZE_MAX: Final = 64
+"""A group is committed once it has this many deltas or batches."""
+QUIET_US: Final = 2 * MILLISECOND_US
+"""How long a node with concurrent clients waits for the next client's write."""
+
+
+class WritableStore(StoreReader, Protocol):
+    """A store that takes writes from any thread."""
+
+    def submit(self, writes: Sequence[Write], done: Done) -> None:
+        """Queues one atomic batch. Calls `done` with None once it is durable, or with the error."""
+
+    def hold(self) -> None:
+        """Allows the store to delay the following batches until `release`."""
+
+    def release(self) -> None:
+        """Starts the commit of the delayed batches."""
+
+
+class _Group:
+    def __init__(self, now_us: int) -> None:
+        self.opened_at_us = self.grown_at_us = now_us
+        self.size = self.batch_count = 0
+        self.outcomes: list[HiveError | None] = []
+
+
+class GroupCommit:
+    """`wake` is called from any thread when a group is finished. The owner then calls `deliver`."""
+
+    def __init__(self, store: WritableStore, wake: Callable[[], None]) -> None:
+        self._store, self._wake = store, wake
+        self._open: _Group | None = None
+        self._finished: deque[tuple[Done, HiveError | None]] = deque()
+
+    def submit(self, writes: Sequence[Write], done: Done, now_us: int) -> None:
+        """Adds a batch to the open group."""
+        if self._open is None:
+            self._open = _Group(now_us)
+            self._store.hold()
+        group = self._open
+        group.batch_count += 1
+        group.size += delta_count(writes) or 1
+        group.grown_at_us = now_us
+
+        def finished(error: HiveError | None) -> None:
+            self._finished.append((done, error))
+            group.outcomes.append(error)
+            if error or len(group.outcomes) == group.batch_count:
+                self._wake()
+
+        self._store.submit(writes, finished)
+        if group.size >= GROUP_SIZE_MAX:
+            self.release()
+
+    def release_if_due(self, now_us: int, *, has_backlog: bool, is_concurrent: bool) -> int | None:
+        """Commits the open group, or returns the time at which to ask again."""
+        if (group := self._open) is None:
+            return None
+        due_us = group.opened_at_us + HOLD_US_MAX
+        if not has_backlog:
+            due_us = min(due_us, group.grown_at_us + QUIET_US) if is_concurrent else now_us
+        if due_us > now_us:
+            return due_us
+        self.release()
+        return None
+
+    def release(self) -> None:
+        """Commits the open group, if there is one."""
+        if self._open is not None:
+            self._open = None
+            self._store.release()
+
+    @property
+    def finished_count(self) -> int:
+        return len(self._finished)
+
+    def deliver(self) -> None:
+        """Calls `done` for each finished batch, in the order in which they finished."""
+        for _ in range(len(self._finished)):
+            done, error = self._finished.popleft()
+            done(error)
