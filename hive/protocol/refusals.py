@@ -407,7 +407,7 @@ LAW_CHANGED = _reason(
     "law_changed",
     13,
     Fault.OURSELVES,
-    "Epoch, lease or freshness changed while the write was in flight.",
+    "A new epoch, a revocation or a fork took effect while the write was in flight.",
     "Retry the write.",
 )
 DURABILITY_NOT_MET = _reason(

@@ -594,10 +594,11 @@ def policy_still_holds(judgement: Judgement, view: View) -> Verdict | None:
         return None
     if retired := namespace_is_not_retired(judgement, view):
         return retired
+    lapses = refusals.NO_LEASE, refusals.NOT_FRESH
     for check in (epochs_are_in_force, is_fresh, is_not_revoked, is_not_quarantined):
         if (verdict := check(judgement, view)) is not None:
-            is_lease = isinstance(verdict, Refusal) and verdict.reason is refusals.NO_LEASE
-            return verdict if is_lease else Refusal(refusals.LAW_CHANGED)
+            is_lapse = isinstance(verdict, Refusal) and verdict.reason in lapses
+            return verdict if is_lapse else Refusal(refusals.LAW_CHANGED)
     return None
 
 

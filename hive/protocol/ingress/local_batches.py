@@ -48,8 +48,6 @@ BATCHES_MAX: Final = 2
 split writes that could share a receipt.
 """
 
-_ABANDONED: Final = Refusal(refusals.LAW_CHANGED, "an earlier delta of the same batch was refused")
-
 _PREDECESSOR_LOST: Final = Refusal(refusals.GAP, "an earlier delta of the log was not stored")
 
 
@@ -230,7 +228,8 @@ class LocalBatches:
         runs: list[Run] = []
         for judgement, proof in zip(submission.passed, proofs, strict=True):
             judgement.is_receipt_signed, judgement.now = True, now
-            verdict = _ABANDONED if submission.refused else self._acknowledge(judgement)
+            # After one refusal, the rest of the submission is refused for the same reason.
+            verdict = submission.refused[0] if submission.refused else self._acknowledge(judgement)
             if isinstance(verdict, Passed):
                 judgement.receipt = proof  # peers judge a forget's rights at the receipt's time
                 run = judgement.run.received(proof)

@@ -775,10 +775,24 @@ def an_acknowledgement_that_too_few_copies_stand_behind(gate: Gate) -> bool:
 _SLOW = {"delay_receipt_us": 60_000_000}
 
 
-@case("law_changed", "7 and 8 again", gate=_SLOW, twin_gate=_SLOW)
+@case("not_fresh", "7 and 8 again", gate=_SLOW, twin_gate=_SLOW)
 def a_write_whose_freshness_lapses_before_its_acknowledgement(gate: Gate) -> bool:
     gate.state_fresh()
     return bool(gate.submit(gate.own_pen().write(has_receipt=False)).admitted)
+
+
+@case("law_changed", "7 and 8 again")
+def a_write_whose_log_is_quarantined_before_its_acknowledgement(gate: Gate) -> bool:
+    gate.state_fresh()
+    one, other = (gate.own_pen().write(text, has_receipt=False) for text in ("one", "other"))
+    receipt_signed = gate.ingress.receipt_signed
+
+    def after_a_fork(*arguments: Any) -> Any:
+        gate.view.quarantine.add(fork_proof(one, other), 0, gate.acme.record.record.inception)
+        return receipt_signed(*arguments)
+
+    gate.ingress.receipt_signed = after_a_fork
+    return bool(gate.submit(one).admitted)
 
 
 _SMALL = QuotaConfig(namespace_bytes_max=1_500)

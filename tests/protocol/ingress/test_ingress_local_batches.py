@@ -134,6 +134,15 @@ def test_a_quarantine_during_receipt_signing_refuses_only_that_author() -> None:
     assert gate.view.store.head(deltas[3].header.chain) is None
 
 
+def test_a_lapse_of_freshness_is_reported_as_such_for_every_delta() -> None:
+    gate = Gate(delay_receipt_us=60_000_000)
+    gate.state_fresh()
+    first = gate.own_pen().write("first", has_receipt=False)
+    second = gate.own_pen().write("second", after=first, has_receipt=False)
+    assert not gate.submit(first, second).admitted
+    assert gate.refused == ["not_fresh", "not_fresh"]
+
+
 def test_a_failed_receipt_signature_refuses_the_whole_batch() -> None:
     gate = BusyGate(is_mute=True)
     written_at_once(gate, 5)
