@@ -1,18 +1,19 @@
-"""`dataclasses.dataclass`, but a slotted class gets its methods on first use.
+"""`dataclasses.dataclass`, but a slotted class gets its methods and fields on first use.
 
 The standard decorator compiles six methods for each frozen class. A node imports about 700 such
 classes and a command uses few of them, so that was nearly half of a command's CPU time.
 
-The result is a real dataclass, and its methods are the standard library's own: each is taken from
-a throwaway class with the same fields. After its first use, a method has no extra cost.
+The result is a real dataclass, and its members are the standard library's own: each is taken from
+a throwaway class with the same fields. After its first use, a member has no extra cost.
 """
 
 from __future__ import annotations
 
 import dataclasses
 import inspect
+import re
 from collections.abc import Callable
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final
 
 __all__ = ["dataclass"]
@@ -24,27 +25,34 @@ _GENERATED_BY: Final = {
     "__hash__": "eq",
     "__getstate__": "slots",
     "__setstate__": "slots",
+    "__match_args__": "match_args",
+    "__dataclass_fields__": "match_args",
 }
-"""Each deferred method, with the option of `dataclasses.dataclass` that generates it."""
-_NO_METHODS: Final = {"init": False, "repr": False, "eq": False}
+"""The option of `dataclasses.dataclass` that is enough to generate a member. Others need all."""
+_NOTHING: Final = {"init": False, "repr": False, "eq": False, "slots": False}
+_PSEUDO_FIELD: Final = re.compile(r"(\w+\.)?(ClassVar|InitVar|KW_ONLY)\b")
 
 
-class _DeferredMethod:
-    """A descriptor that replaces itself with the generated method."""
+class _DeferredMember:
+    """A descriptor that replaces itself with the generated member."""
 
     def __init__(self, cls: type, name: str, generate: Callable[[str], Any]) -> None:
         self._cls, self._name, self._generate = cls, name, generate
 
     def __get__(self, instance: object, owner: type | None = None) -> Any:
-        method = self._generate(self._name)
+        member = self._generate(self._name)
         if vars(self._cls).get(self._name) is self:
-            setattr(self._cls, self._name, method)
-        return method.__get__(instance, owner)
+            setattr(self._cls, self._name, member)
+        return member.__get__(instance, owner) if callable(member) else member
 
 
 def _generate(body: dict[str, Any], options: dict[str, bool], name: str) -> Any:
     template = type(body["__qualname__"], (), body)
-    options = options | _NO_METHODS | {_GENERATED_BY[name]: True}
+    if option := _GENERATED_BY.get(name):
+        options = options | _NOTHING | {option: True}
+        options["slots"] |= option == "init"  # without slots, defaults stay in the class
+        if option == "match_args":
+            options["frozen"] = False
     return vars(dataclasses.dataclass(**options)(template))[name]
 
 
@@ -56,27 +64,22 @@ def _refuse_deletion(self: object, name: str) -> None:
     raise dataclasses.FrozenInstanceError(f"cannot delete field {name!r}")
 
 
-def _has_writable_options() -> bool:
-    """Whether this Python keeps a dataclass's options in the undocumented place used below."""
-    probe: type = dataclasses.dataclass(**_NO_METHODS)(type("Probe", (), {"__doc__": "A probe."}))
-    try:
-        probe.__dataclass_params__.frozen = True  # type: ignore[attr-defined]
-    except AttributeError:
-        return False
-    return True
-
-
-_IS_SUPPORTED = _has_writable_options()
+@cache
+def _generated_names(is_frozen: bool) -> frozenset[str]:
+    """The members that the standard decorator adds in this version of Python."""
+    probe = type("Probe", (), {"__doc__": "A probe."})
+    own = {*vars(probe), "__slots__"}
+    made: type = dataclasses.dataclass(frozen=is_frozen, slots=True)(probe)
+    return frozenset(each for each in vars(made).keys() - own if not each.startswith("__annotat"))
 
 
 def _can_defer(cls: type, options: dict[str, bool]) -> bool:
     """Other options, inherited fields and hand-written methods are left to the standard code."""
     return (
-        _IS_SUPPORTED
-        and options.get("slots", False)
+        options.get("slots", False)
         and options.keys() <= {"frozen", "slots", "kw_only"}
         and not dataclasses.is_dataclass(cls)
-        and vars(cls).keys().isdisjoint(_GENERATED_BY)
+        and vars(cls).keys().isdisjoint(_generated_names(True))
     )
 
 
@@ -89,17 +92,18 @@ def _decorate(cls: type, options: dict[str, bool]) -> type:
     body = {name: getattr(cls, name) for name in copied if hasattr(cls, name)}
     generate = partial(_generate, body | {"__annotations__": annotations}, options)
 
-    made: Any = dataclasses.dataclass(**(options | _NO_METHODS | {"frozen": False}))(cls)
-    for option in _NO_METHODS:
-        setattr(made.__dataclass_params__, option, True)
-    made.__dataclass_params__.frozen = is_frozen = options.get("frozen", False)
-    if is_frozen:
-        made.__setattr__, made.__delattr__ = _refuse_assignment, _refuse_deletion
+    slots = tuple(name for name, hint in annotations.items() if not _PSEUDO_FIELD.match(str(hint)))
+    members = {**vars(cls), "__slots__": slots, "__qualname__": cls.__qualname__}
+    for name in (*slots, "__dict__", "__weakref__"):
+        members.pop(name, None)
+    if is_frozen := options.get("frozen", False):
+        members |= {"__setattr__": _refuse_assignment, "__delattr__": _refuse_deletion}
     else:
-        made.__hash__ = None
-    for name in _GENERATED_BY if is_frozen else ("__init__", "__repr__", "__eq__"):
-        setattr(made, name, _DeferredMethod(made, name, generate))
-    return made  # type: ignore[no-any-return]
+        members["__hash__"] = None
+    made: type = type(cls)(cls.__name__, cls.__bases__, members)
+    for name in _generated_names(is_frozen).difference(members):
+        setattr(made, name, _DeferredMember(made, name, generate))
+    return made
 
 
 if TYPE_CHECKING:

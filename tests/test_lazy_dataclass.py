@@ -53,7 +53,8 @@ USES = {
     "asdict": lambda cls: dataclasses.asdict(cls(x=1)),
     "copy": lambda cls: copy.deepcopy(cls(x=1)),
     "signature": inspect.signature,
-    "layout": lambda cls: (cls.__match_args__, cls.__dataclass_params__, sorted(vars(cls))),
+    "layout": lambda cls: (cls.__match_args__, cls.__dataclass_params__, cls.__slots__),
+    "members": lambda cls: sorted(vars(cls).keys() - {"__weakref__"}),  # 3.11.2 leaves a dead one
     "plain subclass": lambda cls: type("Child", (cls,), {})(x=1),
     "frozen subclass": lambda cls: inherited(cls, frozen=True),
     "mutable subclass": lambda cls: inherited(cls, frozen=False),
@@ -100,9 +101,7 @@ def test_a_hand_written_method_is_kept():
     assert repr(Secret("s")) == "hidden"
 
 
-def test_the_standard_decorator_is_used_where_python_hides_the_options(monkeypatch):
-    assert lazy_dataclass._IS_SUPPORTED
-    monkeypatch.setattr(lazy_dataclass, "_IS_SUPPORTED", False)
+def test_fields_are_read_on_first_use():
     made = declare(lazy_dataclass.dataclass, {"frozen": True, "slots": True})
-    assert inspect.isfunction(vars(made)["__init__"])
-    assert made(2).scaled == 4
+    assert not isinstance(vars(made)["__dataclass_fields__"], dict)
+    assert tuple(each.name for each in dataclasses.fields(made)) == made.__slots__

@@ -124,6 +124,9 @@ class _LazyShapes:
 
 
 def _derive_shapes(cls: type[Part]) -> None:
+    fields = dataclasses.fields(cls)  # type: ignore[arg-type]
+    cls._NAMES = tuple(field.name for field in fields)
+    cls._IS_NAMED = any(field.kw_only for field in fields)
     hints = get_type_hints(cls, include_extras=True)
     found = [_field_shape(hints[name]) for name in cls._NAMES]
     cls.SHAPE = Fields(tuple(shape for shape, _, _ in found))
@@ -138,10 +141,8 @@ def _derive_shapes(cls: type[Part]) -> None:
 
 def part(cls: type[P]) -> type[P]:
     """Completes a frozen slotted dataclass into a part. Annotations are read on first use."""
-    fields = dataclasses.fields(cls)  # type: ignore[arg-type]
-    cls._NAMES = tuple(field.name for field in fields)
-    cls._IS_NAMED = any(field.kw_only for field in fields)
-    for name in ("SHAPE", "_PARTS", *(["BODY_SHAPE"] if issubclass(cls, Record) else [])):
+    derived = "SHAPE", "_PARTS", "_NAMES", "_IS_NAMED"
+    for name in (*derived, *(["BODY_SHAPE"] if issubclass(cls, Record) else [])):
         setattr(cls, name, _LazyShapes(cls, name))
     return cls
 
