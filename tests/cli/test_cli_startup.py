@@ -20,9 +20,10 @@ print(json.dumps(list(sys.modules)))
 """
 
 
-def test_the_http_server_starts_without_the_mcp_sdk():
-    program = "import sys, hive.server.http.listener; sys.exit('mcp' in sys.modules)"
-    subprocess.run([sys.executable, "-c", program], check=True)
+def test_the_http_server_starts_without_fastapi_and_the_mcp_sdk():
+    program = "import sys, hive.server.http.listener; print(*sys.modules)"
+    modules = subprocess.check_output([sys.executable, "-c", program], text=True).split()
+    assert not {"fastapi", "mcp", "pydantic"}.intersection(modules)
 
 
 def test_recall_without_a_node_loads_little(tmp_path, pytestconfig):

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, Final
 
-import trio
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel, Json
 from starlette.types import Receive, Scope, Send
@@ -16,9 +14,8 @@ from hive.api.call import Caller
 from hive.api.errors import to_problem
 from hive.api.service import Api
 from hive.errors import HiveError
+from hive.server.http.operations import while_connected
 from hive.server.http.shedding import mark_idle
-
-T = TypeVar("T")
 
 STREAM_PATH: Final = "/v1/changes/stream"
 HEARTBEAT_S: Final = 15
@@ -49,25 +46,6 @@ def router(api: Api) -> APIRouter:
         return _EventStream(api, request.auth, query.model_dump(exclude={"from_start"}), first)
 
     return routes
-
-
-async def while_connected(receive: Receive, run: Callable[[], Awaitable[T]]) -> T | None:
-    """The result of `run`, or None if it was cancelled because the client disconnected."""
-
-    async def watch(scope: trio.CancelScope) -> None:
-        while (await receive())["type"] != "http.disconnect":
-            pass
-        scope.cancel()
-
-    result = None
-    try:
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(watch, nursery.cancel_scope)
-            result = await run()
-            nursery.cancel_scope.cancel()
-    except ExceptionGroup as group:  # only `run` raises
-        raise group.exceptions[0] from None
-    return result
 
 
 class _EventStream(Response):

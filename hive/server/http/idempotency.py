@@ -19,7 +19,7 @@ from typing import Any, Final
 from weakref import WeakValueDictionary
 
 import trio
-from fastapi import Response
+from starlette.responses import Response
 
 from hive.api.errors import to_problem
 from hive.api.pacing import encode_result

@@ -2,28 +2,27 @@
 
 from __future__ import annotations
 
-from fastapi import APIRouter, Request, Response
+from starlette.requests import Request
+from starlette.responses import JSONResponse, Response
+from starlette.routing import Route
 
 from hive.api.service import Api
 from hive.errors import NotPermitted, ResourceError
 from hive.node.monitoring.prometheus import is_ready
 
 
-def router(api: Api) -> APIRouter:
+def routes(api: Api) -> list[Route]:
     """`/healthz`, `/readyz` and `/metrics`."""
-    routes, node = APIRouter(), api.node
+    node = api.node
 
-    @routes.api_route("/healthz", methods=["GET", "HEAD"])
-    async def healthz() -> dict[str, str]:
-        return {"status": "ok"}
+    async def healthz(request: Request) -> Response:
+        return JSONResponse({"status": "ok"})
 
-    @routes.api_route("/readyz", methods=["GET", "HEAD"])
-    async def readyz() -> dict[str, str]:
+    async def readyz(request: Request) -> Response:
         if not is_ready(node):
             raise ResourceError("the node cannot accept writes now", hint="run `hive doctor`")
-        return {"status": "ok"}
+        return JSONResponse({"status": "ok"})
 
-    @routes.get("/metrics")
     async def metrics(request: Request) -> Response:
         await api.prepare(request.auth)
         api.authorise(request.auth)
@@ -36,4 +35,4 @@ def router(api: Api) -> APIRouter:
         text = (await api.call("exposition", {}))["text"]
         return Response(text, media_type="text/plain; version=0.0.4")
 
-    return routes
+    return [Route("/healthz", healthz), Route("/readyz", readyz), Route("/metrics", metrics)]

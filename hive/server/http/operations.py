@@ -7,19 +7,23 @@ import re
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 
-from fastapi import Request, Response
+import trio
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.types import Receive
 
 from hive.api.pacing import encode_result
 from hive.api.registry import find_operation
 from hive.api.schema import ECHO_MAX
 from hive.api.service import Api, validate
 from hive.errors import ConfigError, NotFound, TransportError
-from hive.server.http.changes import while_connected
 from hive.server.http.idempotency import KEY_PATTERN, IdempotencyKeys
 from hive.server.http.problems import JSON, Rejected
 from hive.server.http.shedding import mark_idle
+
+T = TypeVar("T")
 
 
 def endpoint(api: Api, keys: IdempotencyKeys) -> Callable[[Request], Awaitable[Response]]:
@@ -54,6 +58,25 @@ def endpoint(api: Api, keys: IdempotencyKeys) -> Callable[[Request], Awaitable[R
         return Response(await encode_result(result), media_type=JSON)
 
     return call
+
+
+async def while_connected(receive: Receive, run: Callable[[], Awaitable[T]]) -> T | None:
+    """The result of `run`, or None if it was cancelled because the client disconnected."""
+
+    async def watch(scope: trio.CancelScope) -> None:
+        while (await receive())["type"] != "http.disconnect":
+            pass
+        scope.cancel()
+
+    result = None
+    try:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(watch, nursery.cancel_scope)
+            result = await run()
+            nursery.cancel_scope.cancel()
+    except ExceptionGroup as group:  # only `run` raises
+        raise group.exceptions[0] from None
+    return result
 
 
 async def read_arguments(request: Request) -> dict[str, Any]:

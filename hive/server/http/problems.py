@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 from typing import Final
 
-from fastapi import Response
+from starlette.responses import Response
 
 from hive.api.errors import to_problem
 from hive.errors import HiveError

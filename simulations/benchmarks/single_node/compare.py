@@ -124,8 +124,11 @@ def measure(
         rates = {name: 1e6 / sum(cost) for name, cost in by_system.items()}
         name = f"{phase} writes replicated per CPU s"
         rows.append(Row(name, rates, "hypercore", ">=", replication.GOALS[phase]))
-    cpu_s = startup.measure(round_count, baseline=baseline).cpu_s
-    rows.append(Row("`hive recall` without a node, CPU s", cpu_s, "baseline", "<=", startup.GOAL))
+    starts = startup.measure(round_count, baseline=baseline)
+    rows += [
+        Row("`hive recall` without a node, CPU s", starts.cpu_s, "baseline", "<=", startup.GOAL),
+        Row("`hive up --http`, CPU s", starts.up_cpu_s, "baseline", "<=", startup.UP_GOAL),
+    ]
     return CompareReport(rows)
 
 

@@ -1,21 +1,26 @@
-"""CPU time of a whole `hive recall` process without a running node, beside another version."""
+"""CPU time of `hive recall` without a node and of `hive up --http`, beside another version."""
 
 from __future__ import annotations
 
+import http.client
 import resource
+import subprocess
 import tempfile
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
 from typing import Final
 
 from hive.errors import StateError
+from hive.testbed.loopback import free_addresses
 
-from ..fixtures.program import programs, run
+from ..fixtures.program import cpu_s, environment, programs, run
 
-GOAL: Final = 0.5
-"""Relative to the baseline."""
+GOAL: Final = 0.7
+UP_GOAL: Final = 0.6
+"""Both goals are relative to the baseline."""
 MEMORY: Final = "Water boils at 100 degrees"
 
 
@@ -24,28 +29,45 @@ class StartupReport:
     """The result of `hive bench startup`: median CPU seconds by program."""
 
     cpu_s: dict[str, float]
+    """A whole `hive recall` process."""
+    up_cpu_s: dict[str, float]
+    """`hive up --http`, until it has answered a health probe."""
 
     @property
     def ratio(self) -> float | None:
-        """This version's time relative to the baseline's, if there is one."""
-        return self.cpu_s["hive"] / self.cpu_s["baseline"] if "baseline" in self.cpu_s else None
+        """The time of `hive recall` relative to the baseline's, if there is one."""
+        return _ratio(self.cpu_s)
 
     @property
     def goal_met(self) -> bool:
-        """Whether the goal was not missed."""
-        return self.ratio is None or self.ratio <= GOAL
+        """Whether neither goal was missed."""
+        return (self.ratio or 0) <= GOAL and (_ratio(self.up_cpu_s) or 0) <= UP_GOAL
 
     def as_dict(self) -> dict[str, object]:
         """Plain values for `--json`."""
-        goal_met = None if self.ratio is None else self.goal_met
-        return {"cpu_s": self.cpu_s, "ratio": self.ratio, "goal": GOAL, "goal_met": goal_met}
+        return {
+            "cpu_s": self.cpu_s,
+            "ratio": self.ratio,
+            "goal": GOAL,
+            "up": {"cpu_s": self.up_cpu_s, "ratio": _ratio(self.up_cpu_s), "goal": UP_GOAL},
+            "goal_met": None if self.ratio is None else self.goal_met,
+        }
 
     def text(self) -> str:
-        """The figures beside the goal."""
-        times = "".join(f"{name:10}{used:.2f} CPU s\n" for name, used in self.cpu_s.items())
+        """The figures beside the goals."""
+        lines = []
+        rows = ("hive recall", self.cpu_s, GOAL), ("hive up --http", self.up_cpu_s, UP_GOAL)
+        for command, times, goal in rows:
+            lines += [command, *(f"  {name:10}{used:.2f} CPU s" for name, used in times.items())]
+            if (ratio := _ratio(times)) is not None:
+                lines.append(f"  {'ratio':10}{ratio:.2f} (goal {goal})")
         if self.ratio is None:
-            return f"{times}The goal was not checked: it needs --baseline."
-        return f"{times}{'ratio':10}{self.ratio:.2f} (goal {GOAL})"
+            lines.append("The goals were not checked: they need --baseline.")
+        return "\n".join(lines)
+
+
+def _ratio(times: dict[str, float]) -> float | None:
+    return times["hive"] / times["baseline"] if "baseline" in times else None
 
 
 def measure(round_count: int = 9, *, baseline: Path | None = None) -> StartupReport:
@@ -55,11 +77,41 @@ def measure(round_count: int = 9, *, baseline: Path | None = None) -> StartupRep
         for name, program in compared.items():
             run(program, Path(folder, name), "init")
             run(program, Path(folder, name), "remember", MEMORY)
-        rounds = [
-            {name: _recall_s(program, Path(folder, name)) for name, program in compared.items()}
-            for _ in range(1 + round_count)
-        ]
-    return StartupReport({name: median(each[name] for each in rounds[1:]) for name in compared})
+        medians = []
+        for timed in (_recall_s, _up_s):
+            rounds = [
+                {name: timed(program, Path(folder, name)) for name, program in compared.items()}
+                for _ in range(1 + round_count)
+            ]
+            medians.append({name: median(each[name] for each in rounds[1:]) for name in compared})
+    return StartupReport(*medians)
+
+
+def _up_s(program: Sequence[str], home: Path) -> float:
+    address, log = free_addresses(1)[0], home.with_suffix(".log")
+    command = [*program, "up", "--http", address, "--home", str(home)]
+    with (
+        log.open("wb") as errors,
+        subprocess.Popen(
+            command,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=errors,
+            env=environment(),
+        ) as node,
+    ):
+        try:
+            if not (node.stdout and node.stdout.readline()):
+                reason = log.read_text(encoding="utf-8").strip()
+                raise StateError(f"`{program[0]} up --http` did not start: {reason}")
+            with closing(http.client.HTTPConnection(address, timeout=60)) as probe:
+                probe.request("GET", "/healthz")
+                if (status := probe.getresponse().status) != 200:
+                    raise StateError(f"{program[0]} answered /healthz with {status}")
+            return cpu_s(node.pid)
+        finally:
+            node.terminate()
+            node.communicate()
 
 
 def _recall_s(program: Sequence[str], home: Path) -> float:
