@@ -86,6 +86,7 @@ from hive.protocol.peer import Peer
 from hive.protocol.persistence.damage import damaged_records
 from hive.protocol.policy.vouching import Vouching
 from hive.protocol.refusals import BODY_MISMATCH
+from hive.protocol.state.marks import invalidate_marks
 from hive.search.backend import SearchBackend
 from hive.search.models import make_reranker
 from hive.store.backup import RESTORED
@@ -473,6 +474,7 @@ def _opened(
     except (StoreDamaged, OwnRecordMissing) as error:
         if not (count := store.reindex()):
             raise
+        store.apply(invalidate_marks(store))
         log.write("warning", "indexes_repaired", reason=str(error), count=count)
     return make()
 

@@ -318,7 +318,7 @@ class Assembly:
             disseminator,
             copied=lambda receipt, copy: self.lag.receipt_counted(receipt, copy),
         )
-        self.lag: LagMonitor = LagMonitor(self.receipts)
+        self.lag: LagMonitor = LagMonitor(self.receipts, store_later=self.write_queue.retry_later)
         self._build_policy(ports)
         self.healing: Healing = Healing(core, dispatcher, placement.ranked)
         reading = ReadAccess(core, lambda: disseminator.interest)

@@ -39,6 +39,7 @@ from hive.protocol.ports import (
     Write,
     all_cut_offs,
 )
+from hive.protocol.state.marks import invalidate_marks
 from hive.protocol.state.rule_table import merge_stored_regions
 from hive.protocol.state.withdrawn import stored_withdrawals
 from hive.store.encrypted_backup import ENCRYPTED_FILE, encrypt, is_encrypted
@@ -239,7 +240,7 @@ def restore(
             for writes in _in_portions(_what_stays(newer, restored) if newer else iter(())):
                 restored.apply(writes)
             mark = encode((contents.last_row, contents.newest_hlc))
-            restored.apply([PutMeta(RESTORED, mark)])
+            restored.apply([PutMeta(RESTORED, mark), *invalidate_marks(restored)])
         _settle(partial, directory)
     except OSError as error:
         raise fault_of(error) from None

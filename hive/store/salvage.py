@@ -32,6 +32,7 @@ from hive.protocol.ports import (
     all_cut_offs,
     is_dropped,
 )
+from hive.protocol.state.marks import invalidate_marks
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.lmdb.reindex import UNREADABLE
 from hive.store.lmdb.rewrite import SCRUBBED_META
@@ -89,6 +90,7 @@ def _metadata(old: LmdbReader, discarded: tuple[str, ...]) -> Iterator[Write]:
             if not (name := key[1:].decode(errors="replace")).startswith(discarded):
                 yield PutMeta(name, value)
     yield from NOTHING_COUNTED
+    yield from invalidate_marks(old)
 
 
 def _log(old: LmdbReader, inspector: Inspector, head: Head) -> Iterator[Write]:

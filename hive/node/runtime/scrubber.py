@@ -1,13 +1,13 @@
 """Checks the store in the background, and asks the peer to repair what is damaged.
 
-A scan runs shortly after the start, once a day, and when a read has met damage. It uses about a
-tenth of one core.
+A scan runs once a day, and when a read has met damage. It uses about a tenth of one core. The time
+of the last clean scan is saved as a mark; without a valid mark, a scan runs soon after the start.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -18,17 +18,21 @@ from hive.errors import (
     HiveError,
     RebuildNeeded,
     StoreDamaged,
+    StoreError,
 )
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.runtime.driver import Driver
 from hive.protocol.persistence.damage import DAMAGE_COUNT_MAX, Damage, find_damage
+from hive.protocol.ports import PutMeta
 from hive.protocol.recovery.repair import Repair, RepairProgress
+from hive.protocol.state.marks import Marker, invalidate_marks, may_have_marks
 from hive.store.lmdb.reindex import UNREADABLE
 from hive.store.lmdb.store import LmdbStore
-from hive.wire.clock import SECOND_US
+from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import DeltaId
 
+MARK_META: Final = "marks/scanned"
 POLL_S: Final = 2
 RETRY_S: Final = 60
 INTERVAL_S: Final = 24 * 3_600
@@ -50,7 +54,8 @@ class Scrubber:
 
     def __init__(self, store: LmdbStore, driver: Driver) -> None:
         self._store, self._driver = store, driver
-        self._is_requested = True
+        self._is_requested = False
+        self._unsaved: PutMeta | None = None
         self._lock = trio.Lock()
         self._pacing = False
         self._known = Damage()
@@ -62,9 +67,12 @@ class Scrubber:
     async def run(self) -> None:
         """Scans when it is due, until cancelled."""
         log = self._driver.log
-        due, unread_count, repaired_count = 0.0, 0, 0
+        due, unread_count, repaired_count = trio.current_time() + self._first_delay_s(), 0, 0
         while True:
             await trio.sleep(POLL_S)
+            if self._unsaved and may_have_marks(self._store):
+                mark, self._unsaved = self._unsaved, None
+                await self._save([mark])
             repairs = self._driver.facades.storage.status()
             if repairs.repaired_count > repaired_count and not repairs.pending_repair_count:
                 log.write("info", "damage_repaired", count=repairs.repaired_count - repaired_count)
@@ -74,12 +82,30 @@ class Scrubber:
             if not is_noticed and trio.current_time() < due:
                 continue
             self._is_requested, due = False, trio.current_time() + INTERVAL_S
+            if is_noticed and may_have_marks(self._store):  # a restart must not cancel this scan
+                await self._save([PutMeta(MARK_META, b"")])
             try:
                 await self.scan(is_background=True)
             except HiveError as error:
                 log.write("error", "scan_failed", reason=str(error), hint=error.hint)
                 due = trio.current_time() + RETRY_S
             unread_count = self._store.damaged_count
+
+    def _marker(self) -> Marker:
+        return Marker(self._store, self._driver.facades.own.inception)
+
+    def _first_delay_s(self) -> float:
+        mark = self._marker().load(MARK_META)
+        age_s = clocks.read().wall_us / SECOND_US - mark.at_ms / 1_000 if mark else INTERVAL_S
+        return INTERVAL_S - age_s if age_s >= 0 else 0
+
+    async def _save(self, writes: Sequence[PutMeta]) -> None:
+        if not writes or self._store.is_read_only:
+            return
+        try:
+            await trio.to_thread.run_sync(self._store.apply, writes)
+        except StoreError as error:  # scans must work on a full disk
+            self._driver.log.write("warning", "scan_mark_not_saved", reason=str(error))
 
     async def scan(self, *, is_background: bool = False, is_dry_run: bool = False) -> Scan:
         """Reads the whole store, repairs its indexes and starts to fetch damaged data from peers.
@@ -89,6 +115,7 @@ class Scrubber:
         self._pacing = False  # a background scan that is under way speeds up
         async with self._lock:
             self._pacing = is_background
+            mark = self._marker().make(0, at_ms=clocks.read().wall_us // MILLISECOND_US)
             try:
                 found = await trio.to_thread.run_sync(self._scan, is_background, is_dry_run)
             except UNREADABLE as error:
@@ -96,7 +123,10 @@ class Scrubber:
                 if isinstance(error, HiveError) and error.hint and not is_damage:
                     raise
                 raise RebuildNeeded(f"the store is damaged: {error}", hint=REBUILD_HINT) from None
-            if not is_dry_run and (found.damage or found.index_fault_count):
+            if not (found.damage or found.index_fault_count):
+                self._unsaved = PutMeta(MARK_META, mark.to_body())
+            elif not is_dry_run:
+                await self._save(invalidate_marks(self._store))
                 await self._unindex_lost(found.damage)
                 await self._driver.ask(Repair(found.damage, bool(found.index_fault_count)))
                 self._driver.log.write(

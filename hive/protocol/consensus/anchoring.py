@@ -37,14 +37,17 @@ from hive.protocol.consensus.roots.branches import Branches
 from hive.protocol.consensus.roots.index import RootIndex
 from hive.protocol.consensus.roots.reports import NEW_HEAD_COUNT_MAX
 from hive.protocol.consensus.roots.table import CLOSE_ROOTS, REPORT, CloseRoots
+from hive.protocol.consensus.storage import PREFIX
 from hive.protocol.consensus.unanchored import UnanchoredLogs
 from hive.protocol.messages import WantRecords
+from hive.protocol.state.marks import Marker, may_have_marks
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now
 from hive.wire.codec import Array, Octets
 from hive.wire.ids import DIGEST_BYTES, Digest, RecordId
 from hive.wire.schema import Record, record
 
 RECORD_SOURCE_COUNT: Final = 3
+MARK: Final = "anchored-mark"
 
 
 @record("governance-frontier", 1, bytes_max=STATE_BYTES_MAX)
@@ -68,10 +71,14 @@ class Anchoring(Application):
         self.index = AnchorIndex(log.storage, log.ledger, log.core.federation)
         self.branches = Branches(log.core, log.storage)
         root_index = RootIndex(log.core, log.storage, self.branches, self._stored_chain)
-        self.roots = AnchorRoots(log, self.branches, root_index, lambda: self._closed_ms)
+        self.roots = AnchorRoots(
+            log, self.branches, root_index, lambda: self._closed_ms, self._uncovered
+        )
         self.finality = Finality(log.core, self.index, log.members, self.roots)
         self._basis: tuple[object, ...] = ()
         """What `_unanchored` was built for. A change makes it check every log again."""
+        self._marker: Marker
+        self._may_resume = True
         self._due_us = self._wanted_ms = 0
         self._is_proposing = False
         self.restore(b"")
@@ -126,6 +133,9 @@ class Anchoring(Application):
         self._anchored_ms = kept.anchored_ms
         self._reported = dict.fromkeys(kept.reported)
         self._unanchored: UnanchoredLogs | None = None
+
+    def snapshot_installed(self) -> None:
+        self._drop_mark()
 
     @property
     def _first_reports(self) -> dict[bytes, None] | None:
@@ -252,6 +262,8 @@ class Anchoring(Application):
             count_max=NEW_HEAD_COUNT_MAX if roots.is_enabled else 0,
             is_awaited=awaited.__contains__,
         )
+        if not is_first and (mark := logs.next_mark(self._marker)):
+            self._log.storage.put(MARK, mark)
         described = (self.finality.describe(x, logs.scope_of(x.namespace) or "") for x in due)
         anchors = tuple(filter(None, described))
         if not due and not is_complete:
@@ -274,9 +286,32 @@ class Anchoring(Application):
         basis = owned, roots.is_enabled, tuple(roots.departed)
         if self._unanchored is None or basis != self._basis:
             self._unanchored, self._basis = UnanchoredLogs(core, self.finality, owned), basis
-        self._unanchored.recheck(roots.index.uncovered)
-        roots.index.uncovered.clear()
+            inputs = (
+                owned,
+                roots.is_enabled,
+                sorted(roots.departed),
+                self._log.ledger.position.rollbacks,
+            )
+            self._marker = Marker(core.reader, core.own.inception, inputs)
+            if self._may_resume and (mark := self._marker.load(PREFIX + MARK)):
+                self._unanchored.resume(mark)
+                self._may_resume = False
+            else:
+                self._drop_mark()
         return self._unanchored
+
+    def _uncovered(self) -> None:
+        """Adds logs that lost an anchor to the mark, in the same commit as the index's change."""
+        chains = self.roots.index.uncovered
+        self._unanchored_logs().recheck(chains)
+        if (last := self._marker.last).row:
+            self._log.storage.put(MARK, self._marker.make(last.row, (*last.pending, *chains)))
+        chains.clear()
+
+    def _drop_mark(self) -> None:
+        self._may_resume = False
+        if may_have_marks(self._core.reader):
+            self._log.storage.drop(MARK)
 
     def _fetch_records(self) -> None:
         wanted, self.finality.wanted = tuple(self.finality.wanted), {}

@@ -2,7 +2,8 @@
 
 A node's own logs are urgent, because the frontier waits for them only for the grace period. Other
 writers' logs are checked in rotation, and become due if they stay unanchored for an interval. After
-a start, the stored logs of other writers are added a page at a time, newest first.
+a start, the stored logs of other writers are added a page at a time, newest first. With a
+saved mark, only its pending logs and the later rows are checked.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from hive.protocol.consensus.anchors import ANCHOR_COUNT_MAX
 from hive.protocol.consensus.finality import Finality
 from hive.protocol.core import Core
 from hive.protocol.ports import Row
+from hive.protocol.state.marks import Mark, Marker
 from hive.protocol.state.namespace_scan import namespaces_under
 from hive.trust.capability import covers_namespace
 from hive.wire.ids import Digest
@@ -39,6 +41,19 @@ class UnanchoredLogs:
         """For each log that another node writes: its length when it was found unanchored (0 before
         the first check), and the time after which this node may anchor it instead."""
         self._backlog: list[Digest] = []
+
+    def resume(self, mark: Mark) -> None:
+        """Continues from an earlier run."""
+        self._row = Row(mark.row)
+        self.recheck(mark.pending)
+
+    def next_mark(self, marker: Marker) -> Mark | None:
+        """The mark to store, if one is due."""
+        if not marker.is_due(
+            self._row, len(self._urgent) + len(self._watched) + len(self._backlog)
+        ):
+            return None
+        return marker.make(self._row, (*self._urgent, *self._watched, *self._backlog))
 
     def scope_of(self, namespace: str) -> str | None:
         return next((each for each in self.owned if covers_namespace(each, namespace)), None)

@@ -8,7 +8,7 @@ log heads.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from typing import Annotated, Final, NamedTuple
 
@@ -28,6 +28,7 @@ from hive.protocol.events import Reply, RequestId
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import earliest
 from hive.protocol.messages import IDS_PER_CHECK
+from hive.protocol.ports import Write
 from hive.protocol.refusals import Refusal
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, hlc_wall_us
 from hive.wire.codec import Array
@@ -76,11 +77,19 @@ class LagMonitor(Component):
     frames = (WantLogHeads, LogHeads)
     commands = (CheckWrite, MeasureLag)
 
-    def __init__(self, collector: ReceiptCollector, agents: Iterable[Inception] = ()) -> None:
+    def __init__(
+        self,
+        collector: ReceiptCollector,
+        agents: Iterable[Inception] = (),
+        store_later: Callable[[Iterable[Write]], None] = lambda writes: None,
+    ) -> None:
         """`agents` is ignored: the store says which logs this node writes."""
         super().__init__(collector.core)
         self._collector, self._placement = collector, collector.placement
-        self._logs = OwnLogs(self.core)
+        self._logs = OwnLogs(
+            self.core, lambda: (self._placement.inputs(), sorted(collector.signer.backends))
+        )
+        self._store_later = store_later
         self._confirmed: BoundedMap[tuple[Digest, bool], int] = BoundedMap(LOG_COUNT_MAX)
         """The confirmed length, keyed by log and by whether only copies in other regions count."""
         self.at_partners: BoundedMap[Digest, int] = BoundedMap(LOG_COUNT_MAX)
@@ -124,6 +133,7 @@ class LagMonitor(Component):
             found[name] = self._open_heads(name, now, room)
             if (room := room - len(found[name])) <= 0:
                 break
+        self._store_later(self._logs.mark_writes())
         return found
 
     def backlog(self, heads: list[Head], now: Now) -> Backlog:
@@ -149,7 +159,7 @@ class LagMonitor(Component):
             if row and (held := self.core.pending.held(head.delta)) and held.row <= row:
                 self._confirm(head.delta, self.core.own.region)
             confirmed = self._confirmed.get((head.chain, is_remote)) or 0
-            if confirmed < head.sequence:
+            if confirmed < head.sequence and not self._logs.was_confirmed(head):
                 yield head, confirmed
 
     def _confirm(self, id: DeltaId, region: str) -> None:

@@ -2,21 +2,24 @@
 
 A log is added when the store gets a new row of it. Logs from before the process started are added a
 page at a time, or all at once for a namespace whose lag must be exact. The lag monitor removes what
-is confirmed.
+is confirmed. A saved mark replaces that scan: only its pending logs and the later rows are added.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from typing import Final
 
+from hive.memory.log import Head
 from hive.protocol.core import Core
 from hive.protocol.limits.bounded import BoundedMap
-from hive.protocol.ports import Row
+from hive.protocol.ports import PutMeta, Row
+from hive.protocol.state.marks import Marker
 from hive.wire.ids import Digest
 
+MARK_META: Final = "marks/replicated"
 PAGE_COUNT: Final = 256
 BACKLOG_COUNT_MAX: Final = 16_384
 """With more new rows than this, the heads are scanned instead."""
@@ -26,8 +29,12 @@ NAMESPACE_COUNT_MAX: Final = 4_096
 class OwnLogs:
     """Log digests by namespace; those that were looked at longest ago come first."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
+    def __init__(self, core: Core, inputs: Callable[[], object] = tuple) -> None:
+        """`inputs` returns everything that decides which copies count."""
+        self._core, self._inputs = core, inputs
+        self._marker: Marker
+        self._resumed_row = 0
+        self._resumed_pending: frozenset[Digest] = frozenset()
         self._logs: OrderedDict[str, OrderedDict[Digest, None]] = OrderedDict()
         self._row = Row(0)
         self._epoch: object = None
@@ -39,14 +46,46 @@ class OwnLogs:
         """Adds the logs with new rows. If `epoch` has changed, the scan restarts."""
         reader, own = self._core.reader, self._core.own.inception
         last = reader.last_row()
-        if epoch != self._epoch or last - self._row > BACKLOG_COUNT_MAX:
-            self._epoch, self._row, self._scan_after = epoch, last, ""
-            self._completed.clear()
+        if epoch != self._epoch:
+            self._marker, self._resumed_row = Marker(reader, own, self._inputs()), 0
+            self._restart_scan(last)
+            if self._epoch is None:
+                self._resume()
+            self._epoch = epoch
+        if last - self._row > BACKLOG_COUNT_MAX:
+            self._restart_scan(last)
         while self._row < last and (page := reader.rows_after(self._row, PAGE_COUNT)):
             for header in (held.delta.header for held in page):
                 if header.writer == own:
                     self._add(header.namespace, header.chain)
             self._row = Row(page[-1].row)
+
+    def _restart_scan(self, last: Row) -> None:
+        self._row, self._scan_after = last, ""
+        self._completed.clear()
+
+    def _resume(self) -> None:
+        if mark := self._marker.load(MARK_META):
+            self._row, self._scan_after = Row(mark.row), None
+            self._resumed_row, self._resumed_pending = mark.row, frozenset(mark.pending)
+            for head in filter(None, map(self._core.reader.head, mark.pending)):
+                self._add(head.namespace, head.chain)
+
+    def was_confirmed(self, head: Head) -> bool:
+        """Whether an earlier run found a second copy of this head."""
+        if not self._resumed_row or head.chain in self._resumed_pending:
+            return False
+        return 0 < (self._core.reader.row_of(head.delta) or 0) <= self._resumed_row
+
+    def mark_writes(self) -> tuple[PutMeta, ...]:
+        """The write of the next mark, if one is due. Call `follow` first."""
+        logs, marker = self._logs.values(), self._marker
+        if self._scan_after is not None or not marker.is_due(self._row, len(logs)):
+            return ()
+        pending = [chain for chains in logs for chain in chains]
+        if not marker.is_due(self._row, len(pending)):
+            return ()
+        return (PutMeta(MARK_META, marker.make(self._row, pending).to_body()),)
 
     def scan_some(self) -> None:
         """Adds the stored logs of the next namespaces, unless many are already waiting."""

@@ -88,6 +88,12 @@ class Placement:
             self._cached_until_us = now.monotonic_us + CACHE_US
         return len(self._nodes)
 
+    def inputs(self) -> object:
+        """The nodes and rules from which `holders` is computed, as of the last `node_count`."""
+        access = self._core.access
+        regions = [(x, access.rules.declared_regions(x)) for x in access.rules.region_prefixes()]
+        return sorted(self._nodes.items()), access.holders.table(), sorted(regions)
+
     def _known_nodes(self) -> Iterator[tuple[Inception, Inception, str, RecordId]]:
         trust = self._core.trust
         for each in self._members.nodes.values():

@@ -43,6 +43,7 @@ from hive.protocol.reconciliation.digests import leaf_of
 from hive.protocol.refusals import Refusal
 from hive.protocol.state.cut_check import CutCheck
 from hive.protocol.state.log_cuts import CUT_BATCH_COUNT, CUTS_META
+from hive.protocol.state.marks import invalidate_marks
 from hive.protocol.state.rule_table import REGIONS_META
 from hive.protocol.state.withdrawn import WITHDRAWAL_META
 from hive.wire.clock import SECOND_US, Hlc, Now
@@ -113,6 +114,8 @@ class WriteQueue(Component):
         self._changes[token] = self._changed_by(writes)
         self._release(writes, token)
         writes += self.core.quotas.removal_writes()
+        if any(map(_rewrites_history, writes)):
+            writes += invalidate_marks(self.core.reader)
         if [header for header in _headers_in(writes) if self.core.access.rules.add_header(header)]:
             writes += (self.core.access.rules.signed_regions_write(),)
         duties = tuple(filter(_must_retry, writes))
@@ -399,6 +402,10 @@ def _headers_in(writes: Sequence[Write]) -> Iterator[Header]:
                 yield write.run.first
             case _:
                 pass
+
+
+def _rewrites_history(write: Write) -> bool:
+    return isinstance(write, Truncate) or (isinstance(write, PutDelta) and write.is_repair)
 
 
 def _must_retry(write: Write) -> bool:

@@ -37,6 +37,13 @@ HEADS_COMPARED_MAX: Final = 4_096
 _SCAN_COST: Final = 64
 """The fixed cost of scanning a namespace, in lines. Without it, scanning thousands of tiny
 namespaces would never use up a slice."""
+SMALL_COUNT: Final = 16
+"""A namespace with fewer deltas is hashed in one step, and keeps no tree: that takes about 2 kB."""
+_STEPS: Final = (
+    ("hive/time-leaf", CHILD_BITS),
+    ("hive/time-parent", CHILD_BITS),
+    ("hive/time-parent", 64),
+)
 MANY_HEADS: Final = Digest(b"\xff" * DIGEST_BYTES)
 
 
@@ -257,6 +264,21 @@ class TimeTree:
         return digest("hive/time-tree", self._namespace.encode() + b"\0" + body)
 
 
+def _root_of_lines(namespace: str, lines: bytes) -> Digest:
+    """The root that a `TimeTree` of these lines has."""
+    bodies: dict[int, bytes] = {}
+    for start in range(0, len(lines), LINE_BYTES):
+        leaf = leaf_of(_stamp_at(lines, start))
+        bodies[leaf] = bodies.get(leaf, b"") + lines[start + STAMP_BYTES : start + LINE_BYTES]
+    # The last shift puts all top buckets under the root.
+    for label, shift in _STEPS:
+        children, bodies = bodies, {}
+        for number, body in children.items():
+            entry = number.to_bytes(8, "big") + digest(label, body)
+            bodies[number >> shift] = bodies.get(number >> shift, b"") + entry
+    return digest("hive/time-tree", namespace.encode() + b"\0" + bodies.get(0, b""))
+
+
 def parent_of(buckets: Buckets) -> Bucket:
     """The parent bucket of these children, which must be in ascending order."""
     body = b"".join(number.to_bytes(8, "big") + each.digest for number, each in buckets.items())
@@ -305,8 +327,22 @@ class Digests:
 
     def refresh_root(self, namespace: str) -> Work[None]:
         """Brings `root` up to date. Reads nothing if the namespace is unchanged."""
-        if not self.is_current(namespace):
+        if self.is_current(namespace):
+            return
+        if not self._hash_if_small(namespace):
             yield from self.refresh(namespace)
+        elif self.slice.is_spent:
+            yield
+
+    def _hash_if_small(self, namespace: str) -> Digest | None:
+        if namespace in self._trees:
+            return None
+        lines = self._reader.lines(namespace, Hlc(0), Hlc(HLC_MAX), SMALL_COUNT)
+        if not 0 < len(lines) < SMALL_COUNT * LINE_BYTES:
+            return None
+        self.slice.spend(SMALL_COUNT + len(lines) // LINE_BYTES)
+        root = self._roots[namespace] = _root_of_lines(namespace, lines)
+        return root
 
     def refresh(self, namespace: str) -> Work[TimeTree]:
         """Returns the namespace's refreshed tree. Empty namespaces are not cached."""
@@ -327,7 +363,7 @@ class Digests:
 
     def root(self, namespace: str) -> Digest:
         """The digest of a namespace's (id, state) pairs as of its last refresh."""
-        if (known := self._roots.get(namespace)) is not None:
+        if known := self._roots.get(namespace) or self._hash_if_small(namespace):
             return known
         found = self._trees.get(namespace)
         return found.root if found is not None else TimeTree(namespace).root

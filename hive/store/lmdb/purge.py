@@ -8,6 +8,7 @@ from itertools import islice
 from hive.memory.fork import parse_fork_untrusted
 from hive.protocol.limits.quota import NOTHING_COUNTED
 from hive.protocol.ports import DropCutOff, PutMeta, Truncate, all_cut_offs
+from hive.protocol.state.marks import invalidate_marks
 from hive.protocol.state.withdrawn import parse_stored, stored_withdrawals
 from hive.store.lmdb.schema import Tables, Transaction, space_name, unpack_forget, unpack_fork
 from hive.store.lmdb.store import LmdbStore
@@ -25,7 +26,7 @@ def drop_logs(store: LmdbStore, namespaces: Collection[str]) -> None:
     while some := list(islice(drops, DELTAS_AT_ONCE)):
         store.apply(some)
     store.apply([PutMeta(each.name, b"") for each in _withdrawals_in(store, namespaces)])
-    store.apply(NOTHING_COUNTED)
+    store.apply([*NOTHING_COUNTED, *invalidate_marks(store)])
 
 
 def _withdrawals_in(store: LmdbStore, namespaces: Collection[str]) -> Iterator[PutMeta]:

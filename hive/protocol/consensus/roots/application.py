@@ -39,8 +39,14 @@ class AnchorRoots(Application):
     kinds = (REPORT, CLOSE_ROOTS)
 
     def __init__(
-        self, log: GovernanceLog, branches: Branches, index: RootIndex, start_ms: Callable[[], int]
+        self,
+        log: GovernanceLog,
+        branches: Branches,
+        index: RootIndex,
+        start_ms: Callable[[], int],
+        on_uncovered: Callable[[], None] = lambda: None,
     ) -> None:
+        self._on_uncovered = on_uncovered
         self._log, self._core, self._start_ms = log, log.core, start_ms
         self.branches, self.index = branches, index
         self.reports = Reports(log.core, log.storage, branches, index)
@@ -156,6 +162,8 @@ class AnchorRoots(Application):
         has_more = self.index.purge(self._core.federation, self._core.policies.retired)
         has_more |= self._advance_replay()
         has_more |= self.index.advance(log.index)
+        if self.index.uncovered:
+            self._on_uncovered()
         self.branches.advance(now_us)
         next_us = now_us + MILLISECOND_US if has_more else self._review_us
         self.deadline = earliest(next_us, self.branches.deadline)
