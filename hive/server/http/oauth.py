@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
-from fastapi import APIRouter, Request
 from starlette.datastructures import Headers
+from starlette.requests import Request
+from starlette.responses import JSONResponse
+from starlette.routing import Route
 from starlette.types import Scope
 
 from hive.api.service import Api
@@ -14,27 +16,26 @@ from hive.errors import NotFound
 METADATA_PATH: Final = "/.well-known/oauth-protected-resource"
 
 
-def router(api: Api) -> APIRouter:
+def routes(api: Api) -> list[Route]:
     """The metadata of `/mcp` and of the whole API."""
-    routes, workloads = APIRouter(), api.node.workloads
+    workloads = api.node.workloads
 
-    @routes.get(METADATA_PATH)
-    @routes.get(METADATA_PATH + "/mcp")
-    async def metadata(request: Request) -> dict[str, Any]:
+    async def metadata(request: Request) -> JSONResponse:
         if not workloads.oidc_issuers:
             await workloads.sync_if_due()
         if not workloads.oidc_issuers:
             hint = "use a token from `hive token create`, or see `hive workload add`"
             raise NotFound("this node trusts no OIDC issuer", hint=hint)
-        return {
+        document = {
             "resource": _origin(api, request.scope) + request.scope["path"][len(METADATA_PATH) :],
             "authorization_servers": workloads.oidc_issuers,
             "bearer_methods_supported": ["header"],
             "resource_name": "hive",
             **({"scopes_supported": scopes} if (scopes := workloads.oauth_scopes) else {}),
         }
+        return JSONResponse(document)
 
-    return routes
+    return [Route(METADATA_PATH + resource, metadata) for resource in ("", "/mcp")]
 
 
 def challenge(api: Api, scope: Scope) -> dict[str, str] | None:
