@@ -52,6 +52,18 @@ def test_cached_digests_equal_a_fresh_scan(steps: list[Step]) -> None:
         assert cached.heads(NOTES) == fresh.heads(NOTES)
 
 
+@settings(max_examples=40, deadline=None)
+@given(hours=st.lists(st.sampled_from([0, 1, 20, 700]), min_size=1, max_size=15))
+def test_a_small_namespace_has_the_same_root_without_a_tree(hours: list[int]) -> None:
+    replica = Replica(peer(1))
+    for number, hour in enumerate(hours):
+        replica.admit(*chain_of(pen_of(number), [memory("x")], None, START_US + hour * HOUR_US))
+    digests = Digests(replica.store, 8)
+    finish(digests.refresh_root(NOTES), digests.slice)
+    assert digests.root(NOTES) == Digests(replica.store, 8).states(NOTES)
+    assert not digests._trees
+
+
 def _carry_out(
     replica: Replica, action: str, author: int, amount: int, number: int
 ) -> list[tuple[str, Hlc | None]]:
