@@ -340,7 +340,7 @@ class Digests:
         lines = self._reader.lines(namespace, Hlc(0), Hlc(HLC_MAX), SMALL_COUNT)
         if not 0 < len(lines) < SMALL_COUNT * LINE_BYTES:
             return None
-        self.slice.spend(SMALL_COUNT + len(lines) // LINE_BYTES)
+        self.slice.spend(_SCAN_COST + len(lines) // LINE_BYTES)
         root = self._roots[namespace] = _root_of_lines(namespace, lines)
         return root
 
