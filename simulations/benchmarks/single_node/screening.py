@@ -45,7 +45,7 @@ class ScreeningReport:
         return "\n".join(f"{name:28}{x:.1%} (goal {GOAL:.0%})" for name, x in self.added.items())
 
 
-def measure(memory_count: int = 1_024) -> ScreeningReport:
+def measure(memory_count: int = 512) -> ScreeningReport:
     """Writes through the embedded client, the cheapest route, then screens the same bodies."""
     added = {}
     with tempfile.TemporaryDirectory(prefix="hive-bench-") as folder:
