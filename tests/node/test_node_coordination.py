@@ -239,3 +239,34 @@ def test_elsewhere_get_shows_a_conflict_until_the_next_write(coordinated):
             await call("acme-2", "remember", text=f"merged {round}")
             await world.settle()
             assert "conflicts" not in await call("acme-1", "get")
+
+
+@integration
+def test_a_restarted_replica_waits_for_the_other_until_that_is_revoked(coordinated):
+    @coordinated
+    async def _(world, _):
+        call = partial(world.call, "acme-1", namespace="acme/jobs", key="k")
+        await set_policy(world, "coordinated = true")
+        await call("remember", text="kept")
+        await world.crash("acme-2")
+        await world.crash("acme-1")
+        await world.restart("acme-1")
+        with pytest.raises(QuorumNotMet, match="acme-2"):
+            await call("get")
+        await world.revoke_node("acme-2")
+        assert (await call("get"))["text"] == "kept"
+
+
+@integration
+def test_keys_outlive_the_revocation_of_every_replica(coordinated, monkeypatch):
+    monkeypatch.setattr("hive.protocol.coordination.replica.REPLICA_COUNT", 1)
+
+    @coordinated
+    async def _(world, _):
+        call = partial(world.call, namespace="acme/jobs", key="k")
+        await set_policy(world, "coordinated = true")
+        await call("acme-2", "remember", text="first")
+        await call("acme-1", "remember", text="kept")
+        await world.crash("acme-2")
+        await world.revoke_node("acme-2")
+        assert (await call("acme-1", "get"))["text"] == "kept"

@@ -106,7 +106,7 @@ class OrderedKeys:
         lease = self._node.facades.governance.orderer_lease(self.ordering.prefix)
         for version in reversed(life.versions):
             header = None if version.is_cut_off else self._node.history.header_of(version.id)
-            is_older = version.signed_ms < lease.began_ms - HLC_AHEAD_MS_MAX
+            is_older = version.signed_ms < lease.emptied_ms
             if header and (is_older or max(header.epochs, default=0) < self.ordering.epoch):
                 return version if life.is_readable(version) else None
         return None

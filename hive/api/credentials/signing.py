@@ -82,7 +82,7 @@ async def signing_prepare(
     """For a client that keeps its agent's key: compose the deltas of a write, unsigned."""
     _own_record(call)
     found = find_operation(operation)
-    if found is None or found.read_only or not found.needs:
+    if found is None or found.read_only or not (found.needs and found.stores_deltas):
         raise ConfigError(
             f"{operation[:ECHO_MAX]!r} is not an operation that writes deltas",
             hint="call it directly",

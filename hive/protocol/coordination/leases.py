@@ -30,8 +30,8 @@ class Lease(Record):
     term: Number = 0
     session: Number = 0
     """Identifies the offer with which the orderer copied its table to the other replicas."""
-    began_ms: Number = 0
-    """When the table was last empty. A command gives 0 for a new table."""
+    emptied_ms: Number = 0
+    """When a lost table was last replaced by an empty one. A command gives 1 to say so."""
     replicas: Annotated[tuple[Member, ...], Many(REPLICA_COUNT)] = ()
     """The orderer comes first."""
 
@@ -100,8 +100,11 @@ class OrdererLeases(Application):
         if new.term != (old := self.of(new.prefix)).term:
             return "another node has taken over"
         # A term is a time, so that it grows even across a reset that lost entries.
-        term, began_ms = max(old.term + 1, at.at_ms), old.began_ms if new.began_ms else at.at_ms
-        self.by_prefix[new.prefix] = replace(new, term=term, began_ms=began_ms)
+        term, emptied_ms = (
+            max(old.term + 1, at.at_ms),
+            at.at_ms if new.emptied_ms else old.emptied_ms,
+        )
+        self.by_prefix[new.prefix] = replace(new, term=term, emptied_ms=emptied_ms)
         self._changed()
         return ""
 

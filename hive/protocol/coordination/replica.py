@@ -251,7 +251,7 @@ class Replica:
         self._purpose = replace(
             lease,
             session=self._session,
-            began_ms=0 if is_new else lease.began_ms,
+            emptied_ms=int(is_new),
             replicas=tuple(holders[peer] for peer in (self._own, *backups)),
         )
         header = self._header(Step.OFFER_AFTER_RESTART if is_unsure else Step.OFFER, position)

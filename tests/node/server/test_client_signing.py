@@ -130,7 +130,14 @@ def test_the_client_signs_every_kind_of_write_and_the_home_has_no_secret(served,
 
 def test_every_write_operation_is_signed_or_known_to_be_refused():
     writes = {name for name, op in operations().items() if op.needs and not op.read_only}
-    assert writes - CHECKS.keys() == {"aggregate", "forget_matching"}
+    claims = {"claim", "claim_renew", "claim_release"}
+    assert writes - claims - CHECKS.keys() == {"aggregate", "forget_matching"}
+
+
+def test_a_claim_needs_no_signature(served, agent):
+    with connect(served.url, token=agent.token, key=agent.key) as client:
+        fence = client.claim("task")["fence"]
+        assert client.claim_release("task", fence)["fence"] == fence
 
 
 def test_the_async_client_signs_concurrent_writes_and_remembers_its_position(served, agent):
