@@ -9,7 +9,7 @@ from typing import Final
 
 from hive.errors import ConfigError
 
-FAULTS: Final = ("crash", "partition", "revert", "revoke", "away", "jump")
+FAULTS: Final = ("crash", "partition", "revert", "revoke", "skew", "away", "jump")
 FEATURES: Final = (
     *("put", "ttl", "scope", "update", "tag", "remove", "invalidate", "dispute", "link"),
     *("forget", "forget-key", "forget-tag", "forget-scope", "erase-subject", "prove"),

@@ -45,6 +45,7 @@ WEIGHTS: Final = {
     "revert": 2,
     "revoke": 2,
     "restore": 1,
+    "skew": 1,
     "jump": 1,
     "away": 2,
 }
@@ -161,7 +162,7 @@ class _Generator:
             self._written.append((step, {**known, **step.options}))
         elif step.verb == "crash":
             self._down.append(step.node)
-        elif step.verb in ("settle", "jump", "away"):
+        elif step.verb in ("settle", "skew", "jump", "away"):
             self._down.clear()
         if step.verb in ("jump", "away"):  # renewing every record costs as much as a whole run
             self._verbs = [each for each in self._verbs if each != step.verb]

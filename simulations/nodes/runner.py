@@ -31,6 +31,8 @@ STEP_S: Final = 0.05
 """The pause after a step, in which its write reaches the connected nodes."""
 SWEEP_S: Final = 2.1
 """Enough for two of a node's sweeps for expired and forgotten bodies."""
+SKEW_S: Final = 12
+"""Enough for a node to notice a jump, renew its records and sign a freshness statement."""
 SHORT_TTL_S: Final = 5
 ACTION_S_MAX: Final = 60
 FOUNDER: Final = NODES[0]
@@ -154,6 +156,13 @@ class Runner:
             await self._settle()
             await Absences(session, stride_days=365).run(step)
             await self._settle()
+        elif step.verb == "skew":
+            machine, restart = world.machines[node], "at" in step.options
+            await machine.set_clock(int(step.options["clock"]), restart=restart)
+            await world.advance(SKEW_S)
+            await machine.set_clock(0, restart=restart)
+            await world.advance(SKEW_S)
+            await self._settle()
         elif step.verb == "revoke":
             try:
                 await world.revoke_agent(node, temporary_agent(node))
@@ -256,8 +265,8 @@ class Runner:
         self._session.is_calm = True
 
     async def _converge(self) -> None:
-        """A cut-off forget holds only on the nodes that saw it first, until an operator repeats it
-        (docs/internals/security.md). That is the one reason for which replicas may need help."""
+        """The operator repeats a cut-off forget that needs approval, or that only another
+        organisation received from a compromised key (docs/operate/cut-off.md)."""
         try:
             await self._world.settle()
         except NotSettled:
@@ -266,9 +275,9 @@ class Runner:
             await self._world.settle()
 
     async def _repeat_cut_off_forgets(self, node: str) -> bool:
-        session, model = self._session, self._session.observer.model(node)
-        own = (x for x in model.holdings.cut_off if x.org == self._world.org_of(node))
-        if ids := sorted(x.id for x in own if x.kind == "forget" and model.find(x.id) == x):
+        session = self._session
+        own = (await session.call(node, "cut_off_list", count=1_000))["entries"]
+        if ids := [x["id"] for x in own if x["kind"] == "forget" and x["cause"] == "compromised"]:
             session.report.counts["cut-off forgets repeated"] += len(ids)
             await session.call(node, "cut_off_restore", ids=ids)
             for action in await self._open_actions():

@@ -31,6 +31,8 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "if": ("absent", "current"),
     "by": ("temp",),
     "approval": ("forget", "supersede", "write"),
+    "clock": ("+730", "+45", "+2", "-30"),
+    "at": ("start",),
     "first": ("newest",),
     "cut": ("network",),
 }
@@ -65,6 +67,7 @@ VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "revoke": ("", ""),
     "restore": ("", ""),
     "wait": ("seconds", ""),
+    "skew": ("clock", "at"),
     "jump": ("days", ""),
     "away": ("seconds", "cut"),
     "leave": ("", ""),

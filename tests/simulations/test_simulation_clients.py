@@ -9,6 +9,7 @@ from click.testing import CliRunner
 from cli.main import main
 from hive.errors import ConfigError
 from hive.memory.life_cycle import Life
+from hive.protocol.state.confirmed_clock import ConfirmedClock
 from simulations.nodes.features import FEATURES, pairs_of, pairs_report
 from simulations.nodes.model import Holdings, Model, Write
 from simulations.nodes.script import EXITS, VERBS, parse_script, without
@@ -129,7 +130,7 @@ def test_text_that_an_erasure_pass_leaves_in_a_file_is_found(monkeypatch):
 
 
 @pytest.mark.integration
-def test_restoring_a_cut_off_forget_makes_the_replicas_agree(monkeypatch):
+def test_replicas_agree_on_a_cut_off_forget_without_an_operator(monkeypatch):
     monkeypatch.setattr("simulations.nodes.world.SETTLE_S_MAX", 20)
     case = scripted("""
         1 acme-2 remember in=commons/notes by=temp
@@ -138,7 +139,15 @@ def test_restoring_a_cut_off_forget_makes_the_replicas_agree(monkeypatch):
         4 acme-2 forget of=1 by=temp""")
     outcome = run(case)
     assert outcome.violations == ()
-    assert outcome.sometimes["cut-off forgets repeated"] == 1
+    assert "cut-off forgets repeated" not in outcome.sometimes
+
+
+@pytest.mark.integration
+def test_a_node_that_trusts_its_wrong_clock_is_found(monkeypatch):
+    case = scripted("1 acme-1 remember in=commons/notes ttl=2592000\n2 acme-1 skew clock=+45")
+    assert run(case).violations == ()
+    monkeypatch.setattr(ConfirmedClock, "jump_us", lambda self, now: 0)
+    assert [each.node for each in run(case).violations] == ["acme-1"]
 
 
 FOUND = {
