@@ -83,3 +83,21 @@ def test_a_private_memory_is_erased_on_time_while_the_founder_is_away(in_world):
         await world.stop("acme-1")
         await world.advance(65)
         assert not has_body(world, "bell-1", written)
+
+
+def test_a_node_that_is_reverted_to_before_a_wrong_start_rejoins(in_world):
+    node = "acme-2"
+
+    @in_world
+    async def scenario(world):
+        world.partition("acme-1")  # so no renewal changes the datagram key
+        for days in (45, 0):
+            await world.machines[node].set_clock(days, restart=True)
+            await world.advance(12)
+        await world.settle()
+        await world.revert(node)
+        await world.call("acme-1", "governance_probe")
+        await world.settle()
+        assert await world.call(
+            node, "remember", text="back", namespace="commons", durability="quorum:4"
+        )

@@ -22,8 +22,7 @@ from hive.protocol.consensus.reconfiguration import Target
 from hive.protocol.consensus.service import RequestClose
 from hive.protocol.coordination.leases import Lease
 from hive.protocol.recovery.head_collection import known_nodes
-from hive.trust.copies import sources_of
-from hive.trust.records import NodeRecord, OrgRecord
+from hive.trust.records import OrgRecord
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.version import NEW_FORMATS
 
@@ -82,17 +81,6 @@ class Governance:
         state = "is not connected to" if absent else "is waiting for"
         names = listed_names(each.name for each in absent or electorate)
         return f"node {core.own.name} {state} these voters: {names}"
-
-    def needs_former_identity(self) -> bool:
-        """Whether this node enrolled from a copy of a voter without which there is no quorum."""
-        own, voters = self._core.trust.signed(self._core.own.record), self._log.ledger.voters
-        if own is None or not isinstance(own.record, NodeRecord):
-            return False
-        former = {each.inception for each in sources_of(own.record)}
-        left = [
-            x.peer for x in voters.members if x.node not in former or x.peer in self._core.connected
-        ]
-        return len(left) < len(voters.members) and not voters.configuration.is_quorum(left)
 
     def status(self) -> LogStatus:
         log, ledger = self._log, self._log.ledger

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Protocol
+from typing import Final, Protocol
 
 from hive.custody.file import FileKeyring
 from hive.errors import HiveError, NotPermitted
 from hive.node import clocks, signing
+from hive.node.facades.network import Network
 from hive.node.identity.certificate import NodeCertificate
 from hive.node.identity.records import (
     datagram_renewed,
@@ -21,11 +22,17 @@ from hive.node.identity.renewal import RecordRenewal
 from hive.node.identity.rotation import Rotating, end_former_generations
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.messages import RENEW_AGENT, RenewalLetter, RenewalReply
+from hive.node.network.peer_cache import PeerCache
 from hive.protocol.core import OwnNode
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import NodeRecord
 from hive.trust.state import TrustState
+from hive.wire.clock import SECOND_US
 from hive.wire.ids import RecordId
+
+UNANSWERED_US: Final = 45 * SECOND_US
+NEW_KEY_COUNT: Final = 2
+"""The first new datagram key was already on the disk, so the peers may know that one too."""
 
 
 class Renewing(Rotating, Protocol):
@@ -36,6 +43,8 @@ class Renewing(Rotating, Protocol):
     keyring: FileKeyring
     renewal: RecordRenewal
     certificate: NodeCertificate
+    network: Network
+    peer_cache: PeerCache
     is_copy: bool
 
     @property
@@ -49,6 +58,7 @@ class Renewer:
     def __init__(self, node: Renewing, present_identity: Callable[[], None]) -> None:
         """`present_identity` makes the listener use a new record or certificate."""
         self._node, self._present_identity = node, present_identity
+        self._started_us, self._new_keys_left = clocks.read().monotonic_us, NEW_KEY_COUNT
 
     async def renew_what_is_due(self) -> None:
         """One pass over every record for which this node is responsible."""
@@ -73,9 +83,8 @@ class Renewer:
         lacks_tag = bool(
             service.vouching and service.vouching.is_own_tag_outdated() and service.is_open
         )
-        for letter in await node.renewal.due_letters(
-            is_leaf_missing=lacks_certificate or lacks_tag
-        ):
+        is_due = lacks_certificate or lacks_tag or (is_online and self._tries_new_key())
+        for letter in await node.renewal.due_letters(is_leaf_missing=is_due):
             await self.renew(letter)
         if node.own.record != former:  # the agents that this node issued may now last longer
             for letter in await node.renewal.due_letters():
@@ -85,6 +94,20 @@ class Renewer:
         await node.agents.maintain()
         if is_online or node.issuer_service.is_open:
             await end_former_generations(node)
+
+    def _tries_new_key(self) -> bool:
+        """Whether to renew early, because no known peer has completed a handshake since the start.
+
+        Peers refuse a boot number below the last one until the datagram key changes. The number
+        falls when a node that once started with its clock ahead is reverted to an older snapshot.
+        """
+        node = self._node
+        if not node.network.is_alone:
+            self._new_keys_left = 0
+        is_late = clocks.read().monotonic_us - self._started_us >= UNANSWERED_US
+        tries = bool(is_late and self._new_keys_left and node.peer_cache.greeted)
+        self._new_keys_left -= tries
+        return tries
 
     async def renew_for_reading(self) -> None:
         """Renews agent records in memory, so that they can recall from a read-only home.
