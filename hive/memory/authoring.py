@@ -22,7 +22,7 @@ _RECEIPT_ROOM: Final = 512
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pen:
-    """Who writes, through which node, where, and under which law."""
+    """The header fields of a write: its author, node, namespace and governing policy."""
 
     federation: FederationId
     namespace: str
@@ -38,7 +38,7 @@ class OnConflict(IntEnum):
     """What becomes of a draft if its memory changes while it waits for approval."""
 
     DEFAULT = 0
-    """A version fails. A forget is written, and the newer versions get a follow-up forget."""
+    """An update fails. A forget is written, and the newer versions get a follow-up forget."""
     FAIL = 1
     """Its whole action is dropped."""
     OVERWRITE = 2
@@ -48,7 +48,7 @@ class OnConflict(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Draft:
-    """One thing to say: its kind, body and the deltas that informed it."""
+    """A delta to be written: its kind, its body and the deltas that it derives from."""
 
     kind: Kind
     body: Body
@@ -66,12 +66,12 @@ class Unsigned:
 
     @property
     def ids(self) -> tuple[DeltaId, ...]:
-        """Their ids, in order."""
+        """The delta ids, in order."""
         return self.run.ids
 
     @property
     def head(self) -> Head:
-        """The end of the log once they are in it."""
+        """The log's head after these deltas are appended."""
         first, stamps = self.run.first, self.run.columns.stamps
         log = first.chain, first.namespace, Inception(first.author), Inception(first.writer)
         return Head(*log, first.sequence + len(stamps) - 1, self.ids[-1], Hlc(stamps[-1]))
@@ -80,7 +80,7 @@ class Unsigned:
 def compose(
     pen: Pen, drafts: Sequence[Draft], head: Head | None, newest: Hlc, wall_us: int
 ) -> Unsigned:
-    """Puts 1 to 64 drafts behind `head`; `newest` is the highest hlc to exceed (parents too)."""
+    """Chains 1 to 64 drafts after `head`. `newest` is the HLC to exceed, parents included."""
     if not 1 <= len(drafts) <= BATCH_COUNT_MAX:
         raise ValueError(f"1 to {BATCH_COUNT_MAX} drafts can share a signature")
     stamp: Hlc = max(newest, head.hlc) if head else newest
@@ -111,7 +111,7 @@ def compose(
 
 
 def recompose(deltas: Sequence[Delta]) -> Unsigned | None:
-    """What `compose` made for these deltas; None unless they are 1 to 64 in a row of one log.
+    """Rebuilds the result of `compose`; None unless these are 1 to 64 consecutive log entries.
 
     Equal ids prove that the headers link up and that each commits to its body.
     """
@@ -131,7 +131,7 @@ def recompose(deltas: Sequence[Delta]) -> Unsigned | None:
 
 
 def drafts_of(unsigned: Unsigned) -> tuple[Draft, ...]:
-    """What the deltas say; raises `MalformedFrame`."""
+    """Decodes the deltas back into drafts; raises `MalformedFrame`."""
     return tuple(
         Draft(kind, parse_body_untrusted(kind, each.body), tuple(map(DeltaId, each.header.parents)))
         for each in attach(unsigned, bytes(SIGNATURE_BYTES))
@@ -140,12 +140,12 @@ def drafts_of(unsigned: Unsigned) -> tuple[Draft, ...]:
 
 
 def attach(unsigned: Unsigned, signature: bytes) -> tuple[Delta, ...]:
-    """The deltas once their one signature is made."""
+    """The deltas with their shared signature attached."""
     return unsigned.run.signed(signature).deltas
 
 
 def sign_off(unsigned: Unsigned, signature: bytes) -> tuple[Run, ...]:
-    """The same as runs: one where they may travel joined, else each alone."""
+    """Attaches the signature. Returns one joined run if possible, and otherwise one per delta."""
     run = unsigned.run.signed(signature)
     may_join = run.count > 1 and not any(kind in run.kinds for kind in PERMANENT_KINDS)
     if may_join and len(run.envelope) + _RECEIPT_ROOM <= RUN_BYTES_MAX:

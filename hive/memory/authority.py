@@ -49,7 +49,7 @@ def has_authority(trust: TrustState, actor_leaf: bytes, namespace: str, target: 
 
 
 def for_departed(forget: Draft) -> Draft:
-    """Marks a forget as one of a departed organisation's deltas."""
+    """Marks a forget as targeting a departed organisation's deltas."""
     salt = DEPARTED_MARK + forget.body.salt[len(DEPARTED_MARK) :]
     return replace(forget, body=replace(forget.body, salt=salt))
 

@@ -1,7 +1,7 @@
-"""What a delta says, kind by kind. A body begins with 32 random bytes, so a commitment to a
-guessable text tells nothing once the body is erased.
+"""The body schema of each delta kind.
 
-Times are wall milliseconds on the axis of *valid time*; 0 means open.
+A body starts with a random 32-byte salt, so an erased text cannot be guessed from its commitment.
+Validity bounds are Unix milliseconds of *valid time* (when the fact was true); 0 means unbounded.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ def _with_attributes(version: int | None = None) -> Callable[[C], C]:
 @record("memory-body", 1, bytes_max=BODY_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class MemoryBody(Record):
-    """A text worth remembering; `source` says where it came from, for the reader."""
+    """The text of a memory. `source` tells the reader where it came from."""
 
     salt: _Salt
     text: Annotated[str, Text(TEXT_BYTES_MAX)]
@@ -70,7 +70,7 @@ class MemoryBody(Record):
 @record("link-body", 1, bytes_max=BODY_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class LinkBody(Record):
-    """`subject` stands in `relation` to `object` during an interval; `observed_by` saw it."""
+    """A subject-relation-object triple, with its validity interval and its observer."""
 
     salt: _Salt
     subject: _Name
@@ -98,7 +98,7 @@ class LinkBodyV2(Record):
 @record("invalidate-body", 1, bytes_max=BODY_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class InvalidateBody(Record):
-    """The target stopped being true at a time; it is added to, never erased."""
+    """Records when the target stopped being true. The target is not erased."""
 
     salt: _Salt
     target: _Id
@@ -131,7 +131,7 @@ class SupersedeBody(Record):
 @record("forget-body", 1, bytes_max=BODY_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class ForgetBody(Record):
-    """Explicit ids of one namespace whose bodies must go, everywhere and for ever."""
+    """The ids, all in one namespace, whose bodies every node must erase permanently."""
 
     salt: _Salt
     targets: _Targets
@@ -347,7 +347,7 @@ def _plain(value: object) -> object:
 
 
 def searchable_text(body: Body) -> str:
-    """What recall finds a delta by; empty where there is nothing to find."""
+    """The text that recall indexes for a body; empty for kinds that are not searchable."""
     match body:
         case MemoryBody() | SupersedeBody():
             return body.text

@@ -1,10 +1,10 @@
 """Evidence bundles: one file that anybody verifies offline, without a store or a network.
 
-A bundle is the line `HIVE BUNDLE 1`, SHA-256 of what follows, and one canonical array of trust
-records, delta envelopes and fork proofs. The checksum tells damage from deceit and proves
-nothing. Verification builds a trust state from the records, as a peer does, and judges every
-delta by the numbered steps of ingress as far as they are about evidence: time is the admitting
-node's word (its receipt), and continuity is shown among the deltas that are in the bundle.
+A bundle is the line `HIVE BUNDLE 1`, the SHA-256 of what follows, and one canonical array of trust
+records, delta envelopes and fork proofs. The checksum detects accidental damage only. Verification
+builds a trust state from the records, as a peer does, and runs the ingress checks that work offline
+on every delta. It takes times from the admitting node's receipt, and checks log continuity only
+among the deltas in the bundle.
 """
 
 from __future__ import annotations
@@ -40,9 +40,9 @@ RECORD_COUNT_MAX: Final = 65_536
 DELTA_COUNT_MAX: Final = 65_536
 FORK_COUNT_MAX: Final = 1_024
 FILE_BYTES_MAX: Final = 128 * 1_024 * 1_024
-"""No longer file is written: commands read it whole, and hand it to a node in one line."""
+"""The largest bundle that is written. Commands read it whole and send it in one request."""
 PART_BYTES_MAX: Final = FILE_BYTES_MAX // 2
-"""So much of a namespace goes into one bundle: the records that it rests on want room too."""
+"""The most bytes of a namespace's deltas per bundle. The rest is reserved for trust records."""
 
 _COUNTS_MAX: Final = (RECORD_COUNT_MAX, DELTA_COUNT_MAX, FORK_COUNT_MAX)
 _SHAPE: Final = Fields(
@@ -56,7 +56,7 @@ _SHAPE: Final = Fields(
 
 @dataclass(frozen=True, slots=True)
 class Bundle:
-    """What a bundle holds, decoded; nothing about it is proven yet."""
+    """The decoded contents of a bundle, not yet verified."""
 
     records: tuple[Signed[Record], ...]
     deltas: tuple[Delta, ...]
@@ -75,10 +75,10 @@ class RecordReport:
 
 @dataclass(frozen=True, slots=True)
 class BundleReport:
-    """What a bundle proves.
+    """The result of verifying a bundle.
 
-    `is_root_trusted`: the caller named the federation's first root and the bundle holds it; else
-    all that is shown is that the bundle agrees with itself.
+    `is_root_trusted` is true if the caller supplied the id of the federation's first root and the
+    bundle contains it. Otherwise the report shows only that the bundle is self-consistent.
     """
 
     federation: str
@@ -98,12 +98,12 @@ class BundleReport:
 
     @property
     def gap_count(self) -> int:
-        """At how many places within logs something is not in the bundle."""
+        """The number of gaps in the bundle's author logs."""
         return sum(not each.is_continuous for each in self.deltas if each.verdict != "refused")
 
     @property
     def is_valid(self) -> bool:
-        """Whether every record and every delta stands (forgotten and void ones do)."""
+        """Whether there are deltas and nothing was refused. Forgotten and void deltas pass."""
         refused = self.totals.get("refused", 0)
         return bool(self.deltas) and not refused and not self.refused_records
 
@@ -119,10 +119,10 @@ def write_bundle(
 ) -> bytes:
     """The file's bytes: records as given, deltas by chain and sequence, forks by id, each once.
 
-    Raises `DeltaTooLarge` for what no reader would take.
+    Raises `DeltaTooLarge` if the bundle would exceed a size or count limit.
     """
     by_id = {delta.id: delta for delta in deltas}
-    ordered = sorted(by_id.values(), key=_place)
+    ordered = sorted(by_id.values(), key=_sort_key)
     proofs = sorted({proof.id: proof for proof in forks}.items())
     plain = (
         tuple(dict.fromkeys(records)),
@@ -149,7 +149,7 @@ def _too_large(what: str) -> DeltaTooLarge:
 
 
 def cited_records(deltas: Iterable[Delta], forks: Iterable[ForkProof] = ()) -> tuple[RecordId, ...]:
-    """The leaves and nodes that these name, each once."""
+    """The distinct author and node records that these deltas and fork proofs cite."""
     forked = (delta for proof in forks for delta in (proof.first, proof.second))
     cited: dict[RecordId, None] = {}
     for delta in (*deltas, *forked):
@@ -167,19 +167,19 @@ def needed_records(
     *,
     with_revocations: bool = True,
 ) -> tuple[bytes, ...]:
-    """Every record that judging these rests on, parents first: roots, chains, revocations.
+    """The roots, chains and revocations needed to verify the cited records, parents first.
 
-    Of revocations all those of the orgs concerned; of identities also what they rotated from.
-    `kept` finds what the trust state has dropped since: of old leaves it holds so many only.
+    Includes all revocations of the orgs involved, and earlier generations of rotated identities.
+    `kept` reads records that the trust state has evicted.
     """
     # A root that lost to a rival decides nothing. One from a wrong clock would not verify yet.
     wanted = {x.id: x for x in trust.records_of(RootRecord) if trust.reign_ends_ms(x.id)}
     for record in cited:
-        _want(trust, kept, record, wanted)
+        _add_with_dependencies(trust, kept, record, wanted)
     orgs = {org_of(signed): None for signed in wanted.values()}
     for signed in trust.records_of(RevocationRecord) if with_revocations else ():
         if isinstance(signed.record, RevocationRecord) and signed.record.org in orgs:
-            _want(trust, kept, signed.id, wanted)
+            _add_with_dependencies(trust, kept, signed.id, wanted)
     return tuple(signed.to_bytes() for signed in trust.in_order(wanted))
 
 
@@ -195,13 +195,13 @@ def needed_pages(trust: TrustState, deltas: Iterable[Delta]) -> Iterator[bytes]:
                 yield page.to_bytes()
 
 
-def _want(
+def _add_with_dependencies(
     trust: TrustState,
     kept: Callable[[RecordId], bytes | None],
     record: RecordId,
     wanted: dict[RecordId, Signed[Record]],
 ) -> None:
-    """Notes a record and everything it rests on."""
+    """Adds a record and its transitive dependencies to `wanted`."""
     waiting = [record]
     while waiting:
         at = waiting.pop()
@@ -219,7 +219,7 @@ def _read(envelope: bytes | None) -> Signed[Record] | None:
     return None if envelope is None else parse_untrusted(envelope)
 
 
-def _place(delta: Delta) -> tuple[bytes, int, bytes]:
+def _sort_key(delta: Delta) -> tuple[bytes, int, bytes]:
     return delta.header.chain, delta.header.sequence, delta.id
 
 
@@ -256,7 +256,7 @@ def _parsed(what: str, position: int, parse: Callable[[bytes], T], untrusted: by
 
 
 def _require_order(bundle: Bundle) -> None:
-    places = [_place(delta) for delta in bundle.deltas]
+    places = [_sort_key(delta) for delta in bundle.deltas]
     forks = [proof.id for proof in bundle.forks]
     records = [signed.id for signed in bundle.records]
     if places != sorted(dict.fromkeys(places)) or forks != sorted(dict.fromkeys(forks)):
@@ -270,12 +270,11 @@ def _require_order(bundle: Bundle) -> None:
 def verify_bundle(
     untrusted: bytes, trusted_root: Digest | None, now_ms: int, known: Sequence[bytes] = ()
 ) -> BundleReport:
-    """Judges a bundle from its own bytes; raises `MalformedFrame` where it is none.
+    """Verifies a bundle offline; raises `MalformedFrame` if it cannot be parsed.
 
-    `trusted_root` is the id of the federation's first root, known from elsewhere; None takes the
-    one in the bundle, and the report says so. `known` are envelopes of revocations, and what they
-    rest on, that count whether or not the bundle holds them; `MalformedFrame` where one does not
-    verify in its federation.
+    `trusted_root` is the id of the federation's first root, obtained independently. With None, the
+    bundle's own root is used and reported as untrusted. `known` holds further revocations to apply,
+    with their dependencies. Raises `MalformedFrame` if one of those does not verify.
     """
     bundle = parse_bundle_untrusted(untrusted)
     roots = [
@@ -286,9 +285,9 @@ def verify_bundle(
     federation = FederationId(trusted_root or (roots[0] if roots else b""))
     trust = TrustState(federation, TrustConfig(leaf_count_max=RECORD_COUNT_MAX))
     refused = admit_all(trust, bundle.records, now_ms)
-    if odd := admit_all(trust, [parse_untrusted(each) for each in known], now_ms):
+    if invalid := admit_all(trust, [parse_untrusted(each) for each in known], now_ms):
         raise MalformedFrame(
-            f"a supplied revocation does not verify: {odd[0].reason}",
+            f"a supplied revocation does not verify: {invalid[0].reason}",
             hint="check that it belongs to the same federation as the bundle",
         )
     forks = proven_forks(trust, bundle.forks, bundle.deltas)
@@ -305,7 +304,7 @@ def verify_bundle(
 def admit_all(
     trust: TrustState, records: Sequence[Signed[Record]], now_ms: int
 ) -> tuple[RecordReport, ...]:
-    """Admits records in whatever order they stand, as long as another one can be admitted."""
+    """Admits records given in any order, retrying while it makes progress. Returns the refusals."""
     refused: list[RecordReport] = []
     waiting = list(records)
     while waiting:

@@ -43,7 +43,7 @@ PARENT_COUNT_MAX: Final = 32
 EPOCH_COUNT_MAX: Final = 2
 BATCH_COUNT_MAX: Final = 64
 BATCH_CACHE_COUNT: Final = 1_024
-"""Batches whose digest stays ready, some 400 B each: each of its deltas asks for it."""
+"""The size of the batch digest cache, about 400 B an entry. All deltas of a batch share one."""
 
 PATH_COUNT_MAX: Final = 6
 SALT_BYTES: Final = 32
@@ -116,7 +116,7 @@ class Header(Record):
 
     @property
     def stamp(self) -> Hlc:
-        """The hybrid time at which the author made it."""
+        """The author's hybrid logical clock timestamp."""
         return Hlc(self.hlc)
 
 
@@ -144,7 +144,7 @@ class Proof(Part):
 
 
 class Claim(NamedTuple):
-    """A signature that must be good: over a digest, under a label."""
+    """A signature to verify, with the label and digest that it covers."""
 
     label: str
     subject: Digest
@@ -163,7 +163,7 @@ ENVELOPE_SHAPE: Final = Fields(
 
 @dataclass(frozen=True, slots=True)
 class Delta:
-    """A decoded delta with the very bytes that are hashed; nothing about it is proven yet.
+    """A decoded delta with its exact header bytes, not yet verified.
 
     `body` is empty where it was erased or has not arrived; `receipt` is empty on a fresh write.
     """
@@ -186,8 +186,11 @@ class Delta:
 
     @property
     def blinded_id(self) -> DeltaId:
-        """What names it outside its admissible set (P7). The salt is its commitment: random, kept
-        wherever the header is, also after a forget, and nowhere else."""
+        """The id shown to nodes that may not hold the delta (P7).
+
+        It is salted with the commitment, which is random, survives a forget, and is known only to
+        nodes that have the header.
+        """
         return DeltaId(digest("hive/blinded-id", self.header.commitment + self.id))
 
     def to_bytes(self) -> bytes:
@@ -195,9 +198,9 @@ class Delta:
         return encode((self.header_bytes, self.proof.to_plain(), self.body, self.receipt))
 
     def signed_subject(self, root: Digest | None = None) -> tuple[str, Digest] | None:
-        """The label and digest its signature is over; None where the batch path does not fit.
+        """The label and digest that the signature covers; None if the audit path is invalid.
 
-        `root` is where the path leads, for a caller that knows.
+        A caller that already knows the batch's Merkle root can pass it as `root`.
         """
         header, proof = self.header, self.proof
         if proof.count == 0:
@@ -217,12 +220,12 @@ class Delta:
 def batch_digest(
     federation: bytes, chain: Digest, first_sequence: int, count: int, root: Digest
 ) -> Digest:
-    """What an author signs for a batch; every delta in it leads here by its audit path."""
+    """The digest that an author signs for a batch with this Merkle root."""
     return Batch.id_of(Batch(federation, chain, first_sequence, count, root).to_body())
 
 
 def commitment_of(body: bytes) -> Digest:
-    """What a header says about its body: SHA-256 under a label."""
+    """The labelled SHA-256 digest by which a header commits to its body."""
     return digest("hive/body", body)
 
 
@@ -236,7 +239,7 @@ class Undecoded:
 
 
 def id_in_untrusted(untrusted: bytes) -> DeltaId:
-    """The id by the header in front of an envelope; of other bytes, the id of nothing."""
+    """Computes an envelope's delta id without decoding it. Invalid input gives a meaningless id."""
     if len(untrusted) < 4:
         header = b""
     elif untrusted[1] == _BIN_8:
@@ -247,10 +250,9 @@ def id_in_untrusted(untrusted: bytes) -> DeltaId:
 
 
 def decode_delta_typed(untrusted: bytes) -> Undecoded:
-    """Step 1: types, arity and sizes of envelope and header, or `MalformedFrame`.
+    """Ingress step 1: checks the types, arity and sizes of the envelope and header.
 
-    Label, version and fields are checked for type; whether label and version are *ours* is
-    step 3's question, which is why the header shape here leaves them open.
+    Raises `MalformedFrame`. Any label and version pass here, because step 3 checks their values.
     """
     envelope = decode_typed(untrusted, ENVELOPE_SHAPE, bytes_max=DELTA_BYTES_MAX)
     header_bytes, plain_proof, body, receipt = envelope

@@ -1,11 +1,15 @@
-"""Judges deltas as evidence: what of ingress needs neither a store nor this node's own now.
+"""Verifies deltas offline, with the ingress checks that need no store.
 
-The steps carry ingress's numbers and its reason codes. A delta is `valid`, `forgotten` (a forget
-in the same evidence binds it; its text is withheld), `void` (signed and in position, judged under
-another epoch than its receipt says), `missing` (signed and in position, its body is not in the
-evidence: it has ended, or somebody took it out), or `refused` at a step. A forget without its body
-is refused: nobody could tell what it takes back. `is_continuous` says whether the delta before it
-is in the evidence too.
+The checks use the step numbers and reason codes of ingress. A delta's verdict is one of:
+
+- `valid`;
+- `forgotten`: a forget in the same evidence applies to it, so its text is withheld;
+- `void`: it is authentic, but its policy epochs or lease differ from its receipt's;
+- `missing`: it is authentic, but its body has expired or was removed from the evidence;
+- `refused`: it failed a check.
+
+A forget without its body is refused, because its targets are unknown. `is_continuous` says whether
+the preceding delta is in the evidence too.
 """
 
 from __future__ import annotations
@@ -38,7 +42,7 @@ Forks: TypeAlias = dict[tuple[Digest, int], int]
 
 @dataclass(frozen=True, slots=True)
 class DeltaReport:
-    """One delta: its verdict, whose word it is, and what it says."""
+    """The verdict, author and content of one delta."""
 
     id: str
     verdict: str
@@ -55,9 +59,9 @@ class DeltaReport:
     is_continuous: bool
     text: str
     residency: tuple[str, ...]
-    """The regions that alone may hold it, as its author signed; none: all may."""
+    """The regions that may hold the delta, as signed by its author. Empty means all."""
     fields: dict[str, object]
-    """What else the body says: a source and when it was true, or what is taken back."""
+    """The body's other fields, such as its source, validity interval or targets."""
 
 
 @dataclass(slots=True)
@@ -316,7 +320,7 @@ def _forked_generation(trust: TrustState, proof: ForkProof) -> int | None:
 def judge_deltas(
     trust: TrustState, deltas: Sequence[Delta], forks: Forks, now_ms: int
 ) -> tuple[DeltaReport, ...]:
-    """One report a delta, in the order given; what is refused is no link of a chain."""
+    """One report per delta, in the given order. A refused delta leaves a gap in its log."""
     forgets = _Forgets()
     judged: list[tuple[_Case, tuple[int, str] | None]] = []
     last_good: dict[tuple[bytes, int], Delta] = {}
@@ -337,7 +341,7 @@ def judge_deltas(
 def _report(case: _Case, refusal: tuple[int, str] | None, forgets: _Forgets) -> DeltaReport:
     header = case.delta.header
     verdict, (step, reason) = _verdict(case, refusal, forgets)
-    text, fields = _said(case.delta) if verdict == "valid" else ("", {})
+    text, fields = _text_and_fields(case.delta) if verdict == "valid" else ("", {})
     return DeltaReport(
         case.delta.id.hex(),
         verdict,
@@ -377,7 +381,7 @@ def _body_of(delta: Delta) -> Body | None:
         return None
 
 
-def _said(delta: Delta) -> tuple[str, dict[str, object]]:
+def _text_and_fields(delta: Delta) -> tuple[str, dict[str, object]]:
     """The text of a body, and its other fields."""
     body = _body_of(delta)
     if body is None:

@@ -30,7 +30,7 @@ def expires_at_ms(header: Header) -> int:
 
 
 def expiry_in(parents: Sequence[bytes]) -> int:
-    """The same for the parents of a draft."""
+    """Like `expires_at_ms`, for the parents of a draft."""
     return next((int.from_bytes(each[-8:]) for each in parents if each.startswith(_LABEL)), 0)
 
 

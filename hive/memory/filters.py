@@ -15,7 +15,7 @@ class Corrections(NamedTuple):
     replaced: frozenset[bytes] = frozenset()
     current: frozenset[bytes] = frozenset()
     ends_ms: frozenset[tuple[bytes, int]] = frozenset()
-    """When the invalidation of another version ends each."""
+    """(id, end of validity) for versions ended by the invalidation of another version."""
 
     def left_out(self, filter: RecallFilter) -> frozenset[bytes]:
         """The versions that do not match a filter, whatever an index says of them."""

@@ -27,7 +27,7 @@ class ForkProof:
 
     @property
     def id(self) -> Digest:
-        """What peers call this proof."""
+        """The digest that identifies this proof."""
         return digest("fork", self.to_bytes())
 
     @property
@@ -46,7 +46,7 @@ class ForkProof:
 
 
 def fork_proof(one: Delta, other: Delta) -> ForkProof:
-    """The proof that these two make; they must share chain and sequence and differ in id."""
+    """Builds a proof from two different deltas with the same chain and sequence."""
     first, second = sorted((one, other), key=lambda delta: delta.id)
     proof = ForkProof(_bare(first), _bare(second))
     _require_fork(proof)

@@ -1,10 +1,9 @@
 """Joined runs: up to 64 consecutive deltas of one chain in one encoding.
 
-What all of them have in common is said once: who writes, where, under which leaf, law and
-receipt. What follows from the rest is not said at all: the second delta's `previous` is the id of
-the first, and a commitment is the digest of the body beside it. So nobody can say it wrongly, and
-the headers, whose bytes are what is hashed and signed, are laid out here from the run's columns:
-they are canonical because we encode them.
+Shared fields (author, namespace, leaf, policy and receipt) are encoded once. Derivable fields are
+omitted, so they cannot be wrong: `previous` is the id of the preceding delta, and a commitment is
+the digest of its body. This module rebuilds the signed header bytes from the run's columns, so they
+are always canonical.
 
 A joined run is signed as a whole (one signature over the batch it is) or delta by delta, and
 covered as a whole by one receipt. Its deltas can be taken apart into envelopes with audit paths.
@@ -45,13 +44,13 @@ from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest
 LABEL: Final = "run"
 VERSION: Final = 1
 RUN_BYTES_MAX: Final = DELTA_BYTES_MAX
-"""No longer than the longest delta: whoever holds one in memory may hold the other."""
+"""The same limit as for one delta, so that the same memory bounds cover both."""
 
 _Id: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)
 
 
 class Common(NamedTuple):
-    """What every delta of a run says alike."""
+    """The header fields that all deltas of a run share."""
 
     federation: bytes
     namespace: str
@@ -64,7 +63,7 @@ class Common(NamedTuple):
 
 
 class Columns(NamedTuple):
-    """What the deltas of a run say, one entry a delta; `parents` is empty where none has any."""
+    """The per-delta fields of a run. `parents` is empty if no delta has any."""
 
     stamps: tuple[int, ...]
     kinds: tuple[int, ...]
@@ -73,10 +72,10 @@ class Columns(NamedTuple):
 
     @property
     def is_even(self) -> bool:
-        """Whether the columns are equally long, and parents said only where there are any."""
+        """Whether the columns have equal lengths, with `parents` omitted if no delta has any."""
         count = len(self.stamps)
-        is_told = any(self.parents) and len(self.parents) == count
-        return len(self.kinds) == len(self.bodies) == count and (is_told or not self.parents)
+        has_parents = any(self.parents) and len(self.parents) == count
+        return len(self.kinds) == len(self.bodies) == count and (has_parents or not self.parents)
 
 
 _COMMON: Final = Fields(
@@ -99,7 +98,7 @@ _COLUMNS: Final = Fields(
         Array(Octets(1, BODY_BYTES_MAX), BATCH_COUNT_MAX),
     )
 )
-"""No forgets: what a forget does hangs on its own admission."""
+"""Excludes forgets, because the effect of a forget depends on its own admission."""
 
 JOINED_SHAPE: Final = Fields(
     (
@@ -114,14 +113,14 @@ JOINED_SHAPE: Final = Fields(
         _COLUMNS,
     )
 )
-"""Label, version, receipt and its signature (empty on a fresh write), the author's signatures, what
-is common, first sequence, its `previous`, columns."""
+"""Label, version, receipt and its signature (empty on a fresh write), the author's signatures,
+`Common`, the first sequence, its `previous`, and `Columns`."""
 
 
 def lay_out(
     common: Common, sequence: int, previous: bytes, columns: Columns
 ) -> tuple[tuple[bytes, ...], tuple[DeltaId, ...]]:
-    """The canonical headers that follow from what a run says, and their ids."""
+    """Rebuilds the canonical header bytes and the ids of a run's deltas."""
     front, middle = _templates(common)
     sha256, headers = hashlib.sha256, []
     ids: list[bytes] = []
@@ -144,28 +143,30 @@ def _templates(common: Common) -> tuple[bytes, bytes]:
 
 
 def _tails(columns: Columns) -> list[bytes]:
-    """Kind, parents, and what stands in front of a commitment."""
+    """Each header's encoded kind and parents, followed by the length prefix of its commitment."""
     if not columns.parents:
         return [_BARE_TAILS[kind] for kind in columns.kinds]
     pairs = zip(columns.kinds, columns.parents, strict=True)
-    return [encode(kind) + encode(parents) + _COMMITTED for kind, parents in pairs]
+    return [encode(kind) + encode(parents) + _COMMITMENT_PREFIX for kind, parents in pairs]
 
 
 _LINKS_AT: Final = 5
-"""How many of the common fields stand in front of a header's sequence."""
+"""The number of `Common` fields that precede the sequence in a header."""
 _HEADER_START: Final = b"\xdc" + (2 + len(Header.SHAPE.fields)).to_bytes(2, "big")
 _HEADER_FIELDS: Final = attrgetter(*(each.name for each in fields(Header)))
-_COMMITTED: Final = encode(bytes(DIGEST_BYTES))[:-DIGEST_BYTES]
-_BARE_TAILS: Final = tuple(encode(kind) + encode(()) + _COMMITTED for kind in range(1 + max(Kind)))
+_COMMITMENT_PREFIX: Final = encode(bytes(DIGEST_BYTES))[:-DIGEST_BYTES]
+_BARE_TAILS: Final = tuple(
+    encode(kind) + encode(()) + _COMMITMENT_PREFIX for kind in range(1 + max(Kind))
+)
 _ID_PREFIX: Final = Header.LABEL.encode() + b"\0"
 _BODY_PREFIX: Final = b"hive/body\0"
 
 
 @dataclass(slots=True, eq=False)
 class Joined:
-    """A run of several deltas; nothing about them is proven yet. See `hive.memory.run.Run`.
+    """A run of several deltas, not yet verified. Implements `Run`.
 
-    Headers and ids are laid out when they are first asked for.
+    Headers and ids are computed on first use.
     """
 
     receipt: ReceiptProof | None
@@ -199,11 +200,11 @@ class Joined:
     @property
     def ids(self) -> tuple[DeltaId, ...]:
         if self._ids is None:
-            self._headers, self._ids = lay_out(*self._said)
+            self._headers, self._ids = lay_out(*self._contents)
         return self._ids
 
     @property
-    def _said(self) -> tuple[Common, int, bytes, Columns]:
+    def _contents(self) -> tuple[Common, int, bytes, Columns]:
         return self.common, self.first_sequence, self.previous, self.columns
 
     @property
@@ -234,7 +235,7 @@ class Joined:
         return self.delta_at(self.ids.index(id))
 
     def delta_at(self, at: int) -> Delta:
-        """One of its deltas, with the audit paths with which it travels alone."""
+        """The delta at an index, with the audit paths that let it be verified alone."""
         path, sequence = merkle.path(self.tree, at), self.first_sequence + at
         previous = self.ids[at - 1] if at else self.previous
         header = _header(self.common, sequence, previous, self.columns, at)
@@ -273,7 +274,7 @@ class Joined:
     @property
     def bytes_count(self) -> int:
         if self._headers is None:
-            self._headers, _ = lay_out(*self._said)
+            self._headers, _ = lay_out(*self._contents)
         return sum(map(len, self._headers)) + sum(map(len, self.columns.bodies))
 
     @property
@@ -284,14 +285,14 @@ class Joined:
 
     @property
     def tree(self) -> merkle.Levels:
-        """The hashes over its ids."""
+        """The Merkle tree over the delta ids."""
         if self._tree is None:
             self._tree = merkle.levels(self.ids)
         return self._tree
 
     def is_covered(self, receipt: ReceiptProof) -> bool:
-        said = receipt.receipt
-        return said.count == self.count and said.root == self.root
+        contents = receipt.receipt
+        return contents.count == self.count and contents.root == self.root
 
     def fits_bodies(self) -> bool:
         return True
@@ -312,12 +313,12 @@ class Joined:
 
     def signed(self, signature: bytes) -> Joined:
         """The same deltas under one signature of their author."""
-        return self._as(None, (signature,))
+        return self._with_proofs(None, (signature,))
 
     def received(self, receipt: ReceiptProof) -> Joined:
-        return self._as(receipt, self.signatures)
+        return self._with_proofs(receipt, self.signatures)
 
-    def _as(self, receipt: ReceiptProof | None, signatures: tuple[bytes, ...]) -> Joined:
+    def _with_proofs(self, receipt: ReceiptProof | None, signatures: tuple[bytes, ...]) -> Joined:
         return replace(self, receipt=receipt, signatures=signatures, _envelope=None)
 
 
@@ -331,17 +332,17 @@ def join(
     envelope: bytes | None = None,
     ids: tuple[DeltaId, ...] | None = None,
 ) -> Joined:
-    """A run of what these columns say; they must fit each other, and the ids where known."""
-    said = (common, first_sequence, previous, columns)
-    first = _header(*said, 0)
-    return Joined(receipt, signatures, *said, first, first.chain, envelope, ids)
+    """Builds a run. The caller ensures that the columns, and `ids` if given, are consistent."""
+    contents = (common, first_sequence, previous, columns)
+    first = _header(*contents, 0)
+    return Joined(receipt, signatures, *contents, first, first.chain, envelope, ids)
 
 
 def _encode(run: Joined) -> bytes:
     found = run.receipt
     receipt = (found.body, found.signature) if found is not None else (b"", b"")
-    said = (run.common, run.first_sequence, run.previous, run.columns)
-    return encode((LABEL, VERSION, *receipt, run.signatures, *said))
+    contents = (run.common, run.first_sequence, run.previous, run.columns)
+    return encode((LABEL, VERSION, *receipt, run.signatures, *contents))
 
 
 def _encoded(header: Header) -> bytes:

@@ -101,7 +101,7 @@ def index_entries(
 
 
 def series_of_record(record: NodeRecord | AgentRecord | SessionRecord) -> bytes:
-    """The name of a record's series. Any organisation can attest any key, so it has more."""
+    """The id of a record's series. It covers the identity too, as any org can attest any key."""
     member = None if isinstance(record, SessionRecord) else record
     who = member.inception + f"{member.generation} {member.name}".encode() if member else b""
     return _tag(record.key.digest + who)

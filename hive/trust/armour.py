@@ -1,11 +1,11 @@
-"""Text armour: bytes as lines that survive copy, paste and mail, or say what happened to them.
+"""Text armour: encodes bytes as checksummed lines that survive copy, paste and email.
 
     -----BEGIN HIVE INVITE-----
     bytes 214 check 9f2c41d07b3e55a1
     <base64, 64 characters a line>
     -----END HIVE INVITE-----
 
-Text around it, quoting with "> " and other line ends are tolerated; everything else is named.
+Surrounding text, "> " quoting and any line ending are tolerated. Other damage raises an error.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from hive.errors import MalformedFrame
 
 LINE_CHARACTERS: Final = 64
 ARMOUR_BYTES_MAX: Final = 64 * 1_024
-"""A file beyond this is not read."""
+"""The largest file that is read by default."""
 SEALED_ARMOUR_BYTES_MAX: Final = 1_024 * 1_024
-"""The same for a file in which a seal of 4,096 logs may be."""
+"""The limit for a file that may contain a seal of 4,096 logs."""
 PAGED_ARMOUR_BYTES_MAX: Final = 128 * 1_024 * 1_024
-"""The same for a file with the pages of a seal: about 1.3 million logs."""
+"""The limit for a file with the pages of a seal: about 1.3 million logs."""
 
 _HEADER: Final = re.compile(r"bytes (\d{1,9}) check ([0-9a-f]{16})")
 _RESEND: Final = "ask the sender to resend the whole file, as an attachment if email altered it"
@@ -40,7 +40,7 @@ def armour(title: str, payload: bytes) -> bytes:
 
 
 def unarmour(title: str, untrusted: bytes, bytes_max: int = ARMOUR_BYTES_MAX) -> bytes:
-    """The payload again; raises `MalformedFrame` saying what is wrong and what to do."""
+    """Decodes the payload; raises `MalformedFrame` with the cause and a hint."""
     if len(untrusted) > bytes_max:
         raise MalformedFrame(
             f"the file exceeds {bytes_max} bytes", hint="check that this is the right file"

@@ -37,7 +37,7 @@ ACTIONS: Final[dict[str, int]] = {
 }
 ALL_ACTIONS: Final = (1 << len(ACTIONS)) - 1
 FOREVER_MS: Final = INTEGER_MAX
-"""A capability without an end of its own: the lives of its chain bound it."""
+"""The expiry of a capability that is limited only by the validity of its chain."""
 
 
 def covers_namespace(prefix: str, namespace: str) -> bool:
@@ -48,10 +48,10 @@ def covers_namespace(prefix: str, namespace: str) -> bool:
 @part
 @dataclass(frozen=True, slots=True)
 class Capability(Part):
-    """Actions allowed under a namespace prefix, from regions, with assertions, until a time.
+    """Permits actions under a namespace prefix, limited by region and time.
 
-    `regions` empty means everywhere, so only a parent that is everywhere has such a child;
-    `not_after_ms` is wall milliseconds.
+    Empty `regions` means every region, which only a parent with empty `regions` can grant.
+    `not_after_ms` is in Unix milliseconds.
     """
 
     prefix: Annotated[str, Text(NAMESPACE_BYTES_MAX)]
@@ -61,7 +61,7 @@ class Capability(Part):
     not_after_ms: Annotated[int, Integer()]
 
     def allows(self, action: int, namespace: str, region: str, wall_ms: int) -> bool:
-        """Whether this one capability permits the action there, from that region, then."""
+        """Whether this capability permits the action for the given namespace, region and time."""
         return (
             self.actions & action == action
             and covers_namespace(self.prefix, namespace)

@@ -1,30 +1,30 @@
-"""Chains: how a record is judged, and what a leaf may do once it was.
+"""Verifies trust records, and derives a leaf's effective rights from its chain.
 
-Theory of operation. A record is judged once, when it is admitted, against records admitted
-before it; so every admitted record has a verified chain up to R(0), whose id *is* the federation,
-and a chain is a walk along kept records without any cryptography. Time is not judged here:
-expired records are admitted, because old deltas are judged at their own time, and a chain is
-valid where all its links are (their lives intersected). The substeps of ingress step 9, cheap
-first, signatures last; the numbers are those of the refusals:
+A record is verified once, on admission, against the records admitted before it. Every admitted
+record therefore has a verified chain up to the first root, R(0), whose id is the federation id.
+Building a chain later needs no cryptography.
 
-9.1  federation     R(0) hashes to the federation's id, all else names it
-9.2  life           begins before it ends, within the maximum of its kind, not in the future
-9.3  signer         known (else the record waits), of the right kind and org; a root within its
-                    reign, a revocation or statement within its signer's life
-9.4  keys           point checks (small-order and non-canonical keys), no key twice, thresholds
-                    that the keys can meet
-9.5  threshold      enough different keys, for roots of different holders; no foreign signature
-9.6  rights         each capability within one of the signer's, regions within its regions,
-                    assertions only from an org that may issue them, `issue_agent` for nodes,
-                    revocations and statements only about what the signer may speak for
-9.7  generation     one step at a time, revealed and signed by the committed keys; generation 0
-                    hashes to its inception; a seal hashes to its root
-9.8  quota          an org's nodes at a time
-9.9  signatures     each one genuine (TUF 1.0 section 5.3 for roots, KERI pre-rotation for keys)
+Expired records are admitted, because an old delta is checked as of the time it was written. A
+chain's validity period is the intersection of the periods of its records.
 
-A rotation needs the signer *and* the keys committed to, so neither a thief of the current key nor
-an issuer alone can move an identity. Two roots with one number are both kept and the smaller id
-reigns, so that the order of arrival does not matter.
+These are the substeps of ingress step 9, cheapest first. Refusals cite their numbers.
+
+- 9.1 Federation: R(0) hashes to the federation id, and every other record contains that id.
+- 9.2 Validity period: it is not empty, too long for its kind, or in the future.
+- 9.3 Signer: it is known (otherwise the record waits) and of the right kind and org. A root must
+  have been in force, and the signer of a revocation or freshness statement must have been valid.
+- 9.4 Keys: none is small-order, non-canonical or repeated, and the thresholds can be met.
+- 9.5 Threshold: enough distinct keys signed (for roots, of distinct holders), and no others.
+- 9.6 Rights: capabilities, regions and assertions are within the signer's. A signing node needs
+  `issue_agent`. Revocations and freshness statements stay within the signer's authority.
+- 9.7 Generation: a rotation advances it by one and is signed by the committed keys. Generation 0
+  hashes to its inception, and a seal hashes to its root.
+- 9.8 Quota: the org stays within its limit on concurrently valid nodes.
+- 9.9 Signatures: all verify (TUF 1.0 section 5.3 for roots, KERI pre-rotation for keys).
+
+A rotation needs both the signer and the committed keys, so neither a stolen current key nor an
+issuer alone can take over an identity. If two roots have the same number, both are kept and the
+smaller id wins, so the order of arrival does not matter.
 """
 
 from __future__ import annotations
@@ -89,7 +89,7 @@ STEPS: Final[tuple[Step, ...]] = (
 
 
 def judge(case: Case, steps: Sequence[Step]) -> TrustRefusal | None:
-    """The first step that refuses, or None where the record stands."""
+    """The refusal of the first failing step, or None if the record passes every step."""
     for step in steps:
         detail = step.refuses(case)
         if detail is not None:
@@ -99,11 +99,11 @@ def judge(case: Case, steps: Sequence[Step]) -> TrustRefusal | None:
 
 @dataclass(frozen=True, slots=True)
 class Chain:
-    """A leaf with all it rests on; `capabilities` are effective, lives intersected.
+    """A leaf record's identity, effective capabilities and validity, derived from its ancestors.
 
-    `kind` is the leaf's label ("org", "issuer", "node", "agent", "session"); a session speaks for
-    its parent, whose label is `identity_kind` and whose name, region, identity and generation
-    these are. `region` is empty but for nodes; `issuer` is an inception, empty for an org.
+    `kind` is the leaf's label ("org", "issuer", "node", "agent", "session"). A session acts for its
+    parent, so its `identity_kind`, name, region, identity and generation are the parent's. `region`
+    is set only for nodes. `issuer` is an inception, empty for an org.
     """
 
     leaf: RecordId
@@ -127,7 +127,7 @@ class Chain:
     """The first expiry among the records that the organisation signs itself: issuer and below."""
 
     def is_valid_at(self, wall_ms: int) -> bool:
-        """Whether every record of the chain lives then; revocation is another question."""
+        """Whether every record of the chain is valid at this time. Ignores revocations."""
         return self.not_before_ms <= wall_ms <= self.not_after_ms
 
     def is_valid_within_org_at(self, wall_ms: int) -> bool:
@@ -135,7 +135,7 @@ class Chain:
         return self.not_before_ms <= wall_ms <= max(self.not_after_ms, self.own_not_after_ms)
 
     def allows(self, action: int, namespace: str, region: str, wall_ms: int) -> bool:
-        """Whether one capability permits the action there, from that region, then.
+        """Whether any capability permits the action for the given namespace, region and time.
 
         A shared namespace also needs `is_valid_at`, which ingress and the access policy check.
         """
@@ -146,7 +146,7 @@ class Chain:
 
 
 def walk(leaf: RecordId, known: Known) -> Chain | None:
-    """The chain of an admitted leaf; None where a link is absent or its root does not reign."""
+    """The chain of an admitted leaf; None if a record is missing or its root was not in force."""
     links_up: list[Signed[Record]] = []
     at: RecordId | None = leaf
     while at is not None and len(links_up) < CHAIN_LENGTH_MAX:

@@ -1,7 +1,7 @@
-"""The single checks of ingress step 9, each with one question and one reason.
+"""The checks on a trust record (ingress step 9), one per refusal reason.
 
-A check gives None where the record passes, else the detail of the refusal. `chain.STEPS` puts
-them in order and gives them their numbers; nothing else decides.
+A check returns None if the record passes, and otherwise the detail of the refusal. Its docstring
+states the rule that it enforces. `chain.STEPS` orders and numbers the checks.
 """
 
 from __future__ import annotations
@@ -34,11 +34,11 @@ from hive.wire.ids import Inception
 from hive.wire.schema import Record
 
 Rank: TypeAlias = tuple[int, bool, int]
-"""Generation, whether it has begun, and when it begins."""
+"""A record's sort key: generation, whether its start time has passed, and its start time."""
 
 
 def foreign_federation(case: Case) -> str | None:
-    """R(0) is the federation; every other record names it."""
+    """The first root must hash to the federation id, and other records must contain that id."""
     federation = case.known.federation
     if isinstance(case.record, RootRecord) and not case.record.number:
         return None if bytes(case.signed.id) == federation else "another federation's first root"
@@ -47,7 +47,7 @@ def foreign_federation(case: Case) -> str | None:
 
 
 def empty_life(case: Case) -> str | None:
-    """A life begins before it ends."""
+    """A validity period must start before it ends."""
     record = case.record
     if isinstance(record, DATED) and record.not_before_ms >= record.not_after_ms:
         return "it expires before it becomes valid"
@@ -55,7 +55,7 @@ def empty_life(case: Case) -> str | None:
 
 
 def life_too_long(case: Case) -> str | None:
-    """No record outlives the maximum of its kind."""
+    """A validity period must not exceed the maximum for the record's kind."""
     record = case.record
     if not isinstance(record, DATED):
         return None
@@ -73,22 +73,22 @@ def begins_ms(record: Record) -> int:
 
 
 def has_begun(record: Record, now_ms: int) -> bool:
-    """Whether a record's time has come, but for the tolerated skew."""
+    """Whether a record's start time has passed, allowing for clock skew."""
     return begins_ms(record) - now_ms <= HLC_AHEAD_MS_MAX
 
 
 def precedence(record: OrgRecord | IssuerRecord | NodeRecord | AgentRecord, now_ms: int) -> Rank:
-    """Which record of an identity counts: of the highest generation the latest that has begun.
+    """Ranks an identity's records: by generation, then by the latest start time that has passed.
 
-    What this peer was given while its clock was ahead waits until its time comes.
+    A record admitted while this peer's clock was ahead ranks low until its start time.
     """
     return record.generation, has_begun(record, now_ms), record.not_before_ms
 
 
 def not_yet_valid(case: Case) -> str | None:
-    """Nothing is taken in from more than the tolerated skew ahead, but for revocations.
+    """A record must not start further in the future than the tolerated clock skew.
 
-    Those have no beginning: whoever revokes means now, also by a clock that is ahead.
+    Revocations are exempt: they apply immediately, even if the signer's clock is ahead.
     """
     if isinstance(case.record, RevocationRecord):
         return None
@@ -97,12 +97,12 @@ def not_yet_valid(case: Case) -> str | None:
 
 
 def signer_unknown(case: Case) -> str | None:
-    """What the record rests on was admitted before it."""
+    """The record's signer and predecessor must already be admitted."""
     return "its signer or predecessor is not known" if links.missing_of(case) else None
 
 
 def signer_of_wrong_kind(case: Case) -> str | None:
-    """Roots sign orgs, orgs issuers, issuers nodes and agents, those their sessions."""
+    """The signer must be of a kind that `links.SIGNER_KINDS` allows for this record."""
     kinds = links.SIGNER_KINDS[kind_of(case.record)]
     if case.signer is None or isinstance(case.signer.record, kinds):
         return None
@@ -119,7 +119,7 @@ def signer_of_other_org(case: Case) -> str | None:
 
 
 def signer_superseded(case: Case) -> str | None:
-    """A root signs orgs that begin within its reign."""
+    """An org record must start before the root that signed it was replaced."""
     if not isinstance(case.record, OrgRecord) or case.signer is None:
         return None
     if case.record.not_before_ms < case.known.reign_ends_ms(case.signer.id):
@@ -128,7 +128,7 @@ def signer_superseded(case: Case) -> str | None:
 
 
 def signed_outside_life(case: Case) -> str | None:
-    """A revocation or statement is dated within the life of the record that signed it."""
+    """A revocation or freshness statement must be dated within its signer's validity period."""
     record, signer = case.record, case.signer
     if not isinstance(record, RevocationRecord | FreshnessRecord) or signer is None:
         return None
@@ -147,7 +147,7 @@ def unsound_key(case: Case) -> str | None:
 
 
 def repeated_key(case: Case) -> str | None:
-    """No key and no commitment counts twice."""
+    """No key or next-key commitment may appear twice."""
     digests = [key.digest for key in links.keys_of(case.record)]
     committed, _ = links.commitment_of(case.record)
     if len(dict.fromkeys(digests)) < len(digests):
@@ -156,15 +156,15 @@ def repeated_key(case: Case) -> str | None:
 
 
 def unreachable_threshold(case: Case) -> str | None:
-    """Thresholds can be met by the keys, holders and commitments that are there."""
+    """The record must list enough keys, holders and commitments to meet its thresholds."""
     record = case.record
     if not isinstance(record, RootRecord | OrgRecord):
         return None
-    voices = len(record.keys)
+    signer_count = len(record.keys)
     if isinstance(record, RootRecord):
-        voices = len(dict.fromkeys(entry.holder for entry in record.keys))
-    if record.threshold > voices:
-        return f"{record.threshold} of {voices}"
+        signer_count = len(dict.fromkeys(entry.holder for entry in record.keys))
+    if record.threshold > signer_count:
+        return f"{record.threshold} of {signer_count}"
     if record.next_threshold > len(record.next_digests):
         return f"next {record.next_threshold} of {len(record.next_digests)}"
     return None
@@ -181,10 +181,10 @@ def foreign_signature(case: Case) -> str | None:
 
 def threshold_not_met(case: Case) -> str | None:
     """Enough different keys of the signer have signed."""
-    return _short_of(case, [need for need in case.requirements if not need.is_commitment])
+    return _unmet_threshold(case, [need for need in case.requirements if not need.is_commitment])
 
 
-def _short_of(case: Case, needs: Sequence[Requirement]) -> str | None:
+def _unmet_threshold(case: Case, needs: Sequence[Requirement]) -> str | None:
     for need in needs:
         count = len(_signers(case.signed, need))
         if count < need.threshold:
@@ -193,7 +193,7 @@ def _short_of(case: Case, needs: Sequence[Requirement]) -> str | None:
 
 
 def holders_not_distinct(case: Case) -> str | None:
-    """The root keys that are needed and signed belong to as many different organisations."""
+    """A root's threshold must be met by distinct organisations, not just distinct keys."""
     for need in case.requirements:
         signers = _signers(case.signed, need) if need.holders else []
         holders = dict.fromkeys(need.holders[position] for position in signers)
@@ -218,7 +218,7 @@ def _digests(keys: Iterable[PublicKey]) -> dict[bytes, PublicKey]:
 
 
 def may_not_issue(case: Case) -> str | None:
-    """A node signs agents only with the right to; it revokes only agents by its own word."""
+    """A node needs `issue_agent` to sign an agent record or a revocation."""
     if case.signer is None or not isinstance(case.signer.record, NodeRecord):
         return None
     if not isinstance(case.record, AgentRecord | RevocationRecord):
@@ -233,15 +233,15 @@ def rights_amplified(case: Case) -> str | None:
     if case.signer is None:
         return None
     offered = links.issuable_of(case.signer.record)
-    for capability in _given(case.record):
+    for capability in _delegated(case.record):
         if not are_narrower((capability,), offered):
             assertions = ", ".join(capability.assertions) or "none"
             return f"{capability.prefix!r}, actions {capability.actions:#x}, asserts {assertions}"
     return None
 
 
-def _given(record: Record) -> Sequence[Capability]:
-    """The capabilities that a record hands down from its signer."""
+def _delegated(record: Record) -> Sequence[Capability]:
+    """The capabilities that the signer delegates through this record."""
     return () if isinstance(record, OrgRecord) else links.capabilities_of(record)
 
 
@@ -265,7 +265,7 @@ def region_outside(case: Case) -> str | None:
 
 
 def are_inside(wanted: Sequence[str], offered: Sequence[str]) -> bool:
-    """Whether every region is offered; an empty offer is everywhere."""
+    """Whether every wanted region is offered. Empty `offered` means every region."""
     return not offered or are_within(wanted, offered)
 
 
@@ -277,7 +277,7 @@ def _capability_outside(record: IssuerRecord) -> str | None:
 
 
 def revokes_beyond(case: Case) -> str | None:
-    """An org ends itself only as far as the generation whose keys signed."""
+    """Only an org may revoke itself, up to the signing generation. A root revokes only orgs."""
     record, signer = case.record, case.signer
     if not isinstance(record, RevocationRecord) or signer is None:
         return None
@@ -309,7 +309,7 @@ def freshness_not_named(case: Case) -> str | None:
 
 
 def signer_revoked(case: Case) -> str | None:
-    """A statement about now needs an issuer that is not ended now; all else keeps its past."""
+    """A freshness statement needs an unrevoked issuer. Other records are admitted as history."""
     if not isinstance(case.record, FreshnessRecord) or case.signer is None:
         return None
     ended = case.known.is_signer_revoked(case.signer.id)
@@ -317,7 +317,7 @@ def signer_revoked(case: Case) -> str | None:
 
 
 def wrong_generation(case: Case) -> str | None:
-    """Roots come one version at a time; generation and predecessor fit each other."""
+    """A root number must increase by one, and a generation must be consistent with `previous`."""
     record = case.record
     if isinstance(record, RootRecord):
         return _wrong_root_number(record, case.signer)
@@ -343,8 +343,8 @@ def _wrong_root_number(record: RootRecord, signer: Signed[Record] | None) -> str
 
 
 def broken_commitment(case: Case) -> str | None:
-    """What the predecessor committed to is revealed and signs; a renewal changes no key."""
-    short = _short_of(case, [need for need in case.requirements if need.is_commitment])
+    """A rotation must be signed by the committed keys, and a renewal must not change any key."""
+    short = _unmet_threshold(case, [need for need in case.requirements if need.is_commitment])
     record = case.record
     if short or not isinstance(record, IDENTITIES) or case.previous is None:
         return short
@@ -358,7 +358,7 @@ def broken_commitment(case: Case) -> str | None:
 
 
 def wrong_inception(case: Case) -> str | None:
-    """Generation 0 hashes to its inception; later ones carry their predecessor's, in its org."""
+    """Generation 0 must hash to its inception. Later ones must keep the inception and org."""
     record = case.record
     if not isinstance(record, IDENTITIES):
         return None
@@ -395,7 +395,7 @@ def _lists_heads(record: RevocationRecord) -> bool:
 
 
 def quota_exceeded(case: Case) -> str | None:
-    """An org has no more nodes at a time than the roots allowed it."""
+    """An org's concurrently valid nodes must not exceed the quota in its org record."""
     record, signer = case.record, case.signer
     if not isinstance(record, NodeRecord) or signer is None:
         return None

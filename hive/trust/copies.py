@@ -1,12 +1,12 @@
-"""Which node identities enrolled from a copy of another node's disk.
+"""Tracks clones: node identities that enrolled from a duplicate of another node's disk.
 
-A copied or restored home asks its issuer for a new identity. The issuer names the source in the new
+A cloned or restored home asks its issuer for a new identity. The issuer names the source in the new
 record, as a tag in `storage_backends`: there it is signed, survives renewals and rotations, and is
-ignored by older releases. A revocation of the source does not invalidate the copy by itself, so all
-releases reach the same verdicts. Instead, issuers refuse to renew the copy and revoke it.
+ignored by older releases. Revoking the source does not by itself invalidate the clone, so all
+releases reach the same verdicts. Instead, issuers refuse to renew the clone and revoke it.
 
-A revocation can spare a copy, such as the restored node that replaces its subject. It names the
-copy in a seal entry that matches no log.
+A revocation can exempt a clone, such as the restored node that replaces its subject. It names the
+clone in a seal entry that matches no log.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ from hive.trust.state import TrustState
 from hive.wire.ids import RecordId
 
 SOURCE_COUNT_MAX: Final = 8
-"""Sources named in one record. Older ones reach it through the revocations of those between."""
+"""The most sources in one record. Revoking an older one cascades through the clones in between."""
 _TAG: Final = re.compile(r"copy:([A-Za-z0-9+/]{43}):([0-9]{1,12})")
 
 
 class Source(NamedTuple):
-    """A node identity, and the generation of its key when its disk was copied."""
+    """A node identity, and the generation of its key when its disk was cloned."""
 
     inception: bytes
     generation: int
@@ -52,7 +52,7 @@ def without_sources(backends: Iterable[str]) -> tuple[str, ...]:
 
 
 def backends_of_copy(source: NodeRecord) -> tuple[str, ...]:
-    """The `storage_backends` of an identity that enrols from a copy of `source`."""
+    """The `storage_backends` of an identity that enrols as a clone of `source`."""
     sources = [*sources_of(source), Source(source.inception, source.generation)]
     tags = [
         f"copy:{b64encode(inception).decode().rstrip('=')}:{generation}"
@@ -62,7 +62,7 @@ def backends_of_copy(source: NodeRecord) -> tuple[str, ...]:
 
 
 def keeping(inceptions: Iterable[bytes]) -> list[SealEntry]:
-    """The seal entries by which a revocation spares these copies, and copies of them."""
+    """The seal entries by which a revocation exempts these clones and their descendants."""
     return [SealEntry(inception, 0, SEAL_KEEPS_COPY) for inception in dict.fromkeys(inceptions)]
 
 
@@ -70,14 +70,14 @@ def kept_by(revocation: RevocationRecord) -> list[bytes]:
     return [entry.chain for entry in revocation.seal if entry.head == SEAL_KEEPS_COPY]
 
 
-def descends(copy: NodeRecord, subject: Source, reason: str, kept: Iterable[bytes]) -> bool:
-    """Whether revoking `subject` for this reason must end `copy` too."""
+def descends(clone: NodeRecord, subject: Source, reason: str, kept: Iterable[bytes]) -> bool:
+    """Whether revoking `subject` for this reason requires revoking `clone` too."""
     if reason == ROTATED:
         return False
     spared = dict.fromkeys(kept)
-    if copy.inception in spared:
+    if clone.inception in spared:
         return False
-    for source in reversed(sources_of(copy)):
+    for source in reversed(sources_of(clone)):
         if source.inception == subject.inception:
             return source.generation <= subject.generation or reason == RETIRED
         if source.inception in spared:
@@ -85,13 +85,13 @@ def descends(copy: NodeRecord, subject: Source, reason: str, kept: Iterable[byte
     return False
 
 
-def source_revocation(trust: TrustState, copy: NodeRecord) -> RevocationRecord | None:
-    """A revocation of one of the sources that does not spare this copy."""
-    for signed in trust.records_of(RevocationRecord) if sources_of(copy) else ():
+def source_revocation(trust: TrustState, clone: NodeRecord) -> RevocationRecord | None:
+    """A revocation of one of the sources that does not exempt this clone."""
+    for signed in trust.records_of(RevocationRecord) if sources_of(clone) else ():
         record = signed.record
         assert isinstance(record, RevocationRecord)
         subject = Source(record.subject, record.generation)
-        if record.org == copy.org and descends(copy, subject, record.reason, kept_by(record)):
+        if record.org == clone.org and descends(clone, subject, record.reason, kept_by(record)):
             signer = trust.signed(RecordId(record.signer_record))
             if signer and isinstance(signer.record, IssuerRecord | OrgRecord):
                 return record
@@ -99,7 +99,7 @@ def source_revocation(trust: TrustState, copy: NodeRecord) -> RevocationRecord |
 
 
 def copies_in(trust: TrustState, org: bytes) -> list[NodeRecord]:
-    """The newest record of each unrevoked copy in an organisation. An expired one could renew."""
+    """The newest record of each unrevoked clone in an org, even if expired: it could renew."""
     records = (signed.record for signed in trust.records_of(NodeRecord))
     tagged = {
         each.inception: None

@@ -1,4 +1,4 @@
-"""A trust record as it travels: `[body, [[key digest, signature], …]]`.
+"""The wire format of a signed trust record: `[body, [[key digest, signature], …]]`.
 
 The id is over the body only; signatures are sorted by key digest and each key appears once, so
 that one set of signatures has one encoding.
@@ -40,7 +40,7 @@ T = TypeVar("T", bound=Record)
 
 @dataclass(frozen=True, slots=True, weakref_slot=True)
 class Signed(Generic[T]):
-    """A record with the very bytes that are hashed, and its signatures; not yet verified."""
+    """A record with its exact encoded body and its signatures, not yet verified."""
 
     record: T
     body: bytes
@@ -93,8 +93,7 @@ def countersign(signed: Signed[T], signer: SigningKey) -> Signed[T]:
 
 
 _INTERNED: Final[WeakValueDictionary[Digest, Signed[Record]]] = WeakValueDictionary()
-"""Envelopes that somebody in this process holds, by the digest of their bytes: the same records
-reach every peer, and each again and again."""
+"""Parsed envelopes still referenced in this process, by digest. Avoids parsing duplicates again."""
 
 
 def parse_untrusted(untrusted: bytes) -> Signed[Record]:

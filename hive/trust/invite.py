@@ -1,9 +1,9 @@
-"""Invites: a one-time secret that lets a new node or agent in, and the messages it protects.
+"""Invites: one-time secrets that enrol a node or agent, and the messages that they encrypt.
 
-An invite says which federation (id and newest root), whom to ask (addresses, issuer) and what is
-offered (kind, name, capabilities). Request and answer travel sealed under keys derived from its
-secret, one for each direction, so joining needs nothing but the invite. Whoever holds an invite
-can use it: send it as you would a password; it dies at its first use or after a day.
+An invite contains the federation (id and newest root), the issuer and its addresses, and the
+offered kind, name and capabilities. The request and the answer are encrypted with keys derived from
+its secret, one per direction, so joining needs only the invite. It is a bearer credential: send it
+as you would a password. It works once, and for at most a day.
 """
 
 from __future__ import annotations
@@ -46,8 +46,8 @@ _Number = Annotated[int, Integer()]
 class Invite(Record):
     """What its holder needs to join; `kind` is "node" or "agent".
 
-    `root` is the id of the newest root that the inviter knew, `issuer` the inception of the
-    issuer that will sign. Addresses are `host:port`. An empty zone or cell binds nobody.
+    `root` is the id of the newest root that the inviter knew, `issuer` the inception of the issuer
+    that will sign. Addresses are `host:port`. An empty zone or cell allows any.
     """
 
     federation: _Id
@@ -67,7 +67,7 @@ class Invite(Record):
 
     @property
     def id(self) -> Digest:
-        """What messages and ledgers name the invite by; tells nothing about its secret."""
+        """The invite's public id in messages and ledgers. It does not reveal the secret."""
         return invite_id(self.secret)
 
 
@@ -96,10 +96,10 @@ def split_checkpoint(untrusted: bytes) -> tuple[bytes, bytes]:
 @record("enrolment", 1, bytes_max=RECORD_BYTES_MAX)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EnrolmentRequest(Record):
-    """Who wants in: the keys and place of a new node or agent.
+    """The keys and location of a node or agent that asks to enrol.
 
-    An agent leaves `datagram_key` zero and the place empty. `possession` is the key's signature
-    over the invite's id, so nobody enrols a key that is not theirs.
+    An agent leaves `datagram_key` zero and the location empty. `possession` is the key's signature
+    over the invite's id, which proves that the requester holds the private key.
     """
 
     kind: _Name
@@ -118,7 +118,7 @@ class EnrolmentRequest(Record):
 @record("enrolled", 1, bytes_max=ANSWER_BYTES_MAX)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EnrolmentAnswer(Record):
-    """The envelopes from R(0) to the new record in order of admission; or why there are none."""
+    """The records from the first root to the new member, parents first, or a refusal."""
 
     records: Annotated[
         tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), ANSWER_RECORD_COUNT_MAX)
@@ -127,7 +127,7 @@ class EnrolmentAnswer(Record):
 
 
 def invite_id(secret: bytes) -> Digest:
-    """The public name of a secret."""
+    """The public id of the invite with this secret."""
     return digest("hive/invite-id", secret)
 
 
@@ -138,7 +138,8 @@ def write_invite(invite: Invite) -> bytes:
 
 
 def read_invite(untrusted: bytes, now_ms: int) -> Invite:
-    """The invite again; `MalformedFrame` where it is damaged, `StateError` where it is over."""
+    """Parses an invite. Raises `MalformedFrame` if it is damaged, `StateError` if it has
+    expired."""
     invite = Invite.from_body_untrusted(split_checkpoint(unarmour(INVITE, untrusted))[0])
     if not 0 < invite.not_after_ms - invite.not_before_ms <= INVITE_LIFE_MS_MAX:
         raise MalformedFrame("the invite's lifetime exceeds 24 hours", hint="ask for a new one")
@@ -185,7 +186,7 @@ def seal_request(secret: bytes, request: EnrolmentRequest, nonce: bytes) -> byte
 
 
 def open_request(secret: bytes, untrusted: bytes) -> EnrolmentRequest:
-    """The request, its key sound and possessed; raises `MalformedFrame`."""
+    """Decrypts a request and checks its key and proof of possession; raises `MalformedFrame`."""
     opened = open_message(secret, b"request", untrusted, REQUEST_BYTES_MAX)
     request = EnrolmentRequest.from_body_untrusted(opened)
     subject = invite_id(secret)
@@ -208,7 +209,7 @@ def open_answer(secret: bytes, untrusted: bytes) -> EnrolmentAnswer:
 
 
 def named_invite(untrusted: bytes) -> Digest:
-    """Which invite a sealed message names, before any key is touched; raises `MalformedFrame`."""
+    """The invite id of an encrypted message, read without decrypting; raises `MalformedFrame`."""
     named, _, _ = decode_untrusted(untrusted, _SEALED, bytes_max=ANSWER_BYTES_MAX + 1_024)
     return Digest(named)
 
@@ -257,7 +258,7 @@ class LedgerEntry(Record):
 
 @dataclass(frozen=True, slots=True)
 class Honoured:
-    """The invite is good for this request; `is_repeat` where the very same request came before."""
+    """An accepted request. `is_repeat` marks a retransmission of the same bytes."""
 
     invite: Invite
     request: EnrolmentRequest
@@ -266,7 +267,7 @@ class Honoured:
 
 @dataclass(frozen=True, slots=True)
 class InviteRefusal:
-    """The invite is not good; to be logged."""
+    """Why an invite was refused, for the log."""
 
     reason: InviteReason
     detail: str
@@ -282,16 +283,16 @@ class _Issued:
 
 
 class InviteLedger:
-    """The invites that this node issued; each is spent once. Bounded, pure, kept by its bytes."""
+    """The single-use invites that this node issued. Bounded; the caller persists `export()`."""
 
     def __init__(self, invite_count_max: int = 1_024) -> None:
         self._invite_count_max = invite_count_max
         self._issued: OrderedDict[Digest, _Issued] = OrderedDict()
 
     def issue(self, invite: Invite, now_ms: int) -> None:
-        """Takes a new invite, in the place of an open one for the same name.
+        """Records a new invite, replacing any unused one for the same name.
 
-        Expired ones make room, else `StateError`.
+        Drops expired invites first, and raises `StateError` if the ledger is still full.
         """
         _require_sound(invite)
         self._drop_expired(now_ms)
@@ -311,7 +312,7 @@ class InviteLedger:
         self._issued[invite.id] = _Issued(invite, entry)
 
     def find(self, invite: Digest) -> Invite | None:
-        """An issued invite, whatever became of it: its secret opens the request."""
+        """An issued invite, even if used or expired. Its secret decrypts the request."""
         issued = self._issued.get(invite)
         return issued.invite if issued else None
 
@@ -339,13 +340,13 @@ class InviteLedger:
         return Honoured(issued.invite, opened, False)
 
     def export(self) -> tuple[bytes, ...]:
-        """One body an entry, to be kept and handed to `restore`."""
+        """The encoded entries, for the caller to store and pass to `restore`."""
         return tuple(issued.entry.to_body() for issued in self._issued.values())
 
     def restore(self, bodies: Iterable[bytes]) -> None:
-        """Takes back what `export` gave; raises `MalformedFrame` before changing anything.
+        """Loads the output of `export`; raises `MalformedFrame` before changing anything.
 
-        An invite that a build with another format wrote has ended with it.
+        Invites in an unsupported format are dropped.
         """
         restored: OrderedDict[Digest, _Issued] = OrderedDict()
         for body in bodies:
@@ -356,7 +357,7 @@ class InviteLedger:
         self._issued = restored
 
     def _withdraw(self, kind: str, name: str) -> None:
-        """Ends the open invites for a name: one may have gone to the wrong person."""
+        """Cancels the unused invites for a name, in case one went to the wrong person."""
         for key, issued in tuple(self._issued.items()):
             is_same = name and (issued.invite.kind, issued.invite.name) == (kind, name)
             if is_same and not issued.entry.is_used:

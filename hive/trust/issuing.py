@@ -1,7 +1,7 @@
-"""Builders of signed records: what founders, orgs, issuers, nodes and agents make.
+"""Builds and signs org, issuer, node, agent, session and freshness records.
 
-Pure: keys, dates and digests are handed in. What is built here is still verified by whoever
-admits it; `narrowed` says early, to a person, what the chain would refuse.
+The functions are pure: the caller supplies keys, dates and digests. Their results are still
+verified on admission. `narrowed` gives an early, readable error for excessive capabilities.
 """
 
 from __future__ import annotations
@@ -35,13 +35,13 @@ from hive.trust.roots import federation_of
 from hive.wire.ids import Digest, Inception, RecordId
 
 NODE_QUOTA: Final = 64
-"""Nodes of an org that nobody said more about."""
+"""The default limit on an organisation's nodes."""
 _MORE_ASSERTIONS: Final = ". An organisation gets more with `hive org grant ORG --assertion TEXT`"
 
 
 @dataclass(frozen=True, slots=True)
 class NodePlace:
-    """Where a node stands and what it keeps on."""
+    """A node's location and storage backends."""
 
     region: str
     zone: str
@@ -60,9 +60,9 @@ class Pair:
 def narrowed(
     capabilities: Sequence[Capability], wanted: Iterable[Capability]
 ) -> tuple[Capability, ...]:
-    """Each wanted capability inside one that is held, or `NotPermitted` saying what exceeds it.
+    """Fits each wanted capability within a held one, or raises `NotPermitted`.
 
-    Regions left empty and an end left at `FOREVER_MS` mean "as far as the holder's own".
+    Empty regions and an expiry of `FOREVER_MS` inherit the held capability's values.
     """
     return tuple(_narrowed_one(capabilities, one) for one in wanted)
 
@@ -133,7 +133,7 @@ def make_org(
     node_quota: int = NODE_QUOTA,
     life_ms: int = ORG_LIFE_MS,
 ) -> OrgRecord:
-    """An org at its beginning, to be signed by the root's holders (`roots.sign_proposal`)."""
+    """An org's first record, to be signed by the root's holders (`roots.sign_proposal`)."""
     return OrgRecord(
         federation=federation_of(root),
         root_record=root.id,
@@ -216,7 +216,7 @@ def issue_node(
     capabilities: Sequence[Capability] = (),
     life_ms: int = NODE_LIFE_MS,
 ) -> Signed[NodeRecord]:
-    """A node at its beginning; `capabilities` are what agents that it issues may have."""
+    """A node's first record. `capabilities` limit the agents that the node may issue."""
     org = Inception(issuer.record.org)
     record = NodeRecord(
         federation=issuer.record.federation,
@@ -276,7 +276,7 @@ def issue_agent(
     not_before_ms: int,
     life_ms: int = AGENT_LIFE_MS,
 ) -> Signed[AgentRecord]:
-    """An agent at its beginning, with capabilities narrowed from its parent's."""
+    """An agent's first record, with capabilities narrowed from its parent's."""
     org = Inception(parent.record.org)
     record = AgentRecord(
         federation=parent.record.federation,
@@ -325,7 +325,7 @@ def issue_session(
     capabilities: Sequence[Capability] | None = None,
     life_ms: int = SESSION_LIFE_MS,
 ) -> Signed[SessionRecord]:
-    """A session key standing in for the parent's; None asks for all the parent may hand on."""
+    """A session that acts for its parent. By default it gets every delegable capability."""
     held = issuable_of(parent.record)
     record = SessionRecord(
         federation=parent.record.federation,
@@ -348,7 +348,7 @@ def state_freshness(
     revocation_root: Digest,
     epoch_root: Digest,
 ) -> Signed[FreshnessRecord]:
-    """What an issuer that the root names knows at this moment."""
+    """Signs a freshness statement: the revocations and policy epochs that an issuer knows now."""
     record = FreshnessRecord(
         federation=issuer.record.federation,
         issuer=issuer.record.inception,

@@ -43,22 +43,22 @@ class PublicKey(Part):
 
     @property
     def digest(self) -> Digest:
-        """What a pre-rotation commitment and a signature entry name this key by."""
+        """The key's id in pre-rotation commitments and signature entries."""
         return digest("hive/key", encode((self.algorithm, self.octets)))
 
 
 def signing_bytes(label: str, subject: Digest) -> bytes:
-    """The bytes under a signature over a digest of the given type."""
-    return _signing_front(label) + subject
+    """The message that is signed for a label and digest."""
+    return _signing_prefix(label) + subject
 
 
 @lru_cache(maxsize=64)
-def _signing_front(label: str) -> bytes:
+def _signing_prefix(label: str) -> bytes:
     return SIGNING_LABEL + b"\0" + label.encode() + b"\0"
 
 
 def is_sound(key: PublicKey) -> bool:
-    """The point check: canonical, on the curve, in the main subgroup. 60 µs; once a key."""
+    """Whether the key is a canonical curve point in the main subgroup. Takes about 60 µs."""
     if key.algorithm == ED25519:
         return len(key.octets) == 32 and bool(sodium.crypto_core_ed25519_is_valid_point(key.octets))
     try:
@@ -69,7 +69,7 @@ def is_sound(key: PublicKey) -> bool:
 
 
 def verify(key: PublicKey, label: str, subject: Digest, signature: bytes) -> bool:
-    """Whether `signature` is the key's over (label, subject); the key passed its point check."""
+    """Verifies a signature over (label, subject). The key must have passed `is_sound`."""
     return verify_bytes(key.algorithm, key.octets, signing_bytes(label, subject), signature)
 
 
@@ -133,7 +133,7 @@ def low_s(signature: bytes) -> bytes:
 
 
 class SigningKey(Protocol):
-    """A private key that can sign a digest under a label at once."""
+    """A private key that signs a labelled digest synchronously."""
 
     @property
     def public(self) -> PublicKey:

@@ -1,6 +1,6 @@
-"""What each kind of record rests on: who signs it, with how many keys, and for how long.
+"""The rules for each kind of record: who signs it, with how many keys, and for how long.
 
-Facts only, one `match` a question; `checks` compares a record with them.
+This module only looks rules up. `checks` enforces them.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ from hive.wire.ids import DIGEST_BYTES, FederationId, Inception, RecordId
 from hive.wire.schema import Record
 
 DATED: Final = (RootRecord, OrgRecord, IssuerRecord, NodeRecord, AgentRecord, SessionRecord)
-"""The kinds that have a life; the others have a moment."""
+"""Record kinds with a validity period. The others have one timestamp."""
 
 IDENTITIES: Final = (OrgRecord, IssuerRecord, NodeRecord, AgentRecord)
-"""The kinds that begin, continue or rotate an identity of their own."""
+"""Record kinds that have their own identity, which can be renewed and rotated."""
 
 LIVES_MS_MAX: Final[dict[type[Record], int]] = {
     RootRecord: records.ROOT_LIFE_MS,
@@ -54,7 +54,7 @@ SIGNER_KINDS: Final[dict[type[Record], tuple[type[Record], ...]]] = {
 
 
 class Known(Protocol):
-    """What a record is judged against; `state.TrustState` is it."""
+    """The state that a record is verified against. `state.TrustState` implements it."""
 
     @property
     def federation(self) -> FederationId:
@@ -72,27 +72,27 @@ class Known(Protocol):
         """An admitted record."""
 
     def recalled(self, record_id: RecordId) -> Signed[Record] | None:
-        """An admitted record, also where it was dropped since."""
+        """An admitted record, read from the store if it was evicted from memory."""
 
     def reign_ends_ms(self, root: RecordId) -> int:
-        """When the root's successor began; 0 for one that never reigned."""
+        """The start time of the root's successor; 0 if the root was never in force."""
 
     def newest_root(self) -> Signed[RootRecord] | None:
         """The root in force."""
 
     def is_signer_revoked(self, record_id: RecordId) -> bool:
-        """Whether a known revocation ends the chain of a signing record."""
+        """Whether a known revocation applies to the chain of a signing record."""
 
     def is_sound(self, key: PublicKey) -> bool:
-        """The point check, remembered."""
+        """The cached result of `keys.is_sound`."""
 
     def node_count(self, org: Inception, apart_from: NodeRecord, enough: int) -> int:
-        """How many other nodes of the org live within the record's own life."""
+        """How many other nodes of the org are valid during the record's validity period."""
 
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """A record under judgement, with what it rests on: `signer` and `previous` where known."""
+    """A record being verified, with its signer and predecessor if they are known."""
 
     signed: Signed[Record]
     now_ms: int
@@ -109,9 +109,9 @@ class Case:
 
 @dataclass(frozen=True, slots=True)
 class Requirement:
-    """At least `threshold` of `keys` must sign; with `holders`, of as many different holders.
+    """At least `threshold` of `keys` must sign, from distinct `holders` if those are given.
 
-    `is_commitment` marks the keys that a predecessor committed to, as far as they are revealed.
+    `is_commitment` means that `keys` are the new keys that match the predecessor's commitments.
     """
 
     what: str
@@ -149,12 +149,12 @@ def previous_id_of(record: Record) -> RecordId | None:
 
 
 def named_by(record: Record) -> tuple[RecordId, ...]:
-    """What a record rests on: its signer, and its predecessor where it has one."""
+    """The ids of a record's dependencies: its signer and its predecessor, if any."""
     return tuple(found for found in (signer_id_of(record), previous_id_of(record)) if found)
 
 
 def case_of(signed: Signed[Record], now_ms: int, known: Known) -> Case:
-    """The record beside what it names, as far as known."""
+    """Looks up a record's signer, predecessor and required signatures."""
     signer_id, previous_id = signer_id_of(signed.record), previous_id_of(signed.record)
     signer = known.signed(signer_id) if signer_id else None
     previous = known.signed(previous_id) if previous_id else None
@@ -163,7 +163,7 @@ def case_of(signed: Signed[Record], now_ms: int, known: Known) -> Case:
 
 
 def missing_of(case: Case) -> tuple[RecordId, ...]:
-    """The records that the case rests on and that are not known."""
+    """The ids of the record's dependencies that are not known."""
     signer_id, previous_id = signer_id_of(case.record), previous_id_of(case.record)
     named = ((signer_id, case.signer), (previous_id, case.previous))
     return tuple(
@@ -186,7 +186,8 @@ def keys_of(record: Record) -> tuple[PublicKey, ...]:
 
 
 def org_of(signed: Signed[Record]) -> bytes | None:
-    """The org that a record belongs to; None for a root and for a session, which only points."""
+    """The org that a record names; None for kinds without that field, such as roots and
+    sessions."""
     match signed.record:
         case OrgRecord():
             return signed.record.inception
@@ -261,7 +262,7 @@ def commitment_of(record: Record) -> tuple[tuple[bytes, ...], int]:
 
 
 def capabilities_of(record: Record) -> tuple[Capability, ...]:
-    """What the holder of a record may do or give; an org may do all in what it owns."""
+    """The capabilities of a record's holder. An org has every action in the prefixes it owns."""
     match record:
         case OrgRecord():
             return tuple(
@@ -274,7 +275,7 @@ def capabilities_of(record: Record) -> tuple[Capability, ...]:
 
 
 def issuable_of(record: Record) -> tuple[Capability, ...]:
-    """What a signer may hand on: a node only where it holds `issue_agent`."""
+    """The capabilities that a signer may delegate. For a node, only those with `issue_agent`."""
     found = capabilities_of(record)
     if isinstance(record, NodeRecord):
         return tuple(capability for capability in found if capability.actions & ISSUE_AGENT)

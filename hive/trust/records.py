@@ -1,11 +1,14 @@
-"""The records of trust: their shapes and ids, nothing else.
+"""The schemas and ids of trust records.
 
-Times are wall milliseconds. `key` signs; `next_key_digest` commits to the key that the next
-generation will reveal. An identity is its *inception*: the digest of kind, org, first key and
-first commitment, without dates, so renewal, rotation and sessions do not change it; the org is
-in it so that no other org can speak for an identity by copying its public key. `previous` is
-empty in generation 0. In a later generation it is the id of a record of the generation before
-(a rotation, countersigned by the revealed key) or of that rotation itself (its renewals).
+Times are Unix milliseconds. `key` is the signing key. `next_key_digest` commits to the key of the
+next generation.
+
+An identity's id is its *inception*: the digest of its kind, org, first key and first commitment.
+Renewals, rotations and sessions do not change it. It includes the org, so another org cannot claim
+the identity by reusing its public key.
+
+`previous` is empty in generation 0. In a rotation, which the new key countersigns, it is the id of
+a record of the preceding generation. In later renewals it is the id of that rotation.
 """
 
 from __future__ import annotations
@@ -29,13 +32,13 @@ from hive.wire.schema import Many, Part, Record, part, record
 
 KEY_COUNT_MAX: Final = 16
 CHAIN_CACHE_COUNT: Final = 4_096
-"""Names of author logs kept ready, some 300 B each: every delta asks for its own many times."""
+"""The size of the `chain_digest` cache, about 300 B an entry. Each delta needs its digest often."""
 SEAL_ENTRY_COUNT_MAX: Final = 4_096
 """Entries inside a revocation record."""
 HEAD_COUNT_MAX: Final = 1 << 24
 """Entries under one root of `head_tree`."""
 SEAL_KEEPS_COPY: Final = digest("hive/kept-copy", b"")
-"""The `head` of a seal entry that names a copy of the subject, not a log (see `copies`)."""
+"""The `head` of a seal entry that names a clone of the subject instead of a log."""
 RECORD_BYTES_MAX: Final = 8_192
 SEAL_BYTES_MAX: Final = 512 * 1_024
 
@@ -60,9 +63,9 @@ _Ids = Annotated[tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), KE
 def inception(
     kind: str, keys: tuple[PublicKey, ...], next_digests: tuple[bytes, ...], org: bytes = b""
 ) -> Inception:
-    """The stable identity of what begins with these keys and commitments; 32 bytes.
+    """The stable 32-byte id of the identity with these initial keys and commitments.
 
-    `kind` is the record's label; `org` is the org's inception, empty where the org itself begins.
+    `kind` is the record's label. `org` is the org's inception, or empty for an org itself.
     """
     body = encode((kind, org, tuple(key.to_plain() for key in keys), next_digests))
     return Inception(digest("hive/inception", body))
@@ -82,9 +85,10 @@ class RootKey(Part):
 class RootRecord(Record):
     """R(k): m-of-n root keys; the federation's id is the id of R(0).
 
-    `federation` and `previous` are empty in R(0). `next_digests`/`next_threshold` commit to the
-    keys of R(k+1). `freshness_issuers` are the inceptions of the issuers whose statements count,
-    `freshness_threshold` of them; `voters` with `rail_faults` and `rail_quorum` are the rail's.
+    `federation` and `previous` are empty in R(0). `next_digests` and `next_threshold` commit to the
+    keys of R(k+1). `freshness_issuers` are the inceptions of the issuers whose freshness statements
+    count, and `freshness_threshold` of them are required. `voters`, `rail_faults` and `rail_quorum`
+    configure the governance log.
     """
 
     federation: _OptionalId
@@ -157,9 +161,9 @@ class IssuerRecord(Record):
 @record("node", 1, bytes_max=RECORD_BYTES_MAX)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeRecord(Record):
-    """A node: signing key, datagram key (new with each record), place; signed by an issuer.
+    """A node's signing key, datagram key (new in each record) and location; signed by an issuer.
 
-    `capabilities` are what agents that this node issues may have at most (with `issue_agent`).
+    `capabilities` that include `issue_agent` limit the agents that this node may issue.
     """
 
     federation: _Id
@@ -185,7 +189,7 @@ class NodeRecord(Record):
 @record("agent", 1, bytes_max=RECORD_BYTES_MAX)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AgentRecord(Record):
-    """An agent: who authors; signed by an issuer, or by a node that holds `issue_agent`.
+    """An agent, which authors deltas; signed by an issuer or by a node with `issue_agent`.
 
     `parent_record` is the id of the issuer or node record whose key signed.
     """
@@ -210,7 +214,7 @@ class AgentRecord(Record):
 class SessionRecord(Record):
     """A software key standing in for a slow hardware key of an agent or node; signed by that key.
 
-    It speaks for the identity of `parent_record`, never for one of its own.
+    It acts as the identity of `parent_record` and has no identity of its own.
     """
 
     federation: _Id
@@ -224,7 +228,7 @@ class SessionRecord(Record):
 @part
 @dataclass(frozen=True, slots=True)
 class SealEntry(Part):
-    """What stays good of one chain: its blinded name, last sequence and head."""
+    """The last valid entry of an author log: the log's digest, a sequence and a delta id."""
 
     chain: _Id
     last_sequence: _Number
@@ -234,15 +238,15 @@ class SealEntry(Part):
 @record("revocation", 1, bytes_max=SEAL_BYTES_MAX)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RevocationRecord(Record):
-    """Ends a generation of an identity, for ever; signed by the keys of `signer_record`.
+    """Permanently revokes a generation of an identity; signed by the keys of `signer_record`.
 
-    An org revokes what it issued, itself included; an issuer revokes nodes, agents and sessions;
-    a node revokes the agents it issued; the roots revoke orgs. The subject of a session is its
-    record id, with generation 0.
+    An org revokes itself or anything it issued. An issuer revokes nodes, agents and sessions, a
+    node the agents it issued, and the root revokes orgs. For a session, `subject` is its record id
+    and `generation` is 0.
 
-    Everything of `subject` up to `generation` is good only as far as `seal` says; a chain absent
-    from it is sealed at 0. `reason` is "rotated", "compromised", "retired" or "forked".
-    `seal_root` is the Merkle root over the entries' canonical bytes.
+    Deltas that `subject` signed up to `generation` stay valid only up to the log heads in `seal`,
+    and not at all in a log that it omits. `reason` is "rotated", "compromised", "retired" or
+    "forked". `seal_root` is the Merkle root over the entries' canonical bytes.
     """
 
     federation: _Id
@@ -261,7 +265,7 @@ class RevocationRecord(Record):
 class PagedRevocation(RevocationRecord):
     """A revocation whose log heads are in pages (`paged_seals`), so that any number fits.
 
-    `seal_root` and `seal_count` are the root of that tree. `seal` lists only the copies of the
+    `seal_root` and `seal_count` are the root of that tree. `seal` lists only the clones of the
     subject that stay valid.
     """
 
@@ -283,10 +287,10 @@ def sealed_count(revocation: RevocationRecord) -> int:
 @record("freshness", 1, bytes_max=RECORD_BYTES_MAX)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FreshnessRecord(Record):
-    """What an issuer named by the root knows at a moment; the rail's statement later.
+    """An issuer's signed, dated summary of the revocations and policy epochs that it knows.
 
-    `index` and `at_ms` only move up. `revocation_root` is the Merkle root over the sorted ids of
-    all revocations the issuer admitted, `epoch_root` the digest of its epoch table.
+    `index` increases with each statement. `revocation_root` is the Merkle root over the sorted ids
+    of all revocations that the issuer admitted, and `epoch_root` is the digest of its epoch table.
     """
 
     federation: _Id

@@ -1,10 +1,10 @@
-"""Revocations and seals: what of an ended generation stays good.
+"""Revocations, and the seals that decide which deltas of a revoked key stay valid.
 
-A revocation names a subject and a generation; its seal lists the chains of that identity with
-their last good sequence and head, and a chain absent from it is sealed at 0. Revocations are
-kept for ever, because old deltas are judged at their own time, and all of them apply: where two
-seals differ, a position is good only if both leave it. Who was retired is ended in every
-generation, whenever that is signed; any other end leaves the identity its next generation.
+A revocation names a subject and a generation. Its seal lists the last valid sequence and head of
+each of the subject's logs; an omitted log is sealed at 0. Revocations are kept permanently, because
+old deltas must stay verifiable. If several apply, a position is valid only if every seal includes
+it. Retirement revokes all generations, including future ones. After a revocation for any other
+reason, the identity can continue with its next generation.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ _SUBJECTS: Final[dict[type[Record], tuple[str, ...]]] = {
     IssuerRecord: (NodeRecord.LABEL, AgentRecord.LABEL, SessionRecord.LABEL),
     NodeRecord: (AgentRecord.LABEL, SessionRecord.LABEL),
 }
-"""Which kinds of subject a revocation reaches, by the kind of record that signed it."""
+"""The kinds of subject that each kind of signer can revoke."""
 
 
 def make_revocation(
@@ -83,7 +83,7 @@ class Subject:
 
 @dataclass(frozen=True, slots=True)
 class _Entry:
-    """One revocation, ready to be asked."""
+    """One revocation, indexed for lookups."""
 
     id: RecordId
     org: bytes
@@ -95,7 +95,7 @@ class _Entry:
     """The last valid position of each listed chain; None if the seal is in pages."""
 
     def reaches(self, org: bytes, subject: Subject, subjects: tuple[Subject, ...]) -> bool:
-        """Whether it ends this subject of a chain that has these subjects."""
+        """Whether the revocation applies to `subject`, one of a chain's `subjects`."""
         return (
             self.org == org
             and (subject.generation <= self.generation or self.reason == RETIRED)
@@ -105,7 +105,7 @@ class _Entry:
 
 
 class RevocationIndex:
-    """All admitted revocations by subject; bounded by whoever admits them."""
+    """All admitted revocations by subject. `TrustState` limits their number."""
 
     def __init__(self, pages: SealPages | None = None) -> None:
         self.pages = pages or SealPages(lambda revocation: (), lambda id: None)
@@ -114,7 +114,7 @@ class RevocationIndex:
         self._ids: dict[RecordId, _Entry] = {}
 
     def add(self, signed: Signed[RevocationRecord], signer: Record) -> None:
-        """Takes an admitted revocation with the record whose keys signed it."""
+        """Indexes an admitted revocation. `signer` is the record whose keys signed it."""
         record = signed.record
         if isinstance(record, PagedRevocation):
             self.pages.expect(signed.id, root_of(record))
@@ -134,17 +134,17 @@ class RevocationIndex:
 
     @property
     def count(self) -> int:
-        """How many there are; only grows."""
+        """The number of revocations, which never decreases."""
         return len(self._ids)
 
     def ids(self) -> tuple[RecordId, ...]:
-        """Their ids, sorted."""
+        """The ids of all revocations, sorted."""
         if self._sorted is None:
             self._sorted = tuple(sorted(self._ids))
         return self._sorted
 
     def first_reaching(self, org: bytes, subjects: tuple[Subject, ...]) -> Sealed | None:
-        """A revocation that ends any of the subjects, for live use."""
+        """The first revocation that applies to any of the subjects, regardless of its seal."""
         for entry in self._reaching(org, subjects):
             return Sealed(entry.reason, entry.id)
         return None
@@ -154,7 +154,7 @@ class RevocationIndex:
         return [entry.reason for entry in self._by_subject.get(identity, ()) if entry.org == org]
 
     def all_reaching(self, org: bytes, subjects: tuple[Subject, ...]) -> list[RecordId]:
-        """Every revocation that ends any of the subjects."""
+        """Every revocation that applies to any of the subjects."""
         return [entry.id for entry in self._reaching(org, subjects)]
 
     def standing(
@@ -165,7 +165,7 @@ class RevocationIndex:
         sequence: int,
         delta_id: bytes,
     ) -> Standing:
-        """Whether every revocation that reaches the subjects leaves this position good."""
+        """Whether this log position is within the seal of every revocation of the subjects."""
         found: Standing = GOOD
         for entry in self._reaching(org, subjects):
             end = self.seal_entry(entry.id, chain)

@@ -1,9 +1,10 @@
 """Roots: their history, how one replaces another, and the ceremonies that sign them.
 
-R(k) needs m keys of R(k−1) *and* m of the keys that R(k−1) committed to (TUF 1.0 section 5.3
-with KERI's pre-rotation), one version at a time. Roots and orgs need people at several places:
-one makes a *proposal*, mails it; each holder reads it and mails back a *partial signature*;
-anybody combines them. The files are text armour, so a mailer's damage is named.
+Root R(k) needs signatures from m keys of R(k−1) and from m of the keys that R(k−1) committed to
+(TUF 1.0 section 5.3, with KERI's pre-rotation). Versions cannot be skipped.
+
+Root and org keys have several holders. One sends out a *proposal*, each holder returns a *partial
+signature*, and anybody can combine those. The files use `armour`, which detects damage in transit.
 """
 
 from __future__ import annotations
@@ -35,11 +36,11 @@ PROPOSAL: Final = "HIVE PROPOSAL"
 PARTIAL: Final = "HIVE SIGNATURE"
 
 Proposable: TypeAlias = RootRecord | OrgRecord | IssuerRecord | RevocationRecord
-"""What people sign at several places: the records of keys that are kept apart."""
+"""The record kinds that separate key holders can sign in a ceremony."""
 
 
 class RootHistory:
-    """R(0), R(1), … one version at a time; two roots of one number: the smaller id reigns."""
+    """The sequence of roots R(0), R(1), … Of two with the same number, the smaller id wins."""
 
     def __init__(self) -> None:
         self._first: Signed[RootRecord] | None = None
@@ -50,7 +51,7 @@ class RootHistory:
 
     @property
     def count(self) -> int:
-        """How many roots are known, beaten ones included."""
+        """The number of known roots, including those that lost to a rival."""
         return self._count
 
     @property
@@ -59,11 +60,11 @@ class RootHistory:
         return self._newest
 
     def reign_ends_ms(self, root: RecordId) -> int:
-        """When the root's successor began; 0 for one that never reigned."""
+        """The start time of the root's successor; 0 if the root was never in force."""
         return self._reign_ends_ms.get(root, 0)
 
     def add(self, signed: Signed[RootRecord]) -> None:
-        """Takes an admitted root."""
+        """Adds an admitted root."""
         self._count += 1
         if not signed.record.number:
             self._first = signed
@@ -129,7 +130,7 @@ def next_root(
     not_before_ms: int,
     life_ms: int = ROOT_LIFE_MS,
 ) -> RootRecord:
-    """R(k+1), unsigned: reveals committed keys; all else stays (change it with `replace`)."""
+    """R(k+1), unsigned, with new keys and dates. The other fields are those of `old`."""
     return dataclasses.replace(
         old.record,
         federation=federation_of(old),
@@ -155,7 +156,7 @@ def federation_of(root: Signed[RootRecord]) -> FederationId:
 @record("proposal", 1, bytes_max=SEAL_BYTES_MAX + 256)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Proposal(Record):
-    """The body of a record that wants signatures."""
+    """The body of a record that needs signatures."""
 
     body: Annotated[bytes, Octets(1, SEAL_BYTES_MAX)]
 
@@ -201,11 +202,11 @@ def combine(
     untrusted_partials: Sequence[bytes],
     known: Callable[[RecordId], Signed[Record] | None] = lambda _: None,
 ) -> Signed[Proposable]:
-    """The proposed record under its signatures, each one verified and needed, and enough.
+    """Combines partial signatures, checking that they are valid, required and sufficient.
 
-    `known` finds the records that it rests on (`TrustState.signed`); R(0) rests on none. Raises
-    `MalformedFrame` for a damaged file, `StateError` for a signature that is bad, foreign or
-    missing; both say which and what to do. `TrustState.admit` remains the judge.
+    `known` looks up the record's dependencies (`TrustState.signed`); R(0) has none. Raises
+    `MalformedFrame` for a damaged file, and `StateError` for an invalid, unexpected or missing
+    signature. The result must still pass `TrustState.admit`.
     """
     proposed = read_proposal(untrusted_proposal)
     body = proposed.to_body()
@@ -266,12 +267,12 @@ def _require_needed(position: int, key: PublicKey, needs: Sequence[Requirement])
 
 def _require_enough(needs: Sequence[Requirement], signed_by: Sequence[bytes]) -> None:
     for need in needs:
-        voices = [
+        present = [
             need.holders[position] if need.holders else key.digest.hex()
             for position, key in enumerate(need.keys)
             if key.digest in signed_by
         ]
-        count = len(dict.fromkeys(voices))
+        count = len(dict.fromkeys(present))
         if count < need.threshold:
             absent = [
                 need.holders[position] if need.holders else key.digest.hex()[:12]

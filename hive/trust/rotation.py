@@ -1,9 +1,9 @@
 """Rotation with pre-rotation (KERI): the next key was committed to before it was needed.
 
-A rotation yields two records: the new generation, signed by the issuer *and* the revealed key,
-and a revocation with reason "rotated" whose seal fixes what the old generation wrote. The second
-alone would leave nobody able to write, so it never comes first; the first alone leaves the old
-key alive, so the second follows as soon as the new key signs and what the old one signed is kept.
+A rotation produces two records: the new generation, signed by the issuer and the new key, and a
+revocation with reason "rotated" that seals the old generation's logs. The revocation never comes
+first, because the identity could then not write. The old key stays valid without it, so it follows
+as soon as the new key is in use and the old key's writes are stored.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ def next_generation(
 def end_of_former(
     signer: RecordId, new: NodeRecord | AgentRecord, seal: Iterable[SealEntry], now_ms: int
 ) -> RevocationRecord:
-    """What ends the generation before a new one, unsigned."""
+    """The unsigned revocation of the generation that precedes `new`."""
     return make_revocation(
         federation=FederationId(new.federation),
         org=Inception(new.org),
@@ -102,7 +102,7 @@ def rotate_agent(
     now_ms: int,
     life_ms: int = AGENT_LIFE_MS,
 ) -> Rotation[AgentRecord]:
-    """The agent's next generation, and the end of the old, where one person holds all keys."""
+    """Signs an agent's next generation and revokes the old one. The caller holds all keys."""
     key = revealed.public
     record = next_generation(
         parent.id, old, key=key, next_digest=next_digest, now_ms=now_ms, life_ms=life_ms
@@ -123,7 +123,7 @@ def rotate_node(
     now_ms: int,
     life_ms: int = NODE_LIFE_MS,
 ) -> Rotation[NodeRecord]:
-    """The node's next generation, and the end of the old, where one person holds all keys."""
+    """Signs a node's next generation and revokes the old one. The caller holds all keys."""
     record = next_generation(
         issuer.id,
         old,
@@ -216,7 +216,7 @@ def seal_org(
     seal: Iterable[SealEntry],
     now_ms: int,
 ) -> Signed[RevocationRecord]:
-    """Ends an org's old generation by the keys of its new one."""
+    """Revokes an org's old generation with the keys of its new one."""
     return _seal_old(old, new.id, signers, seal, now_ms)
 
 
@@ -232,7 +232,7 @@ def rotate_org(
     seal: Iterable[SealEntry],
     now_ms: int,
 ) -> Rotation[OrgRecord]:
-    """`next_org` and `seal_org` where one person holds all the keys."""
+    """Runs `next_org` and `seal_org` for a caller that holds all the keys."""
     record = next_org(
         root,
         old,

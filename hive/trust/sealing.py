@@ -1,9 +1,9 @@
-"""Boxes between two peers, and keyed digests for cookies; entropy and nonces are handed in.
+"""Authenticated encryption between peers, and MACs for cookies. Callers supply seeds and nonces.
 
-`crypto_box` (X25519, XSalsa20-Poly1305) with the shared key computed once. Libsodium's shared
-key is the same in both directions and knows no identities, so `directed_key` derives one key
-for each (sender, receiver) from it: a nonce must then be unique per sender and receiver only,
-and a peer that names somebody else's datagram key as its own shares no key with anybody.
+Uses `crypto_box` (X25519, XSalsa20-Poly1305) with a precomputed shared key. That key is the same in
+both directions and is not bound to identities, so `directed_key` derives one per (sender,
+receiver). Nonces then need to be unique only per direction, and a peer that claims another's
+datagram key shares no key with anybody.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class DatagramKey:
         self.public: bytes = sodium.crypto_scalarmult_base(self._secret)
 
     def shared_with(self, their_public: bytes) -> bytes | None:
-        """`crypto_box_beforenm`; None where their key is no key (short, or a low-order point)."""
+        """`crypto_box_beforenm`; None if their key is too short or a low-order point."""
         try:
             shared: bytes = sodium.crypto_box_beforenm(their_public, self._secret)
         except (CryptoError, RuntimeError, ValueError, TypeError):
@@ -44,12 +44,12 @@ class DatagramKey:
 
 
 def shared_key(own: DatagramKey, their_public: bytes) -> bytes | None:
-    """The key both sides compute; None where `their_public` is no sound key. 34 µs."""
+    """The shared secret; None if `their_public` is invalid. Takes about 34 µs."""
     return own.shared_with(their_public)
 
 
 def directed_key(shared: bytes, sender: PeerId, receiver: PeerId) -> bytes:
-    """The key for what `sender` seals to `receiver`; 32 bytes."""
+    """The 32-byte key for messages from `sender` to `receiver`."""
     return digest("hive/datagram-direction", shared + sender + receiver)
 
 
@@ -63,7 +63,7 @@ class Boxer:
         self._bytes_max = bytes_max
 
     def seal(self, key: bytes, nonce: bytes, plaintext: bytes) -> bytes:
-        """The box, 16 bytes longer than `plaintext`; a nonce is used once under a key."""
+        """Encrypts `plaintext`, adding 16 bytes. Never reuse a nonce with the same key."""
         size = len(plaintext)
         if len(nonce) != NONCE_BYTES or len(key) != KEY_BYTES:
             raise ValueError("the nonce must be 24 bytes and the key 32 bytes")
@@ -72,7 +72,7 @@ class Boxer:
         return seal(key, nonce, plaintext)
 
     def open_box(self, key: bytes, nonce: bytes, untrusted_box: bytes) -> bytes | None:
-        """The plaintext, or None where key, nonce and box do not belong together."""
+        """The plaintext, or None if a size is wrong or authentication fails."""
         size = len(untrusted_box)
         if not BOX_OVERHEAD_BYTES <= size <= self._bytes_max:
             return None
@@ -82,13 +82,13 @@ class Boxer:
 
 
 def seal(key: bytes, nonce: bytes, plaintext: bytes) -> bytes:
-    """The box, 16 bytes longer than `plaintext`; a nonce is used once under a key."""
+    """Encrypts `plaintext`, adding 16 bytes. Never reuse a nonce with the same key."""
     sealed: bytes = sodium.crypto_box_easy_afternm(plaintext, nonce, key)
     return sealed
 
 
 def open_box(key: bytes, nonce: bytes, untrusted_box: bytes) -> bytes | None:
-    """The plaintext, or None where key, nonce and box do not belong together."""
+    """The plaintext, or None if authentication fails."""
     try:
         opened: bytes = sodium.crypto_box_open_easy_afternm(untrusted_box, nonce, key)
     except (CryptoError, ValueError, TypeError):
@@ -97,10 +97,10 @@ def open_box(key: bytes, nonce: bytes, untrusted_box: bytes) -> bytes | None:
 
 
 def authenticate(secret: bytes, message: bytes) -> bytes:
-    """HMAC-SHA-256 cut to 16 bytes: proves to its maker that it was made here."""
+    """HMAC-SHA-256, truncated to 16 bytes."""
     return hmac.digest(secret, message, hashlib.sha256)[:AUTHENTICATOR_BYTES]
 
 
 def is_authentic(secret: bytes, message: bytes, untrusted_authenticator: bytes) -> bool:
-    """Whether `authenticate` gives this very value; compared in constant time."""
+    """Verifies a MAC from `authenticate`, in constant time."""
     return hmac.compare_digest(authenticate(secret, message), untrusted_authenticator)

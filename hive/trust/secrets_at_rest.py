@@ -1,7 +1,7 @@
-"""Secrets at rest: a passphrase becomes a key by Argon2id, and the key seals a secret.
+"""Encrypts secrets at rest with a key derived from a passphrase by Argon2id.
 
-Libsodium's `pwhash` and `secretbox`; salt and nonce are handed in. The cost travels with what was
-sealed, so a box can be opened by whoever knows the passphrase, years later.
+Uses libsodium's `pwhash` and `secretbox`. The caller supplies the salt and nonce. The cost
+parameters are stored with the ciphertext, so it can still be decrypted if the defaults change.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ RANDOM_PASSPHRASE: Final = PassphraseCost(1, _MEMORY_BYTES_MIN)
 
 
 def stretch(passphrase: bytes, salt: bytes, cost: PassphraseCost) -> bytes:
-    """The 32-byte key of a passphrase; as slow as `cost` says."""
+    """Derives a 32-byte key from a passphrase at the given Argon2id cost."""
     key: bytes = sodium.crypto_pwhash_alg(
         KEY_BYTES,
         passphrase,
@@ -60,13 +60,13 @@ def stretch(passphrase: bytes, salt: bytes, cost: PassphraseCost) -> bytes:
 
 
 def seal_secret(key: bytes, nonce: bytes, secret: bytes) -> bytes:
-    """The box, 16 bytes longer than the secret; a nonce is used once under a key."""
+    """Encrypts the secret, adding 16 bytes. Never reuse a nonce with the same key."""
     box: bytes = sodium.crypto_secretbox(secret, nonce, key)
     return box
 
 
 def open_secret(key: bytes, nonce: bytes, untrusted_box: bytes) -> bytes | None:
-    """The secret, or None where key, nonce and box do not belong together."""
+    """The decrypted secret, or None if authentication fails."""
     try:
         opened: bytes = sodium.crypto_secretbox_open(untrusted_box, nonce, key)
     except (CryptoError, ValueError, TypeError):

@@ -1,4 +1,4 @@
-"""What is kept of one organisation, within its own bounds."""
+"""Per-organisation limits on the trust records in memory, and eviction of leaf records."""
 
 from __future__ import annotations
 
@@ -23,18 +23,18 @@ from hive.trust.records import (
 from hive.wire.ids import Inception, RecordId
 from hive.wire.schema import Record
 
-_LOOKED_AT_MAX: Final = 64
-"""How many leaves one admission looks at for room, so that a full shelf refuses cheaply."""
-_RENEWALS_LOOKED_AT: Final = 32
+_EVICTION_SCAN_MAX: Final = 64
+"""The most eviction candidates examined per admission, which keeps a refusal cheap when full."""
+_RENEWAL_SCAN_MAX: Final = 32
 """More than an issuer grants one identity in a day."""
 
 _Rank: TypeAlias = tuple[int, int, RecordId]
-"""Generation, beginning and id."""
+"""A node record's sort key: generation, start time and id."""
 
 
 @dataclass(slots=True)
 class _Node:
-    """One node of the org: the life that its kept records span, and the newest of them."""
+    """One node's records in memory, their combined validity period, and the newest of them."""
 
     not_before_ms: int
     not_after_ms: int
@@ -52,7 +52,7 @@ class Allowance(NamedTuple):
 
 
 class Shelf:
-    """The issuers, leaves and revocations of one org, counted; leaves make room when expired."""
+    """Counts an org's issuers and revocations, and holds its leaves (nodes, agents, sessions)."""
 
     def __init__(self) -> None:
         self._issuer_count = 0
@@ -96,7 +96,7 @@ class Shelf:
     def put_leaf(
         self, signed: Signed[Record], now_ms: int, leaf_count_max: int
     ) -> tuple[RecordId, ...] | None:
-        """Keeps a leaf and gives the ids dropped for it; None where there is no room."""
+        """Adds a leaf and returns the ids evicted for it; None if there is no room."""
         dropped: tuple[RecordId, ...] = ()
         if len(self._leaves) >= leaf_count_max:
             found = self._droppable(now_ms)
@@ -118,7 +118,7 @@ class Shelf:
         if not is_pinned:
             self._cached[signed.id] = None
         elif isinstance(record, NodeRecord | AgentRecord):
-            for id in islice(reversed(self._members[record.key]), _RENEWALS_LOOKED_AT):
+            for id in islice(reversed(self._members[record.key]), _RENEWAL_SCAN_MAX):
                 if self._is_superseded(id, now_ms):
                     self._cached[id] = None
 
@@ -150,7 +150,7 @@ class Shelf:
     ) -> tuple[RecordId, ...]:
         """Drops the oldest evictable leaves beyond a count, except those that others depend on."""
         dropped = []
-        for _ in range(_LOOKED_AT_MAX):
+        for _ in range(_EVICTION_SCAN_MAX):
             if len(self._cached) <= count_max:
                 break
             id, _ = self._cached.popitem(last=False)
@@ -162,18 +162,18 @@ class Shelf:
         return tuple(dropped)
 
     def _refer(self, record: Record) -> None:
-        """What a record rests on stays as long as it does: newcomers must be shown both."""
+        """Protects a record's dependencies from eviction, as new peers need them to verify it."""
         for named in links.named_by(record):
             self._references[named] = self._references.get(named, 0) + 1
 
     def _droppable(self, now_ms: int) -> RecordId | None:
-        """The first expired leaf that no other leaf and no revocation rests on.
+        """The first expired leaf that no other leaf or revocation depends on.
 
-        One that was renewed goes before the last of an identity: who is away for long stays known,
-        and can be renewed or revoked.
+        Prefers a renewed record to an identity's last one, so that a member that is offline for a
+        long time can still be renewed or revoked.
         """
-        last_of_its_own: RecordId | None = None
-        for _ in range(min(_LOOKED_AT_MAX, len(self._leaves))):
+        unrenewed: RecordId | None = None
+        for _ in range(min(_EVICTION_SCAN_MAX, len(self._leaves))):
             record_id, signed = next(iter(self._leaves.items()))
             record = signed.record
             is_expired = (
@@ -183,12 +183,13 @@ class Shelf:
             if is_expired and not self._references.get(record_id):
                 if self._is_renewed(record):
                     return record_id
-                last_of_its_own = last_of_its_own or record_id
+                unrenewed = unrenewed or record_id
             self._leaves.move_to_end(record_id)
-        return last_of_its_own
+        return unrenewed
 
     def _is_renewed(self, record: Record) -> bool:
-        """Whether what came last of its key begins later; a session is nobody's last record."""
+        """Whether the last record added for the same key starts later. Always true for a
+        session."""
         if not isinstance(record, NodeRecord | AgentRecord):
             return True
         last = self._leaves[next(reversed(self._members[record.key]))].record
@@ -226,9 +227,10 @@ class Shelf:
         node.kept[record_id] = rank
 
     def node_count(self, apart_from: NodeRecord, enough: int) -> int:
-        """How many other nodes live within the record's life; exact only from `enough` up.
+        """How many other nodes are valid during the record's validity period.
 
-        A node counted already, or a shelf with fewer nodes than `enough`, needs no look at lives.
+        A result below `enough` may be inexact: periods are not compared if this node is already
+        counted or the org has fewer than `enough` nodes.
         """
         node = self._nodes.get(apart_from.inception)
         if node is not None and _overlap(node, apart_from):

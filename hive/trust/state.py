@@ -62,10 +62,10 @@ from hive.wire.schema import Record
 _LEAVES = (NodeRecord, AgentRecord, SessionRecord)
 
 PERIOD_MS = 30 * DAY_MS
-"""An organisation's allowance of records that are kept for ever grows once in each period."""
+"""An organisation's quota of permanent records grows once in each period."""
 
 _ONLINE = (IssuerRecord, NodeRecord)
-"""Signers whose stolen key may fill half of what their org may revoke, never all of it."""
+"""Signers with online keys. They may use half of the org's revocation quota, in case of theft."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,14 +73,15 @@ class TrustConfig:
     """Bounds of a `TrustState`; every one is a count."""
 
     root_count_max: int = 64
-    """Versions of the root; more lets the holders of all root keys use more memory. 8 to 1,000."""
+    """Root versions. It bounds the memory that the root's holders can consume. 8 to 1,000."""
 
     org_count_max: int = 65_536
     """Org records, renewals included; an org needs about five a year, so a thousand of them fill it
     in 13 years. Each bears m signatures of the root. 16 to 10^6."""
 
     issuer_count_max: int = 256
-    """Issuer records of one org at first; a 16th more each period. An issuer uses 2. 16 to 10^4."""
+    """Initial limit on an org's issuer records. It grows by a 16th each `PERIOD_MS`, in which an
+    issuer uses 2. 16 to 10^4."""
 
     leaf_count_max: int = 20_000
     """Node, agent and session records of one org held at once, about 1 kB each. 100 to 10^6."""
@@ -99,10 +100,10 @@ class TrustConfig:
     """Entries of one org's paged seals at first, 72 B of disk each; a quarter more each period."""
 
     chain_cache_count: int = 20_000
-    """Chains kept ready; a miss costs a walk of some 10 µs. 100 to 10^6."""
+    """Cached chains; a miss costs about 10 µs. 100 to 10^6."""
 
     key_cache_count: int = 20_000
-    """Remembered point checks; a miss costs 60 µs. 100 to 10^6."""
+    """Cached public-key checks; a miss costs 60 µs. 100 to 10^6."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
@@ -111,7 +112,7 @@ class TrustConfig:
 
     @classmethod
     def for_internet(cls) -> TrustConfig:
-        """A node of a federation of organisations."""
+        """The defaults for a production node."""
         return cls()
 
     @classmethod
@@ -131,7 +132,7 @@ class TrustState:
         config: TrustConfig,
         archive: Callable[[RecordId], bytes | None] = lambda _: None,
     ) -> None:
-        """`archive`: finds what was admitted once, also where it was dropped here since."""
+        """`archive` reads a stored record by id, including one evicted from memory."""
         self._federation = federation
         self._archive = archive
         self._config = config
@@ -173,7 +174,7 @@ class TrustState:
         holds: Callable[[Digest], bool],
         on_drop: Callable[[bytes, Signed[Record]], None] = lambda org, signed: None,
     ) -> None:
-        """Lets leaves be evicted and looked up again. `holds` tells the keys of this node."""
+        """Enables evicting leaves and reloading them. `holds` tests whether this node has a key."""
         self.stored, self._holds, self.on_drop = stored, holds, on_drop
 
     @property
@@ -183,7 +184,7 @@ class TrustState:
 
     @property
     def version(self) -> int:
-        """Moves with every root, org, issuer or revocation: cached verdicts name it."""
+        """A cache version, which increases with every root, org, issuer or revocation."""
         return self._version
 
     @property
@@ -197,7 +198,7 @@ class TrustState:
         return self._roots.newest
 
     def newest_root(self) -> Signed[RootRecord] | None:
-        """The same, as the checks ask for it."""
+        """The root in force, for the `links.Known` protocol."""
         return self._roots.newest
 
     def appoint_issuers(self, issuers: tuple[bytes, ...]) -> None:
@@ -214,13 +215,13 @@ class TrustState:
 
     @property
     def freshness_threshold(self) -> int:
-        """How many of them must be recent."""
+        """How many freshness issuers must have a recent statement."""
         root = self._roots.newest
         needed = root.record.freshness_threshold if root else 1
         return min(needed, len(self._appointed) or needed)
 
     def reign_ends_ms(self, root: RecordId) -> int:
-        """When the root's successor began; 0 for one that never reigned."""
+        """The start time of the root's successor; 0 if the root was never in force."""
         return self._roots.reign_ends_ms(root)
 
     def signed(self, record_id: RecordId) -> Signed[Record] | None:
@@ -228,9 +229,9 @@ class TrustState:
         return self._records.get(record_id)
 
     def recalled(self, record_id: RecordId) -> Signed[Record] | None:
-        """The same, also of one that made room for others: what it signed is judged as before.
+        """An admitted record, read from the store if it was evicted from memory.
 
-        An own write whose receipt is still being signed names none: no store is asked for that.
+        The id is empty for a local write whose receipt is still being signed. That skips the store.
         """
         kept = self._records.get(record_id) or self._unstored_pages.get(record_id)
         envelope = self._archive(record_id) if kept is None and record_id else None
@@ -240,7 +241,7 @@ class TrustState:
         return found if found and found.id == record_id else None
 
     def is_sound(self, key: PublicKey) -> bool:
-        """The point check, remembered."""
+        """The cached result of `keys.is_sound`."""
         known = self._sound_keys.get(key)
         if known is None:
             known = self._sound_keys[key] = is_sound(key)
@@ -258,12 +259,12 @@ class TrustState:
         return org in self._orgs
 
     def node_count(self, org: Inception, apart_from: NodeRecord, enough: int) -> int:
-        """How many other nodes of the org live within the record's own life."""
+        """How many other nodes of the org are valid during the record's validity period."""
         shelf = self._shelves.get(org)
         return shelf.node_count(apart_from, enough) if shelf else 0
 
     def is_signer_revoked(self, record_id: RecordId) -> bool:
-        """Whether the chain of a signing record is ended by a known revocation."""
+        """Whether the chain of a signing record is unknown or revoked."""
         chain = self.chain_of(record_id)
         return chain is None or self.is_revoked(chain)
 
@@ -278,7 +279,7 @@ class TrustState:
         return self.judge(signed, now_ms)
 
     def judge(self, signed: Signed[Record], now_ms: int) -> Verdict:
-        """As `admit`, of a record that was parsed already."""
+        """Like `admit`, for a record that is already parsed."""
         self._now_ms, verdict = now_ms, self._judge(signed, now_ms)
         if isinstance(verdict, Unknown) and [m for m in verdict.missing if self.load(m, now_ms)]:
             return self._judge(signed, now_ms)
@@ -340,10 +341,10 @@ class TrustState:
         return signed.id in self._records
 
     def readmit(self, untrusted: bytes, now_ms: int) -> Verdict:
-        """Verifies again a record that this peer's own store kept.
+        """Verifies a record from this peer's own store again.
 
-        It was admitted, so its time had come; a clock that has fallen back since does not undo
-        that. Whoever forgot it would not know whose deltas a revocation ends (P9).
+        It is accepted even if the clock has since moved back before its start time. Without it, the
+        peer could not tell which deltas a revocation invalidates (P9).
         """
         try:
             signed = parse_untrusted(untrusted)
@@ -393,9 +394,9 @@ class TrustState:
         return None
 
     def _replayed(self, signed: Signed[Record]) -> Verdict | None:
-        """The verdict on what is kept already, or is an older statement; costs no signature.
+        """The verdict on a duplicate record or an outdated freshness statement, without verifying.
 
-        Which is older its issuer numbers: dates fall back where a clock was ahead for a while.
+        Statements are ordered by index, because their dates can go back when a clock is corrected.
         """
         kept = self._records.get(signed.id)
         if kept is not None:
@@ -502,7 +503,7 @@ class TrustState:
         ):
             self._org_of_node.pop(record.inception, None)
 
-    # Questions.
+    # Queries.
 
     def chain_of(self, leaf: RecordId) -> Chain | None:
         """The verified chain of an admitted org, issuer, node, agent or session; cached."""
@@ -525,14 +526,15 @@ class TrustState:
         return chain.not_before_ms <= at_ms <= self.accepted_until_ms(chain)
 
     def _limited_by_rotation(self, chain: Chain) -> Chain:
-        """Ends the authority of an organisation's former keys, once its nodes could renew."""
+        """Limits an org's pre-rotation keys to one more node-record lifetime, so nodes can
+        renew."""
         rotated_ms = self.org_history.rotated_at_ms(chain.org, chain.subjects[0].generation)
         if rotated_ms is None or chain.own_not_after_ms <= rotated_ms + NODE_LIFE_MS:
             return chain
         return replace(chain, own_not_after_ms=rotated_ms + NODE_LIFE_MS)
 
     def precedence(self, signed: Signed[Record], now_ms: int) -> tuple[bool, Rank]:
-        """Which record of an identity counts: none whose root had a successor when it began."""
+        """Ranks an identity's records. Those issued under an already replaced root rank last."""
         record = cast("OrgRecord | IssuerRecord | NodeRecord | AgentRecord", signed.record)
         return self.chain_of(signed.id) is not None, precedence(record, now_ms)
 
@@ -550,7 +552,7 @@ class TrustState:
     def standing(
         self, chain: Chain, chain_digest: Digest, sequence: int, delta_id: bytes
     ) -> Standing:
-        """Whether revocations and seals leave good what the leaf signed at this position.
+        """Whether the delta that the leaf signed at this position is valid under all revocations.
 
         `chain_digest` names the author log (`records.chain_digest`); sequences start at 1.
         """
@@ -568,11 +570,11 @@ class TrustState:
         return self._revocations.seal_entry(revocation, chain)
 
     def is_revoked(self, chain: Chain) -> bool:
-        """Whether any identity of the chain is ended: for live streams and new writes."""
+        """Whether any identity in the chain is revoked. Used for live streams and new writes."""
         return self.ended_by(chain) is not None
 
     def ended_by(self, chain: Chain) -> Sealed | None:
-        """A revocation that ends any identity of the chain."""
+        """A revocation of any identity in the chain."""
         return self._revocations.first_reaching(chain.org, chain.subjects)
 
     def is_ever_revoked(self, org: bytes, identity: bytes) -> bool:
@@ -580,7 +582,7 @@ class TrustState:
         return any(each != ROTATED for each in self._revocations.reasons_for(org, identity))
 
     def revocations_of(self, chain: Chain) -> list[RecordId]:
-        """Every revocation that ends an identity of the chain."""
+        """Every revocation of an identity in the chain."""
         return self._revocations.all_reaching(chain.org, chain.subjects)
 
     def revocation_ids(self) -> tuple[RecordId, ...]:
@@ -651,12 +653,12 @@ class TrustState:
         return tuple(self._records[each] for each in shelf.members_of(key)) if shelf else ()
 
     def bearers_of(self, key: PublicKey) -> tuple[Signed[Record], ...]:
-        """The same in every organisation: one key may be invited by several."""
+        """Like `members_of`, across all organisations: several may have enrolled the same key."""
         found = (shelf.members_of(key) for shelf in self._shelves.values())
         return tuple(self._records[each] for ids in found for each in ids)
 
     def newest_above(self, chain: Chain, now_ms: int) -> tuple[Signed[Record], ...]:
-        """The root in force, and what counts now of a chain's organisation and issuer."""
+        """The root in force, and the current records of a chain's organisation and issuer."""
         found = [cast("Signed[Record]", self.root)] if self.root else []
         for kind, inception in ((OrgRecord, chain.org), (IssuerRecord, chain.issuer)):
             own = [each for each in self.records_of(kind) if _inception_of(each) == inception]

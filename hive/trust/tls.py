@@ -1,15 +1,14 @@
 """X.509 for mutual TLS: anchors derived from issuer records, leaves bound to node records.
 
-An issuer needs no certificate of its own: its anchor is a function of its attested record, the
-same bytes on every peer, and trusted because the record's chain was verified. A trust anchor's
-own signature proves nothing (RFC 5280 section 6.1.1 takes name and key only), so the anchor
-carries one by a key that everybody knows, and nothing accepts it as proof.
+An issuer needs no certificate of its own. Every peer derives the same trust anchor from the
+issuer's verified record. Only an anchor's name and key matter (RFC 5280 section 6.1.1), so it is
+signed with a publicly known key, and that signature is never relied on.
 
-A leaf says: subject CN = id of the node record (hex), URI name
-`spiffe://<federation>/<org>/node/<inception>`, validity = the record's, key = the node's own
-or one that stands in for it where the node's key cannot leave its hardware; the issuer's
-signature vouches for the binding. Serials are digests, so the same leaf is the same bytes
-(Ed25519; a P-256 issuer signs with fresh randomness).
+A leaf's subject CN is the node record's id in hex, its URI name is
+`spiffe://<federation>/<org>/node/<inception>`, and its validity period is the record's. Its key is
+the node's, or a separate TLS key if the node's cannot leave its hardware. The issuer's signature
+binds the key to the record. Serial numbers are digests, so an Ed25519 issuer produces deterministic
+leaves. P-256 signatures are randomised.
 """
 
 from __future__ import annotations
@@ -41,14 +40,14 @@ LEAF_BYTES_MAX: Final = 4_096
 _SERIAL_BYTES: Final = 19
 _MS_PER_S: Final = 1_000
 _LAST_S: Final = 253_402_300_799
-"""9999-12-31, the last second X.509 can say."""
+"""The end of 9999-12-31, the latest time that X.509 can encode."""
 _SPIFFE: Final = "spiffe://"
 
 _ALGORITHM: Final = {
     ED25519: bytes.fromhex("300506032b6570"),
     P256: bytes.fromhex("300a06082a8648ce3d040302"),
 }
-"""The algorithm in DER that stands between the signed part of a certificate and its signature."""
+"""The DER `signatureAlgorithm` field of a certificate, by key type."""
 
 
 SoftwareKey = Ed25519Key | P256Key
@@ -58,7 +57,7 @@ _AnyPublicKey = ed25519.Ed25519PublicKey | ec.EllipticCurvePublicKey
 
 @dataclass(frozen=True, slots=True)
 class LeafName:
-    """What a leaf says of its holder; true once `verify_leaf` said so."""
+    """The identity that a leaf certificate claims. Trust it only after `verify_leaf`."""
 
     federation: FederationId
     org: Inception
@@ -81,7 +80,7 @@ def issuer_anchor(record: IssuerRecord) -> bytes:
     """The DER trust anchor of an issuer whose record was verified."""
     from cryptography import x509
 
-    everybodys_key = ed25519.Ed25519PrivateKey.from_private_bytes(digest("hive/tls-anchor", b""))
+    well_known_key = ed25519.Ed25519PrivateKey.from_private_bytes(digest("hive/tls-anchor", b""))
     name = _issuer_name(record)
     public = _to_library(record.key)
     builder = (
@@ -94,7 +93,7 @@ def issuer_anchor(record: IssuerRecord) -> bytes:
         .add_extension(_key_usage(is_issuer=True), critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(public), critical=False)
     )
-    return builder.sign(everybodys_key, None).public_bytes(Encoding.DER)
+    return builder.sign(well_known_key, None).public_bytes(Encoding.DER)
 
 
 def issue_leaf(
@@ -193,7 +192,7 @@ def verify_leaf(untrusted_der: bytes, record: NodeRecord, issuer_key: PublicKey)
         certificate = _certificate_untrusted(untrusted_der)
     except MalformedFrame:
         return False
-    if not _is_wrapped_plainly(untrusted_der, certificate, issuer_key):
+    if not _has_canonical_wrapper(untrusted_der, certificate, issuer_key):
         return False
     if not _is_signed_by(certificate, issuer_key):
         return False
@@ -203,7 +202,7 @@ def verify_leaf(untrusted_der: bytes, record: NodeRecord, issuer_key: PublicKey)
         Inception(record.inception),
         RecordId(record.id_of(record.to_body())),
     )
-    validity = (_moment(record.not_before_ms), _moment(record.not_after_ms))
+    validity = (_to_datetime(record.not_before_ms), _to_datetime(record.not_after_ms))
     return name == expected and _validity_of(certificate) == validity
 
 
@@ -235,7 +234,7 @@ def _certificate_untrusted(untrusted_der: bytes) -> x509.Certificate:
         raise MalformedFrame("a certificate is too long")
     try:
         certificate = x509.load_der_x509_certificate(untrusted_der)
-        _validity_of(certificate)  # OpenSSL takes a year 0, which Python does not have
+        _validity_of(certificate)  # OpenSSL accepts the year 0, which Python rejects
     except (ValueError, TypeError, UnsupportedAlgorithm, x509.InvalidVersion):
         raise MalformedFrame("not a certificate") from None
     return certificate
@@ -245,10 +244,10 @@ def _validity_of(certificate: x509.Certificate) -> tuple[datetime.datetime, date
     return certificate.not_valid_before_utc, certificate.not_valid_after_utc
 
 
-def _is_wrapped_plainly(
+def _has_canonical_wrapper(
     untrusted_der: bytes, certificate: x509.Certificate, key: PublicKey
 ) -> bool:
-    """Whether nothing but the key's algorithm and the signature stands around what is signed."""
+    """Whether the DER is exactly the signed part, the key's algorithm and the signature."""
     signature = _der(0x03, b"\x00" + certificate.signature)
     inside = certificate.tbs_certificate_bytes + _ALGORITHM[key.algorithm] + signature
     return _der(0x30, inside) == untrusted_der
@@ -297,15 +296,17 @@ def _serial(label: str, body: bytes) -> int:
     return int.from_bytes(digest(label, body)[:_SERIAL_BYTES], "big") | 1
 
 
-def _moment(at_ms: int) -> datetime.datetime:
-    """The second in which a time lies; X.509 knows no finer."""
+def _to_datetime(at_ms: int) -> datetime.datetime:
+    """The time rounded down to a second, which is the resolution of X.509."""
     return datetime.datetime.fromtimestamp(min(at_ms // _MS_PER_S, _LAST_S), datetime.UTC)
 
 
 def _validity(
     builder: x509.CertificateBuilder, not_before_ms: int, not_after_ms: int
 ) -> x509.CertificateBuilder:
-    return builder.not_valid_before(_moment(not_before_ms)).not_valid_after(_moment(not_after_ms))
+    return builder.not_valid_before(_to_datetime(not_before_ms)).not_valid_after(
+        _to_datetime(not_after_ms)
+    )
 
 
 def _key_usage(*, is_issuer: bool) -> x509.KeyUsage:

@@ -1,4 +1,4 @@
-"""What becomes of a record or a position: values, never exceptions."""
+"""The results of verifying a trust record or a log position. They are returned, never raised."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ class Admitted:
 
 @dataclass(frozen=True, slots=True)
 class Unknown:
-    """The record rests on records not known here yet; nothing was verified or kept."""
+    """The record depends on unknown records, so it was neither verified nor kept."""
 
     missing: tuple[RecordId, ...]
 
@@ -74,14 +74,14 @@ Verdict: TypeAlias = Admitted | Unknown | TrustRefusal
 
 @dataclass(frozen=True, slots=True)
 class Good:
-    """No revocation or seal reaches the position."""
+    """No revocation invalidates the log position."""
 
     is_good: bool = True
 
 
 @dataclass(frozen=True, slots=True)
 class Sealed:
-    """A revocation leaves the position out; `reason` and `revocation` name it."""
+    """The log position is outside the seal of `revocation`, and therefore invalid."""
 
     reason: str
     revocation: RecordId
@@ -90,7 +90,7 @@ class Sealed:
 
 @dataclass(frozen=True, slots=True)
 class Undecided:
-    """The page of `revocation`'s seal that decides is missing. Neither accept nor cut the delta."""
+    """The relevant page of the seal is missing. Neither accept the delta nor truncate its log."""
 
     revocation: RecordId
     is_good: bool = False
