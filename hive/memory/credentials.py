@@ -43,13 +43,19 @@ _ALPHABET: Final = (string.ascii_letters + string.digits + "_-+/").encode()
 _MASK: Final = bytes(byte in _ALPHABET for byte in range(256))
 _RUN: Final = b"\1" * 20
 """Every token has this many characters of `_ALPHABET` in a row, which prose seldom has."""
+_BEFORE_RUN: Final = 21
+_FROM_RUN: Final = 22
+"""How far a match can extend before the start of its first run, and from that of its last."""
 
 
 def credential_in(data: bytes) -> str:
     """The kind of a credential in the data, such as "a GitHub token"; empty if there is none."""
     if data.find(b"PRIVATE KEY") >= 0 and re.search(_PRIVATE_KEY, data):
         return "a private key"
-    if data.translate(_MASK).find(_RUN) < 0 or not _any_token().search(data):
+    mask = data.translate(_MASK)
+    if (first := mask.find(_RUN)) < 0:
+        return ""
+    if not _any_token().search(data, first - _BEFORE_RUN, mask.rfind(_RUN) + _FROM_RUN):
         return ""
     for kind, pattern in _TOKENS:
         if not all(map(_is_placeholder, re.finditer(pattern, data))):

@@ -42,6 +42,7 @@ SAMPLES = {
 @pytest.mark.parametrize("kind", SAMPLES)
 def test_a_token_is_found_also_after_a_placeholder(kind):
     assert kind in credential_in(f"ghp_{'x' * 36} or {SAMPLES[kind]}.".encode())
+    assert kind in credential_in(f"{'word ' * 9}{SAMPLES[kind]} and more".encode())
 
 
 @pytest.mark.parametrize("form", ["PKCS8", "OpenSSH"])
