@@ -389,6 +389,7 @@ class SearchIndex:
         if entry.row_id <= self._vectors.last_row or entry.row_id in self._forgotten:
             return False
         self._cached = None
+        self._vectors.encode_idle()
         self._vectors.append(
             entry.namespace, entry.row_id, entry.delta_id, vector, row_terms, entry.attributes
         )
@@ -403,6 +404,8 @@ class SearchIndex:
 
     def _parts(self, namespaces: Sequence[str], filter: RecallFilter) -> list[Part]:
         self._require_open()
+        if self._vectors.encode_idle():
+            self._cached = None
         return [
             Part(name, columns, columns.matching(filter), filter)
             for name in dict.fromkeys(namespaces)

@@ -7,7 +7,8 @@ row 0. Graphs grow in the background (about 0.5 ms a row), and rows not yet adde
 A namespace has a file of its own, unless many small ones are saved at once. Those share *packs*,
 because creating and syncing a file costs far more than their few rows. When one namespace of a pack
 changes, all of them are saved again, so that the old pack and its forgotten rows can be deleted. A
-packed namespace stays encoded in memory until its next use.
+packed namespace stays encoded in memory until its next use, and a small one that has been idle is
+encoded again.
 """
 
 from __future__ import annotations
@@ -16,9 +17,12 @@ import hashlib
 import heapq
 import json
 import os
+import sys
+from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import cache, partial
+from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
@@ -48,6 +52,9 @@ PACKED_ROWS_MAX = 64
 PACK_COUNT_MIN = 16
 PACK_COUNT_MAX = 256
 """Namespaces of at most `PACKED_ROWS_MAX` rows in one pack."""
+IDLE_USE_COUNT = 4_096
+"""A small namespace is idle after this many queries and new rows that concern only others."""
+ENCODED_PER_USE = 4
 Notice = Callable[[str], None]
 
 
@@ -61,10 +68,27 @@ class Near:
     namespace: str
 
 
+class _RecentUses:
+    """The decoded namespaces with the number of their last use, oldest first."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self.last: OrderedDict[_Namespace, int] = OrderedDict()
+
+    def note(self, held: _Namespace) -> None:
+        self.last[held] = self.count
+        self.last.move_to_end(held)
+
+
 class _Namespace:
     """Columns, perhaps a graph over them, and the name of their saved files."""
 
-    def __init__(self, stored: Columns | EncodedColumns) -> None:
+    __slots__ = ("_uses", "graph", "graphed_count", "number", "pack", "saved", "stored")
+
+    def __init__(self, stored: Columns | EncodedColumns, uses: _RecentUses) -> None:
+        self._uses = uses
+        if isinstance(stored, Columns):
+            uses.note(self)
         self.stored = stored
         """Whatever goes through all namespaces reads this, because `columns` would decode them."""
         self.number = 0
@@ -78,6 +102,7 @@ class _Namespace:
     def columns(self) -> Columns:
         if isinstance(self.stored, EncodedColumns):
             self.stored = self.stored.decode()
+            self._uses.note(self)
         return self.stored
 
     @property
@@ -115,6 +140,7 @@ class VectorIndex:
         self._numbered: list[tuple[str, _Namespace]] = []
         self._places = Places()
         self._ungraphed: dict[str, None] = {}
+        self._uses = _RecentUses()
         self.last_row = 0
 
     @property
@@ -125,7 +151,26 @@ class VectorIndex:
     def columns(self, namespace: str) -> Columns | None:
         """The columns of a namespace, None where nothing ever came."""
         held = self._namespaces.get(namespace)
-        return held.columns if held else None
+        if held is None:
+            return None
+        self._uses.note(held)
+        return held.columns
+
+    def encode_idle(self) -> bool:
+        """Counts one use of the index, and encodes a few small namespaces that have become idle.
+
+        If it returns True, `Columns` that the caller kept may no longer receive changes.
+        """
+        uses, has_encoded = self._uses, False
+        uses.count += 1
+        for held, used in list(islice(uses.last.items(), ENCODED_PER_USE)):
+            if uses.count - used <= IDLE_USE_COUNT:
+                break
+            del uses.last[held]
+            if held.is_small and isinstance(held.stored, Columns):
+                held.stored = EncodedColumns(b"".join(held.stored.chunks()), self._dimensions)
+                has_encoded = True
+        return has_encoded
 
     def stored(self) -> Iterator[Columns | EncodedColumns]:
         """The columns of every namespace, without decoding any."""
@@ -151,7 +196,8 @@ class VectorIndex:
         """Adds a row newer than `last_row`; `grow_graphs` then brings it into the graph."""
         held = self._namespaces.get(namespace)
         if held is None:
-            held = self._admit(namespace, _Namespace(Columns(self._dimensions)))
+            held = self._admit(namespace, _Namespace(Columns(self._dimensions), self._uses))
+        self._uses.note(held)
         slot = held.columns.append(row_id, delta_id, vector, terms, attributes)
         self._places.append(row_id, held.number, slot)
         held.saved = None
@@ -346,15 +392,15 @@ class VectorIndex:
         if saved_stamp != stamp:
             raise SnapshotBroken(f"made by {saved_stamp}, not {stamp}")
         read_pack = cache(lambda file, digest: read_checked(directory / file, digest))
-        for name, *files in entries:
-            saved = _Saved(*files)
+        for name, file, digest, *rest in entries:
+            saved = _Saved(sys.intern(file), sys.intern(digest), *rest)  # a pack's are shared
             if saved.end is None:
                 content = read_checked(directory / saved.columns_file, saved.columns_digest)
-                held = _Namespace(Columns.from_bytes(content, self._dimensions))
+                held = _Namespace(Columns.from_bytes(content, self._dimensions), self._uses)
             else:
                 # A copy: a view of the pack would keep forgotten rows in memory.
                 part = read_pack(saved.columns_file, saved.columns_digest)[saved.start : saved.end]
-                held = _Namespace(EncodedColumns(bytes(part), self._dimensions))
+                held = _Namespace(EncodedColumns(bytes(part), self._dimensions), self._uses)
                 held.pack = saved.columns_file
             self._admit(name, held).saved = saved
             if saved.graph_file:

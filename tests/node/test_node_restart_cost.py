@@ -6,9 +6,10 @@ import pytest
 
 from hive.node.runtime.replication_lag import replication_status
 from hive.node.runtime.scrubber import Scrubber
+from hive.protocol.consensus.anchors import LogCatalogue
 from hive.protocol.consensus.finality import Finality
 from hive.protocol.durability.lag import LagMonitor
-from hive.protocol.ports import Truncate
+from hive.protocol.ports import DropMeta, Truncate
 from hive.protocol.state import marks
 
 pytestmark = pytest.mark.integration
@@ -108,6 +109,32 @@ def test_a_log_that_lost_its_anchor_is_checked_after_a_kill(in_world, work, monk
         await world.advance(10)
         await restart(world, work)
         assert +work == {"anchors": 1}
+
+
+def test_anchor_groups_are_loaded_on_demand(in_world, work, monkeypatch):
+    """Data of an earlier release has no entries by path. They are added with the next anchor."""
+    loaded, load = [], LogCatalogue._load
+    monkeypatch.setattr(LogCatalogue, "_load", lambda *x: loaded.append(x[1]) or load(*x))
+
+    async def groups_read_by_a_restart(world):
+        loaded.clear()
+        await restart(world, work)
+        count, node = sum("root-index/group/" in name for name in loaded), world.node("acme-1")
+        covered = node.peer.governance.anchoring.finality.covered
+        assert all(covered(*node.store.heads(f"acme/users/{n}")) == (1, True) for n in range(COUNT))
+        return count
+
+    @in_world
+    async def scenario(world):
+        await fill(world)
+        assert await groups_read_by_a_restart(world) == 0
+        store, prefix = world.node("acme-1").store, "governance/root-index/path"
+        while (name := store.meta_after(prefix)[0]).startswith(prefix):
+            store.apply([DropMeta(name)])
+        assert await groups_read_by_a_restart(world) == COUNT
+        await world.call("acme-1", "remember", text="new", namespace="acme/new")
+        await world.advance(30)
+        assert await groups_read_by_a_restart(world) == 0
 
 
 def test_a_truncation_invalidates_the_marks(in_world, work):

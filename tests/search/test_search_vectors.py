@@ -46,6 +46,20 @@ def rows(index: VectorIndex, vector: NDArray[np.int8], names: list[str], count: 
     return [near.row_id for near in index.nearest(vector, names, count)]
 
 
+def test_idle_namespaces_are_encoded_and_stay_usable(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(vectors_module, "IDLE_USE_COUNT", 5)
+    names, query = [f"n{number}" for number in range(40)], vectors(1, 2)[0]
+    index = index_of(SCANNED, names, 80)
+    expected = rows(index, query, names, 80)
+    for _ in range(2):
+        for _ in range(20):
+            index.encode_idle()
+            index.columns("n0")
+        assert sum(isinstance(each, Columns) for each in index.stored()) == 1
+        assert index.forget(expected.pop())
+        assert rows(index, query, names, 80) == expected
+
+
 def load(directory: Path, config: VectorsConfig, stamp: str = "s") -> tuple[VectorIndex, list[str]]:
     notices: list[str] = []
     return VectorIndex.load(directory, stamp, DIMENSIONS, config, notices.append), notices

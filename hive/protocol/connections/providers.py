@@ -161,6 +161,8 @@ class Providers:
         self._served_by: BoundedMap[PeerId, tuple[str, ...]] = BoundedMap(config.sought_max * 4)
         self._look_at: MonotonicUs | None = None
         self._sequence = core.own.boot << _BOOT_BITS
+        self._ranked: tuple[object, list[str]] = None, []
+        """The inputs and the result of the last `_ranked_names`."""
         self.counts = Counts()
 
     @property
@@ -232,19 +234,28 @@ class Providers:
 
     def _chosen(self) -> dict[str, None]:
         """The names to publish: held namespaces and their prefixes, up to `provided_max`."""
-        above = dict.fromkeys(prefix for name in self._held() for prefix in prefixes_of(name))
-        names, own = list(filter(self._may_reveal, above)), self._core.own.peer
-        if len(names) > self._config.provided_max:
-            names.sort(key=lambda name: digest("hive/provides", own + name.encode()))
+        names = self._ranked_names()
         everything = [""] if self.wanted is not None and self.wanted.has_narrower_neighbour else []
         org = [_org_name(self._core.own.org)] if self.orgs_sought(self._scope.regions) else []
         return dict.fromkeys([*org, *everything, *names][: self._config.provided_max])
 
+    def _ranked_names(self) -> list[str]:
+        access, own, held = self._core.access, self._core.own.peer, list(self._held())
+        inputs = held, list(map(access.rules.signed_regions.get, held)), access.holding_key(own)
+        if inputs != self._ranked[0]:
+            here = filter(self._belongs_here, held)
+            above = dict.fromkeys(prefix for name in here for prefix in prefixes_of(name))
+            names = list(filter(self._may_reveal, above))
+            if len(names) > self._config.provided_max:
+                names.sort(key=lambda name: digest("hive/provides", own + name.encode()))
+            self._ranked = inputs, names[: self._config.provided_max]
+        return list(filter(self._may_reveal, self._ranked[1]))
+
     def _held(self) -> Iterator[str]:
-        """The stored namespaces of this DHT that every organisation may hold, up to a limit."""
+        """The stored namespaces that every organisation may hold, up to a limit."""
         reader, holders = self._core.reader, self._core.access.holders
         for prefix in filter(holders.is_shared, holders.prefixes(self._core.own.org)):
-            yield from filter(self._belongs_here, reader.namespaces(prefix, "", _HELD_COUNT_MAX))
+            yield from reader.namespaces(prefix, "", _HELD_COUNT_MAX)
 
     def _belongs_here(self, namespace: str) -> bool:
         return self._core.access.rules.regions(namespace) == self._scope.regions

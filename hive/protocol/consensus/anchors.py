@@ -22,6 +22,7 @@ from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.entries import PAYLOAD_BYTES_MAX, Command, Id, Number
 from hive.protocol.consensus.ledger import Ledger
 from hive.protocol.consensus.storage import PREFIX, R, Storage
+from hive.protocol.limits.bounded import BoundedMap
 from hive.trust.capability import (
     NAME_BYTES_MAX,
     NAMESPACE_BYTES_MAX,
@@ -30,7 +31,7 @@ from hive.trust.capability import (
 )
 from hive.trust.records import OrgRecord
 from hive.trust.state import TrustState
-from hive.wire.codec import Array, Flag, Octets, Text
+from hive.wire.codec import Array, Flag, Integer, Octets, Text
 from hive.wire.ids import ZERO_DIGEST, RecordId, digest
 from hive.wire.schema import Many, Part, Record, part, record
 
@@ -42,6 +43,7 @@ ENTRIES_PER_STEP: Final = 16
 ANCHORS_PER_STEP: Final = 1_024
 INDEX: Final = "anchor-index"
 GROUP_BITS: Final = 32
+CACHED_PATH_COUNT: Final = 4_096
 
 
 def tag_of(federation: bytes, namespace: str) -> bytes:
@@ -170,8 +172,27 @@ class Prefixes(Record):
     prefixes: Annotated[tuple[str, ...], Array(Text(NAMESPACE_BYTES_MAX), 2**16)] = ()
 
 
+@record("governance-anchor-path", 1, bytes_max=2**24)
+@dataclass(frozen=True, slots=True)
+class _GroupNumbers(Record):
+    """The groups of one blinded path. After a rebuild, a number may belong to another path."""
+
+    numbers: Annotated[tuple[int, ...], Array(Integer(), 2**20)] = ()
+
+
+@record("governance-anchor-paths", 1, bytes_max=128)
+@dataclass(frozen=True, slots=True)
+class _PathCursor(Record):
+    """How many groups can be found by path. Earlier releases add groups without that entry, and
+    renumber the groups when one of the other two fields changes."""
+
+    count: Number = 0
+    rollbacks: Number = 0
+    prefix_count: Number = 0
+
+
 class LogCatalogue(ABC):
-    """The author logs of an on-disk index of anchors. Only their groups are kept in RAM.
+    """The author logs of an on-disk index of anchors. Groups are loaded on demand, by path.
 
     Author logs that differ only in their `chain` (the blinded log id) form a group. A group is
     stored as a `Listing` whose `chain` is zero and whose `count` is the number of its logs.
@@ -183,23 +204,72 @@ class LogCatalogue(ABC):
     def __init__(self, storage: Storage) -> None:
         self._storage = storage
         self.cursor = Cursor()
-        self.groups: dict[tuple[bytes, ...], dict[AuthorLog, Listing]] = {}
-        """The groups, keyed by the blinded path of their namespace."""
+        self._cached = BoundedMap[tuple[bytes, ...], dict[AuthorLog, Listing]](CACHED_PATH_COUNT)
+        self._unlisted: dict[str, list[int]] = {}
+        """The groups beyond the `_PathCursor`, by the name of their path's entry."""
         self.prefixes: tuple[str, ...] = ()
         self.retired: dict[bytes, None] = {}
         """The tags of the retired prefixes, whose anchors are not indexed."""
         self._to_purge: list[tuple[bytes, ...]] = []
 
     def recover(self) -> None:
-        """Loads the groups."""
+        """Loads the cursor, and the groups that cannot be found by path yet."""
         self.cursor = self._storage.get(self.NAME, Cursor) or Cursor()
         self.prefixes = (
             self._storage.get(f"{self.NAME}/prefixes", Prefixes) or Prefixes()
         ).prefixes
-        for number in range(self.cursor.log_count):
-            group = self._load(f"{self.NAME}/group/{number}", Listing)
-            if group.log.path:
-                self.groups.setdefault(group.log.path, {})[group.log] = group
+        listed = self._storage.get(f"{self.NAME}/paths", _PathCursor) or _PathCursor()
+        is_valid = listed == replace(self._path_cursor(), count=listed.count)
+        self._cached.clear()
+        for group in self.all_groups(first=listed.count if is_valid else 0):
+            self._unlisted.setdefault(self._path_entry(group.log.path), []).append(group.number)
+
+    def _reset(self, rollbacks: int) -> None:
+        self.cursor, self._unlisted = Cursor(rollbacks), {}
+        self._cached.clear()
+
+    def all_groups(self, tag: bytes = b"", first: int = 0) -> Iterator[Listing]:
+        """Reads the groups from disk. With `tag`, only those at or below its namespace."""
+        for number in range(first, self.cursor.log_count):
+            name = f"{self.NAME}/group/{number}"
+            if not tag or self._storage.may_contain(name, tag):
+                group = self._load(name, Listing)
+                if tag in group.log.path if tag else group.log.path:
+                    yield group
+
+    @property
+    def groups(self) -> dict[tuple[bytes, ...], dict[AuthorLog, Listing]]:
+        """Every group, by the blinded path of its namespace. Reads all of them."""
+        return {each.log.path: self.groups_at(each.log.path) for each in self.all_groups()}
+
+    def groups_at(self, path: tuple[bytes, ...]) -> dict[AuthorLog, Listing]:
+        """The groups of one blinded namespace."""
+        groups = self._cached.get(path)
+        if groups is None:
+            numbers = (
+                x for x in self._numbers(self._path_entry(path)) if x < self.cursor.log_count
+            )
+            found = (self._load(f"{self.NAME}/group/{number}", Listing) for number in numbers)
+            groups = {each.log: each for each in found if each.log.path == path and each.count}
+            self._cached.put(path, groups)
+        return groups
+
+    def _path_entry(self, path: tuple[bytes, ...]) -> str:
+        return f"{self.NAME}/path/{digest('hive/anchor-path', b''.join(path))[:TAG_BYTES].hex()}"
+
+    def _numbers(self, entry: str) -> tuple[int, ...]:
+        stored = self._storage.get(entry, _GroupNumbers) or _GroupNumbers()
+        return tuple(sorted({*stored.numbers, *self._unlisted.get(entry, ())}))
+
+    def _path_cursor(self) -> _PathCursor:
+        return _PathCursor(self.cursor.log_count, self.cursor.rollbacks, len(self.prefixes))
+
+    def _save_paths(self) -> None:
+        if self._unlisted:
+            for entry in self._unlisted:
+                self._storage.put(entry, _GroupNumbers(self._numbers(entry)))
+            self._unlisted = {}
+            self._storage.put(f"{self.NAME}/paths", self._path_cursor())
 
     def is_retired(self, path: tuple[bytes, ...]) -> bool:
         """Whether a blinded namespace is at or below a retired prefix."""
@@ -209,12 +279,15 @@ class LogCatalogue(ABC):
         """Deletes some of the author logs under retired prefixes. Returns whether more remain."""
         if len(retired) != len(self.retired):
             self.retired = {tag_of(federation, each): None for each in retired}
-            self._to_purge = list(filter(self.is_retired, self.groups))
+            paths = (each.log.path for each in self.all_groups())
+            self._to_purge = list(filter(self.is_retired, paths))
         count = 0
         while self._to_purge and count < ANCHORS_PER_STEP:
-            groups = self.groups.get(self._to_purge[-1])
+            groups = self.groups_at(self._to_purge[-1])
             if not groups:
-                self.groups.pop(self._to_purge.pop(), None)
+                entry = self._path_entry(self._to_purge.pop())
+                self._unlisted.pop(entry, None)
+                self._storage.drop(entry)
                 continue
             shared, group = groups.popitem()
             name = f"{self.NAME}/group/{group.number}"
@@ -276,13 +349,15 @@ class LogCatalogue(ABC):
         return value
 
     def _listing_for(self, log: AuthorLog) -> Listing:
-        groups = self.groups.setdefault(log.path, {})
+        groups = self.groups_at(log.path)
         shared = AuthorLog(ZERO_DIGEST, log.scope, log.path, log.residency)
         group = groups.get(shared)
         if group is None:
             group = Listing(shared, self.cursor.log_count, 0)
             self.cursor = replace(self.cursor, log_count=group.number + 1)
-        elif listing := self.find(group, log.chain):
+            self._unlisted.setdefault(self._path_entry(log.path), []).append(group.number)
+        self._save_paths()
+        if group.count and (listing := self.find(group, log.chain)):
             return listing
         groups[shared] = Listing(shared, group.number, group.count + 1)
         self._storage.put(f"{self.NAME}/group/{group.number}", groups[shared])
@@ -302,7 +377,7 @@ class AnchorIndex(LogCatalogue):
     def cover(self, prefixes: tuple[str, ...]) -> None:
         """Extends the index to these prefixes. A new one starts a rebuild."""
         if self.extend(prefixes):
-            self.cursor, self.groups = Cursor(self.cursor.rollbacks), {}
+            self._reset(self.cursor.rollbacks)
             self._storage.put(INDEX, self.cursor)
 
     @property
@@ -341,7 +416,7 @@ class AnchorIndex(LogCatalogue):
         """Indexes some more entries. Returns whether further ones are ready."""
         position = self._ledger.position
         if self.cursor.rollbacks != position.rollbacks:
-            self.cursor, self.groups = Cursor(position.rollbacks), {}
+            self._reset(position.rollbacks)
         count = 0
         for _ in range(ENTRIES_PER_STEP):
             certified = self._ledger.entry(self.cursor.index + 1)

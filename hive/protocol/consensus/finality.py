@@ -79,7 +79,7 @@ class Finality:
         if unknown := self._unknown(prefix, at_ms):
             return unknown
         core, index = self._core, self._index_at(at_ms)
-        held = {path_of(core.federation, name): name for name in core.reader.namespaces()}
+        held = {path_of(core.federation, name): name for name in core.reader.namespaces(prefix)}
         names = {n: None for n in held.values() if covers_namespace(prefix, n) and may_read(n)}
         is_final = self._holds_revocations() and self._holds_bodies(names, at_ms)
         is_final &= all(map(index.covers, (*names, *core.access.holders.prefixes(core.own.org))))
@@ -95,12 +95,13 @@ class Finality:
             if revived_at_ms(core.reader, head.chain):  # rare, so the whole log may be scanned
                 stamped = self._late(head, 1, at_ms)
                 hidden += [id for id in stamped if revived_at_ms(core.reader, id) >= at_ms]
-        for path, groups in index.groups.items():
-            name = held.get(path)
-            for log, group in groups.items() if is_final else ():
-                if self._is_expected(log, prefix) if name is None else name in names:
-                    absent = (x for x in index.listings(group) if x.log.chain not in heads)
-                    is_final &= all(self._resolve(each, name, at_ms)[1] for each in absent)
+        tag = tag_of(core.federation, prefix) if prefix else b""
+        for group in index.all_groups(tag) if is_final else ():
+            name = held.get(group.log.path)
+            if self._is_expected(group.log, prefix) if name is None else name in names:
+                absent = (x for x in index.listings(group) if x.log.chain not in heads)
+                if not all(self._resolve(each, name, at_ms)[1] for each in absent):
+                    return Past(False, frozenset(hidden))
         return Past(is_final, frozenset(hidden))
 
     @property
@@ -197,7 +198,7 @@ class Finality:
 
     def _anchored(self, head: Head, at_ms: int) -> tuple[int, bool]:
         index = self._index_at(at_ms)
-        groups = index.groups.get(path_of(self._core.federation, head.namespace), {})
+        groups = index.groups_at(path_of(self._core.federation, head.namespace))
         listings = (index.find(group, blinded(head.chain)) for group in groups.values())
         results = [self._resolve(each, head.namespace, at_ms) for each in listings if each]
         return max((each[0] for each in results), default=0), all(each[1] for each in results)

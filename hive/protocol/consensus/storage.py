@@ -49,6 +49,11 @@ class Storage:
                 return value
         return noted(self._reader, PREFIX + name, cls.from_body_untrusted, PREFIX)
 
+    def may_contain(self, name: str, octets: bytes) -> bool:
+        """False if the value's encoding lacks these bytes. Cheaper than decoding it."""
+        is_pending = name in self._dirty or name in self._writing
+        return is_pending or octets in (self._reader.meta(PREFIX + name) or octets)
+
     def is_stored_as(self, name: str, cls: type[Record]) -> bool:
         """Whether the durable value is a record of this type."""
         return label_of_untrusted(self._reader.meta(PREFIX + name) or b"") == cls.LABEL

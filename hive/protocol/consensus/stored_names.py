@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from hive.protocol.consensus.anchors import path_of
+from hive.protocol.consensus.anchors import path_of, tag_of
 from hive.protocol.core import Core
 from hive.protocol.ports import Row
 
@@ -20,24 +20,24 @@ class StoredNames:
 
     def __init__(self, core: Core) -> None:
         self._core = core
-        self._by_path: dict[tuple[bytes, ...], str] = {}
-        self._known: dict[str, None] = {}
+        self._by_tag: dict[bytes, str] = {}
         self._row = Row(0)
 
     def find(self, path: tuple[bytes, ...]) -> str | None:
         """The namespace with this path, if this node stores it or has stored it."""
-        if path not in self._by_path:
-            for name in self._changed():
-                if name not in self._known:
-                    self._known[name] = None
-                    self._by_path[path_of(self._core.federation, name)] = name
-        return self._by_path.get(path)
+        if not path:
+            return None
+        federation = self._core.federation
+        if path[-1] not in self._by_tag:
+            self._by_tag.update((tag_of(federation, name), name) for name in self._changed())
+        name = self._by_tag.get(path[-1])
+        return name if name is not None and path_of(federation, name) == path else None
 
     def _changed(self) -> Iterator[str]:
         """The namespaces of the new rows, or all namespaces if listing them is cheaper."""
         reader = self._core.reader
         row, self._row = self._row, reader.last_row()
-        if not 0 <= (self._row - row) * NAMES_PER_ROW <= len(self._known):
+        if not 0 <= (self._row - row) * NAMES_PER_ROW <= len(self._by_tag):
             yield from reader.namespaces()
             return
         while row < self._row and (page := reader.rows_after(row, PAGE_COUNT)):

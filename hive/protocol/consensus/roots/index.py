@@ -22,7 +22,6 @@ from hive.protocol.consensus.anchors import (
     Anchor,
     AnchoredHead,
     AuthorLog,
-    Cursor,
     Listing,
     LogCatalogue,
     Row,
@@ -155,7 +154,7 @@ class RootIndex(LogCatalogue):
 
     def clear(self, rollbacks: int) -> None:
         """Empties the index, because a reset discarded the entries that it was built from."""
-        self.cursor, self.groups = Cursor(rollbacks), {}
+        self._reset(rollbacks)
         self.jobs, self.gaps, self.own_log_count = {}, (), 0
         self._branches.wanted.clear()
         self._save()
@@ -313,7 +312,7 @@ class RootIndex(LogCatalogue):
 
     def spans_of(self, path: tuple[bytes, ...], chain: bytes) -> Iterator[tuple[Listing, Span]]:
         """The spans of an author log, by its blinded path and id."""
-        for group in self.groups.get(path, {}).values():
+        for group in self.groups_at(path).values():
             if listing := self.find(group, chain):
                 yield from ((listing, each) for each in self.spans(listing).spans)
 
