@@ -67,7 +67,8 @@ def test_a_token_has_only_its_agents_rights_until_revoked(served):
 def test_metrics_readiness_and_health_endpoints_report_the_nodes_state(served, monkeypatch):
     assert "hive_store_namespaces" in served.http.get("/metrics").text
     assert served.http.get("/readyz", headers=bearer("none")).status_code == 200
-    monkeypatch.setattr(type(served.living.node.peer.core.freshness), "is_fresh", lambda *_: False)
+    for check in ("is_fresh", "is_fresh_within_org"):
+        monkeypatch.setattr(type(served.living.node.peer.core.freshness), check, lambda *_: False)
     assert served.http.get("/readyz").status_code == 503
     assert served.http.get("/healthz", headers=bearer("none")).status_code == 200
 
