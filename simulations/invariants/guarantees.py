@@ -66,6 +66,7 @@ PROMISES: Final[dict[str, str]] = {
     "G1": "the governance log is linearizable, and recovers when the faults end",
     "G2": "garbage is collected without losing or reviving data, and no lifetime cap is reached",
     "M1": "a live, reachable node is not declared dead",
+    "C1": "in a coordinated namespace, keys are linearizable and a claim has one holder",
     "L1": "whole nodes answer as the reference model of a memory's life cycle does",
 }
 NOT_BUILT: Final[tuple[str, ...]] = ()

@@ -27,6 +27,8 @@ class ClientSettings:
     """The number of steps in a script. 0 disables this table."""
     without: tuple[str, ...] = ()
     """Features that no seed draws."""
+    coordinated: bool = False
+    """The script has only faults, while concurrent workers use a coordinated namespace."""
     unattended_days: int = 0
     """If above 0, the script is `length` absences of organisations, spread over this many days."""
     guests: int = 0
@@ -48,6 +50,8 @@ class ClientSettings:
             )
         if self.unattended_days and self.without:
             raise ConfigError("without cannot be combined with unattended_days")
+        if self.unattended_days and self.coordinated:
+            raise ConfigError("coordinated cannot be combined with unattended_days")
         drawn = [each for each in FEATURES if each != "reach"]
         if unknown := [each for each in self.without if each not in drawn]:
             hint = f"one of: {', '.join(drawn)}"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import tomllib
 import traceback
-from collections.abc import Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
@@ -25,7 +25,7 @@ from .reads import Reader, compare_replicas
 from .script import GRANTED, NODES, Step
 from .session import Mismatch, Report, Session
 from .unattended import UnattendedRunner
-from .world import NotSettled, World, run_world
+from .world import NotSettled, Scenario, World, run_world
 
 STEP_S: Final = 0.05
 """The pause after a step, in which its write reaches the connected nodes."""
@@ -39,13 +39,20 @@ FOUNDER: Final = NODES[0]
 
 
 def run_script(seed: int, script: Sequence[Step], *, is_unattended: bool = False) -> Report:
+    runner, setup = (UnattendedRunner, None) if is_unattended else (Runner, _set_up)
+    return run_checked(seed, lambda session: runner(session).run(script), setup)
+
+
+def run_checked(
+    seed: int, run: Callable[[Session], Awaitable[None]], setup: Scenario[object] | None
+) -> Report:
     """The seed decides the keys, the delays and the order of tasks."""
     report = Report()
 
     async def scenario(world: World) -> None:
         session, began_ms = Session(world, report), world.now_ms
         try:
-            await (UnattendedRunner if is_unattended else Runner)(session).run(script)
+            await run(session)
         finally:
             session.answers.update(world.fingerprint.encode())
             report.digest = session.answers.hexdigest()
@@ -53,7 +60,7 @@ def run_script(seed: int, script: Sequence[Step], *, is_unattended: bool = False
             report.counts.update(session.pairs())
 
     try:
-        run_world(seed, scenario, setup=None if is_unattended else _set_up, names=NODES)
+        run_world(seed, scenario, setup=setup, names=NODES)
     except Mismatch as error:
         promise, node, text = error.promise, error.node, str(error)
     except NotSettled as error:

@@ -38,6 +38,7 @@ from ..invariants.coverage import Coverage, note_rings
 from ..invariants.guarantees import NOT_BUILT, PROMISES, REVOKED_WITHIN_US, Guarantees, Violation
 from ..invariants.reach import ReachWorkload
 from ..invariants.residency import law_of
+from ..nodes.coordination.faults import draw_fault_script
 from ..nodes.generator import draw_script
 from ..nodes.script import Step, parse_script
 from ..world import workload as deed_data
@@ -172,7 +173,8 @@ def case_of(scenario: Scenario, seed: int) -> Case:
     world, phases = scenario.world, scenario.phases
     key = _key(seed)
     if scenario.clients.length:
-        script = draw_script(key, scenario.clients)
+        draw = draw_fault_script if scenario.clients.coordinated else draw_script
+        script = draw(key, scenario.clients)
         return Case(scenario=scenario, seed=seed, faults=(), deeds=(), script=script)
     first = phases.warm_s * SECOND_US
     last = first + phases.inject_s * SECOND_US
@@ -544,11 +546,15 @@ def run(case: Case, on_second: Callable[[int], None] = lambda _: None) -> Outcom
 
 
 def _run_whole_nodes(case: Case) -> Outcome:
+    from ..nodes.coordination.workers import run_workers
     from ..nodes.runner import run_script  # late, because it loads the API and the indexes
 
     began = time.process_time()
     is_unattended = case.scenario.clients.unattended_days > 0
-    report = run_script(case.seed, case.script, is_unattended=is_unattended)
+    if case.scenario.clients.coordinated:
+        report = run_workers(case.seed, case.script)
+    else:
+        report = run_script(case.seed, case.script, is_unattended=is_unattended)
     return Outcome(
         scenario=case.scenario.name,
         seed=case.seed,
