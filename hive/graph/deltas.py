@@ -55,7 +55,7 @@ class StoredDeltas:
 
     def restored(self, id: DeltaId) -> Held | None:
         """The copy of a cut-off delta, if its own organisation restored it."""
-        ids = self._store.copies_of(id)
+        ids = self._store.reissues_of(id)
         if not ids or (kept := self._store.cut_off(id)) is None:
             return None
         place = kept.delta.header.namespace, self.org(kept.delta)

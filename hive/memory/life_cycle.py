@@ -34,7 +34,7 @@ VERSION_KINDS: Final = (Kind.MEMORY, Kind.SUPERSEDE)
 class BodyState(IntEnum):
     STORED = 0
     ABSENT = 1
-    """It has expired, has not arrived or is damaged."""
+    """The body has expired, has not arrived or is damaged."""
     FORGOTTEN = 2
 
 
@@ -46,7 +46,7 @@ class Version(NamedTuple):
     replaces: tuple[bytes, ...] = ()
     """The version that it was built on, then any others that expire with it."""
     origins: tuple[bytes, ...] = ()
-    """The deltas that it is a restored copy of."""
+    """The cut-off deltas that this version reissues."""
     body: int = BodyState.STORED
     is_cut_off: bool = False
     blinded_id: bytes = b""
@@ -89,7 +89,7 @@ class Version(NamedTuple):
         return list(dict.fromkeys(id[:FIRST_BYTES] for id in ids if id))
 
     def unresolved(self) -> Version:
-        """The version as it is without any other."""
+        """This version with the fields that `resolve` sets reset to their initial values."""
         return self._replace(
             replaced_hlc=0,
             has_stored_successor=False,
@@ -102,7 +102,7 @@ class Version(NamedTuple):
 
 
 class Invalidation(NamedTuple):
-    """Of several that apply, the one that sorts first counts."""
+    """An end to the validity of `target`. If several apply, the one that sorts first wins."""
 
     until_ms: int
     hlc: int
@@ -222,8 +222,8 @@ def _mark_replaced(versions: dict[DeltaId, Version], in_logs: dict[bytes, list[D
     gaps: dict[bytes, DeltaId] = {}
     for each in list(versions.values()):
         if each.is_cut_off:
-            for copy in (x for name in (each.id, *each.origins) for x in in_logs.get(name, ())):
-                versions[each.id] = _replaced(versions[each.id], versions[copy])
+            for live in (x for name in (each.id, *each.origins) for x in in_logs.get(name, ())):
+                versions[each.id] = _replaced(versions[each.id], versions[live])
             continue
         for name in each.replaces:
             named = [id for id in in_logs.get(name, ()) if id != each.id]
@@ -232,7 +232,7 @@ def _mark_replaced(versions: dict[DeltaId, Version], in_logs: dict[bytes, list[D
                 versions[id] = _replaced(versions[id], each, is_parent=is_parent)
         if each.replaces and each.replaces[0] not in in_logs:
             gaps.setdefault(each.replaces[0], each.id)
-    # Nobody can tell what an absent version was built on, so its first child replaces all before.
+    # The parent of a missing version is unknown, so its first child replaces all earlier versions.
     after_gaps, later = dict.fromkeys(gaps.values()), None
     for id in reversed(versions) if gaps else ():
         if later:
@@ -274,7 +274,10 @@ def _text_parents(
 
 
 def _may_carry_date(version: Version) -> bool:
-    """An update without hints shows that it keeps a text by the date on which that was signed."""
+    """Whether `created_at_ms` may identify the source of the text, in an update without hints.
+
+    If such an update keeps an earlier version's text, it carries that version's signing time.
+    """
     is_own_date = bool(version.origins) and version.created_at_ms == version.signed_ms
     is_dated = bool(version.replaces and version.created_at_ms)
     return is_dated and not version.first_hint and not is_own_date
@@ -338,8 +341,8 @@ class Life:
     def cut_off_successor(self, version: Version) -> Version | None:
         """A version that replaced this one, was then cut off, and has not been restored."""
         names = version.id, *version.origins
-        cut = (each for each in self.versions if each.is_cut_off and not each.replaced_hlc)
-        return next((each for each in cut if any(id in names for id in each.replaces)), None)
+        cut_off = (each for each in self.versions if each.is_cut_off and not each.replaced_hlc)
+        return next((each for each in cut_off if any(id in names for id in each.replaces)), None)
 
     def invalidation(
         self, version: Version, invalidations: Iterable[Invalidation]
@@ -352,7 +355,8 @@ class Life:
             return False
         if target.text_id == version.text_id:
             return True
-        # The id of a replaced version names the memory as it was then. A copy has a later time.
+        # Invalidating an already replaced version also ends the texts written up to that time. A
+        # reissued invalidation is exempt, because its timestamp is later than the original's.
         was_replaced = 0 < target.replaced_hlc < invalidation.hlc or bool(version.key_digest)
         is_between = target.hlc < version.text_hlc < invalidation.hlc
         return was_replaced and is_between and not invalidation.is_copy
@@ -401,7 +405,7 @@ def expiring_with(
 ) -> Iterator[Held | None]:
     """The earlier versions that an expiry erases, and None for each that has not arrived.
 
-    `find` returns the delta with an id and its restored copies. A cut-off delta counts as void.
+    `find` returns the delta with an id and its reissues. A cut-off delta counts as void.
     """
     pending, visited = list(replaced_by(expired)), dict[bytes, None]()
     while pending:

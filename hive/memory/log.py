@@ -16,7 +16,7 @@ from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest, Inception
 
 
 class State(IntEnum):
-    """What a held delta is worth; replica digests cover (id, state)."""
+    """The state of a stored delta. Replica digests cover (id, state)."""
 
     LIVE = 1
     FORGOTTEN = 2
@@ -77,7 +77,7 @@ def continuation(
 
 
 def head_after(delta: Delta) -> Head:
-    """The head of the chain once this delta is its end."""
+    """The head of the chain after this delta is appended."""
     header = delta.header
     return Head(
         header.chain,

@@ -1,9 +1,8 @@
-"""Copies a delta into another federation, and rebuilds the original's body from the copy.
+"""Reissues a delta in another federation, and rebuilds the original's body from the reissue.
 
-A copy is a restored delta (`hive.memory.reissue`) that keeps the original's salt. Its body then
-differs from the original's only in ids and in a date that was implicit. So the original's signature
-can be verified from its header and the copy: no second text is kept, and a forget or an expiry of
-the copy erases the original too.
+Unlike other reissued deltas, this one keeps the original's salt. The two bodies then differ only in
+ids and in a date that was implicit. So the original's signature can be verified from its header and
+the reissue. No second text is kept, and erasing the reissue erases the original too.
 """
 
 from __future__ import annotations
@@ -29,15 +28,15 @@ from hive.memory.reissue import CurrentId, reissue_draft
 from hive.wire.ids import DeltaId
 
 FormerIds = Callable[[DeltaId], Sequence[DeltaId]]
-"""Maps the id of a copy to the ids that it replaces."""
+"""Maps the id of a reissued delta to the ids that it replaces."""
 _ID: Final = re.compile("[0-9a-f]{64}")
 
 
 def moved_draft(original: Delta, new_id: CurrentId, expired: Sequence[DeltaId] = ()) -> Draft:
-    """The draft of the copy. `new_id` maps an id that has no copy to itself.
+    """The draft that reissues `original`. `new_id` maps an id without a reissue to itself.
 
-    A version whose predecessor has no copy becomes the first version. `expired` are earlier
-    versions without a copy, whose ids should lead to this one. Raises `MalformedFrame`.
+    A version whose predecessor was not reissued becomes the first version. `expired` are earlier
+    versions without a reissue, whose ids should lead to this one. Raises `MalformedFrame`.
     """
     draft = reissue_draft(original, new_id, expired)
     old = parse_body_untrusted(original.header.kind, original.body)
@@ -61,30 +60,30 @@ def with_new_ends(body: Body, new_id: CurrentId) -> Body:
     return body
 
 
-def original_body(original: Header, copy: Body, former_ids: FormerIds) -> bytes:
-    """The body that `original` commits to; empty if `copy` was not made from it."""
-    candidates = (each.to_body() for each in _candidates(original, copy, former_ids))
+def original_body(original: Header, reissued: Body, former_ids: FormerIds) -> bytes:
+    """The body that `original` commits to; empty if `reissued` was not made from it."""
+    candidates = (each.to_body() for each in _candidates(original, reissued, former_ids))
     return next((each for each in candidates if commitment_of(each) == original.commitment), b"")
 
 
-def _candidates(original: Header, copy: Body, former_ids: FormerIds) -> Iterator[Body]:
+def _candidates(original: Header, reissued: Body, former_ids: FormerIds) -> Iterator[Body]:
     def names(end: str) -> list[str]:
         id = _id_in(end)
         return [end, *(each.hex() for each in (former_ids(id) if id else ()))]
 
-    if content := content_of(copy):
+    if content := content_of(reissued):
         replaced = original.parents[:1] if original.kind == Kind.SUPERSEDE else ()
         content = replace(content, supersedes=DeltaId(replaced[0]) if replaced else None)
         for date_ms in (0, content.created_at_ms):
-            yield body_for(replace(content, created_at_ms=date_ms), copy.salt)
-    elif isinstance(copy, LinkBody | LinkBodyV2):
-        for subject, object in product(names(copy.subject), names(copy.object)):
-            yield replace(copy, subject=subject, object=object)
-    elif isinstance(copy, InvalidateBody):
-        for target, until_ms in product(names(copy.target.hex()), (0, copy.valid_until_ms)):
-            yield replace(copy, target=bytes.fromhex(target), valid_until_ms=until_ms)
+            yield body_for(replace(content, created_at_ms=date_ms), reissued.salt)
+    elif isinstance(reissued, LinkBody | LinkBodyV2):
+        for subject, object in product(names(reissued.subject), names(reissued.object)):
+            yield replace(reissued, subject=subject, object=object)
+    elif isinstance(reissued, InvalidateBody):
+        for target, until_ms in product(names(reissued.target.hex()), (0, reissued.valid_until_ms)):
+            yield replace(reissued, target=bytes.fromhex(target), valid_until_ms=until_ms)
     else:
-        yield copy
+        yield reissued
 
 
 def _id_in(name: str) -> DeltaId | None:

@@ -1,4 +1,4 @@
-"""Namespace names: `org/topic/…`, lower-case segments, a legal boundary each."""
+"""The syntax of namespace names: lower-case segments, as in `org/topic/…`."""
 
 from __future__ import annotations
 

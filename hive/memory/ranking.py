@@ -15,7 +15,7 @@ SCORE_SCALE = 10**6
 LOG2_FRACTION_BITS = 16
 FIRST_PAGE_COUNT = 10
 COPY_COUNT_MAX = 100
-"""Copies of a hit that are listed."""
+"""The most duplicates listed for one hit."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,7 +52,7 @@ class RankingConfig:
 
 
 class Copy(NamedTuple):
-    """One of the memories that state the same."""
+    """One of several duplicate memories."""
 
     hlc: int
     delta_id: bytes
@@ -74,24 +74,25 @@ class Candidate(NamedTuple):
     """Its terms, four bytes each."""
     is_ended: bool = False
     stated: int = 0
-    """When it, or its latest copy, was stated, as a hybrid logical clock value."""
+    """When it, or its latest duplicate, was stated, as a hybrid logical clock value."""
     sponsor: bytes = b""
-    """The organisation whose memory raised it in the second hop, or else its own."""
+    """The organisation whose memory boosted it in the second search hop, or else its own."""
     hop_gain: int = 0
     """The part of `score` that it owes to its sponsor."""
     fingerprint: int = 0
     copies: tuple[Copy, ...] = ()
-    """From a backend, these include the candidate itself if it has copies; on a page, never."""
+    """Its duplicates. A backend's non-empty list includes the candidate; a result page's does
+    not."""
     copy_count: int = 0
     hlc: int = 0
     is_upcoming: bool = False
     """It is valid only from a later time, which the question does not name."""
     is_other_kind: bool = False
-    """A series fills the page, and this is the best match of another kind."""
+    """Similar memories fill the result page, and this is the best match that differs from them."""
 
     @property
     def ids(self) -> list[bytes]:
-        """The id of a hit on a page, then those of its copies."""
+        """The id of a hit on a page, then those of its duplicates."""
         if not self.copies:
             return [self.delta_id]
         return [self.delta_id, *(copy.delta_id for copy in self.copies)]

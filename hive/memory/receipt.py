@@ -1,9 +1,8 @@
-"""Admission receipts: what the admitting node vouches for.
+"""Admission receipts: the admitting node's signed record of when it accepted a write.
 
-The node named as `writer` in the header judges everything that depends on time once and signs
-when it did, under which epochs and lease, and at which freshness index. One signed receipt
-covers up to 64 deltas admitted together: a Merkle root over their ids. Every other peer judges
-the time-dependent steps with these inputs and never with its own now.
+The header's `writer` node runs the time-dependent checks once. It signs the time, policy epochs,
+lease and freshness index that it used. One receipt covers up to 64 deltas through a Merkle root
+over their ids. Other peers repeat those checks with the receipt's values, not their own clocks.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest
 from hive.wire.schema import Record, record
 
 RECEIPT_CACHE_COUNT: Final = 512
-"""Receipts whose body stays decoded, some 1 kB each: one covers up to 64 deltas."""
+"""The size of the cache of decoded receipts, about 1 kB each. Up to 64 deltas share one."""
 
 _Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
 _Number = Annotated[int, Integer()]
@@ -30,7 +29,7 @@ _Number = Annotated[int, Integer()]
 @record("receipt", 1, bytes_max=RECEIPT_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Receipt(Record):
-    """Admitted at a wall time (milliseconds) by a node, under these epochs and this freshness."""
+    """States when a node admitted deltas, and under which policy epochs, lease and freshness."""
 
     federation: _Id
     node: _Id
@@ -55,7 +54,7 @@ _SHAPE: Final = Fields(
 
 @dataclass(frozen=True, slots=True)
 class ReceiptProof:
-    """A receipt as it travels beside one delta: the signed body and the delta's audit path."""
+    """A signed receipt with the audit path that proves that it covers one delta."""
 
     receipt: Receipt
     body: bytes
@@ -84,12 +83,12 @@ def receipt_untrusted(body: bytes, signature: bytes) -> ReceiptProof:
 
 
 def receipt_name_untrusted(body: bytes) -> Digest:
-    """The id of a receipt with this body, were it one."""
+    """Computes a receipt's id from its body, without validating the body."""
     return Receipt.id_of(body)
 
 
 def parse_receipt_untrusted(untrusted: bytes) -> ReceiptProof:
-    """Decodes a travelling receipt, or raises `MalformedFrame`."""
+    """Decodes the receipt in a delta's envelope, or raises `MalformedFrame`."""
     body, signature, index, path = decode_untrusted(untrusted, _SHAPE, bytes_max=RECEIPT_BYTES_MAX)
     return ReceiptProof(_read(body)[0], body, signature, index, path)
 
@@ -103,7 +102,7 @@ def _read(untrusted: bytes) -> tuple[Receipt, Digest]:
 def receipt_proofs(
     receipt: Receipt, signature: bytes, deltas: Sequence[DeltaId]
 ) -> tuple[ReceiptProof, ...]:
-    """One travelling receipt for each delta that `receipt` covers, in order."""
+    """A `ReceiptProof` for each delta that `receipt` covers, in order."""
     body = receipt.to_body()
     _, paths = merkle.proofs(deltas)
     return tuple(

@@ -1,9 +1,9 @@
-"""Turns a delta that a fork or a seal cut off into a draft that says the same again (P17).
+"""Reissues a delta that a fork or a seal cut off, as a new draft with the same content (P17).
 
-The copy has a new id, so its signed header names the original. Its `parents` end in two entries for
-each *origin*: the original's id, then a marker with the original's signed time and author. Every
-holder can thus tell that the original was restored, apply a forget of the original to the copy, and
-count retention from the original's date. Older nodes see two parents that they do not hold.
+The reissued delta has a new id, so its signed header names the original. Its `parents` end in two
+entries for each *origin*: the original's id, then a marker with the original's signed time and
+author. Every holder can thus tell that the original was restored, apply a forget of the original to
+the reissue, and count retention from the original's date. Older nodes see two unknown parents.
 """
 
 from __future__ import annotations
@@ -30,17 +30,17 @@ from hive.memory.version_hints import hints_in, with_hints
 from hive.wire.ids import DeltaId, digest
 
 ORIGIN_COUNT_MAX: Final = 4
-"""A copy that is cut and restored again names the first original and the latest ones."""
+"""A delta that is reissued more often than this names the first original and the latest ones."""
 AUTHOR_PREFIX_BYTES: Final = 12
 _MARKER: Final = b"hive/restored\0"
 _TIME_BYTES: Final = 6
 
 CurrentId = Callable[[DeltaId], DeltaId]
-"""Maps an id to that of its restored copy, or to itself."""
+"""Maps an id to that of its reissue, or to itself."""
 
 
 class Origin(NamedTuple):
-    """A delta that a copy replaces. `author` is a prefix of its author's inception."""
+    """The original of a reissued delta. `author` is a prefix of its author's inception."""
 
     id: DeltaId
     signed_at_ms: int
@@ -63,8 +63,8 @@ def origins_in(parents: Sequence[bytes]) -> tuple[Origin, ...]:
     return tuple(found)
 
 
-def has_copies(run: Run) -> bool:
-    """Whether a run may contain a restored copy. It decodes no delta of a joined run."""
+def has_reissues(run: Run) -> bool:
+    """Whether a run may contain a reissued delta. It decodes no delta of a joined run."""
     if isinstance(run, Joined):
         return _MARKER in run.envelope
     return bool(origins_of(run.first))
@@ -81,27 +81,26 @@ def first_signed_ms(header: Header) -> int:
 
 
 def reissue_draft(
-    cut: Delta, current_id: CurrentId = lambda id: id, absorbed: Sequence[DeltaId] = ()
+    original: Delta, current_id: CurrentId = lambda id: id, absorbed: Sequence[DeltaId] = ()
 ) -> Draft:
-    """The draft of a copy of `cut`, for the same namespace. It depends only on the arguments.
+    """The draft that reissues a cut-off delta in its namespace. Depends only on the arguments.
 
-    Targets and parents follow `current_id`, so write deltas in order of (hlc, id), and one that
-    names another cut delta only after that one's copy is stored. A memory keeps its date as
-    `created_at_ms`. The last parents are left out if the origins need their room.
-    `absorbed` are further ids that should lead to the copy.
-    Raises `MalformedFrame` if the body does not parse.
+    Targets and parents are mapped by `current_id`. So write deltas in order of (hlc, id), and store
+    a reissue before drafting any delta that refers to its original. A memory keeps its date as
+    `created_at_ms`. The last parents are left out if the origins need their room. `absorbed` are
+    further ids that should lead to the reissue. Raises `MalformedFrame` for an invalid body.
     """
-    header = cut.header
-    own = Origin(cut.id, header.hlc >> 16, header.author)
+    header = original.header
+    own = Origin(original.id, header.hlc >> 16, header.author)
     origins = (*origins_of(header), *(own._replace(id=id) for id in absorbed), own)
     origins = (origins[0], *origins[1:][1 - ORIGIN_COUNT_MAX :])
     cited = [current_id(DeltaId(each)) for each in cited_parents(header)]
     named = [*markers_of(header), *(x for each in origins for x in (each.id, _marker(each)))]
     parents = (*cited[: PARENT_COUNT_MAX - len(named)], *named)
-    return Draft(Kind(header.kind), _body(cut, current_id), parents)
+    return Draft(Kind(header.kind), _body(original, current_id), parents)
 
 
-def references(cut: Delta) -> Sequence[DeltaId]:
+def references(original: Delta) -> Sequence[DeltaId]:
     """The ids that `reissue_draft` looks up. Raises `MalformedFrame`."""
     found: list[DeltaId] = []
 
@@ -109,12 +108,12 @@ def references(cut: Delta) -> Sequence[DeltaId]:
         found.append(id)
         return id
 
-    reissue_draft(cut, note)
+    reissue_draft(original, note)
     return found
 
 
 def drop_target(id: DeltaId) -> DeltaId:
-    """What a forget names to erase a cut-off delta alone, without its versions and copies."""
+    """The forget target that erases only a cut-off delta, not its other versions or reissues."""
     return DeltaId(digest("hive/drop-cut-off", id))
 
 
@@ -123,18 +122,20 @@ def _marker(origin: Origin) -> DeltaId:
     return DeltaId(_MARKER + at_ms + origin.author[:AUTHOR_PREFIX_BYTES])
 
 
-def _body(cut: Delta, current_id: CurrentId) -> Body:
-    body = parse_body_untrusted(cut.header.kind, cut.body)
+def _body(original: Delta, current_id: CurrentId) -> Body:
+    body = parse_body_untrusted(original.header.kind, original.body)
     salt = digest("hive/restored-salt", body.salt)  # as secret as the original's
     if content := content_of(body):
         content = replace(
             content,
-            created_at_ms=content.created_at_ms or first_signed_ms(cut.header),
+            created_at_ms=content.created_at_ms or first_signed_ms(original.header),
             supersedes=content.supersedes and current_id(content.supersedes),
         )
         return body_for(content, with_hints(salt, hints_in(body.salt)))
     if isinstance(body, InvalidateBody):
-        until_ms = body.valid_until_ms or first_signed_ms(cut.header)  # 0 means the signed time
+        until_ms = body.valid_until_ms or first_signed_ms(
+            original.header
+        )  # 0 means the signed time
         target = current_id(DeltaId(body.target))
         return replace(body, salt=salt, target=target, valid_until_ms=until_ms)
     if isinstance(body, ForgetBody):

@@ -49,26 +49,26 @@ from hive.wire.ids import DeltaId, Digest, Inception
 
 
 class Run(Protocol):
-    """One or more consecutive deltas of one chain; nothing about them is proven yet."""
+    """One or more consecutive deltas of one chain, not yet verified."""
 
     @property
     def envelope(self) -> bytes:
-        """How it travels."""
+        """The run's wire encoding."""
 
     @property
     def receipt(self) -> ReceiptProof | None:
-        """What the admitting node vouches for; None on a fresh write."""
+        """The admitting node's receipt; None on a fresh write."""
 
     @property
     def name(self) -> Digest:
-        """By what peers tell whether they hold it: the id of one delta, or of the run's receipt.
+        """The id by which peers deduplicate the run: that of its only delta, or of its receipt.
 
-        A fresh run, which no peer knows yet, is named after its last delta.
+        A run that has no receipt yet uses the id of its last delta.
         """
 
     @property
     def first(self) -> Header:
-        """The header it begins with."""
+        """The header of the first delta."""
 
     @property
     def chain(self) -> Digest:
@@ -80,23 +80,23 @@ class Run(Protocol):
 
     @property
     def ids(self) -> tuple[DeltaId, ...]:
-        """Their ids, in order."""
+        """The delta ids, in order."""
 
     @property
     def kinds(self) -> tuple[int, ...]:
-        """What each of them does."""
+        """The `Kind` of each delta."""
 
     @property
     def stamps(self) -> tuple[int, ...]:
-        """When each was made, in hybrid time."""
+        """The HLC timestamp of each delta."""
 
     @property
     def last_sequence(self) -> int:
-        """The sequence of the last."""
+        """The sequence of the last delta."""
 
     @property
     def last_stamp(self) -> Hlc:
-        """The stamp of the last."""
+        """The HLC timestamp of the last delta."""
 
     @property
     def opening(self) -> Delta:
@@ -104,10 +104,10 @@ class Run(Protocol):
 
     @property
     def deltas(self) -> tuple[Delta, ...]:
-        """The deltas, each with the proofs with which it travels alone."""
+        """The deltas, each with the proofs that let it be verified alone."""
 
     def delta(self, id: DeltaId) -> Delta:
-        """The delta of this id, which must be one of its own."""
+        """The delta with this id, which must be in the run."""
 
     @property
     def is_whole(self) -> bool:
@@ -123,20 +123,20 @@ class Run(Protocol):
 
     @property
     def bytes_count(self) -> int:
-        """Bytes of headers and bodies, the same however they travel."""
+        """The total size of the headers and bodies, independent of the run's encoding."""
 
     @property
     def root(self) -> Digest:
         """The root of the tree over its ids."""
 
     def is_covered(self, receipt: ReceiptProof) -> bool:
-        """Whether the receipt is for these very deltas."""
+        """Whether the receipt covers this run's deltas."""
 
     def fits_bodies(self) -> bool:
         """Whether each body that is there is the one that its header commits to."""
 
     def claims(self) -> tuple[Claim, ...]:
-        """What its author must have signed; empty where a batch path does not fit."""
+        """The author's signatures to verify; empty if an audit path is invalid."""
 
     def received(self, receipt: ReceiptProof) -> Run:
         """The same deltas under a receipt that covers exactly them."""
@@ -230,7 +230,7 @@ class Alone:
         return () if subject is None else (Claim(*subject, self.opening.proof.signature),)
 
     def _root_by_receipt(self) -> Digest | None:
-        """The root of the receipt's tree, where the author signed the very same tree."""
+        """The receipt's Merkle root if the author signed the same tree, to avoid recomputing it."""
         found, proof = self.receipt, self.opening.proof
         if found is None or found.receipt.count != proof.count or found.path != proof.path:
             return None
@@ -260,7 +260,7 @@ class UndecodedRun:
 
     @property
     def is_ours(self) -> bool:
-        """Whether label and version are ours."""
+        """Whether the label and version are supported."""
         if self._inner is None:
             return bool(self._plain[:2] == (LABEL, VERSION))
         return self._inner.plain_header[:2] == (Header.LABEL, Header.VERSION)
@@ -292,7 +292,7 @@ def _decode_joined(untrusted: bytes, ids: tuple[DeltaId, ...] | None = None) -> 
 
 
 def parse_own_joined(envelope: bytes, ids: tuple[DeltaId, ...]) -> Joined:
-    """A run that was judged before it was kept, with the ids found then."""
+    """Parses a stored, already verified run, reusing its stored ids."""
     run = _decode_joined(envelope, ids).run
     if not isinstance(run, Joined) or run.count != len(ids):
         raise MalformedFrame("the run does not match the stored one")
@@ -304,7 +304,7 @@ _BIN_8: Final = 0xC4
 
 
 def name_in_untrusted(untrusted: bytes) -> Digest:
-    """The name of the run in an envelope; of other bytes, the name of nothing."""
+    """Computes `Run.name` without decoding the envelope. Invalid input gives a meaningless id."""
     if not untrusted.startswith(_JOINED_START):
         return id_in_untrusted(untrusted)  # type: ignore[return-value]
     at = len(_JOINED_START)
@@ -317,7 +317,7 @@ def name_in_untrusted(untrusted: bytes) -> Digest:
 
 
 def head_after_run(run: Run) -> Head:
-    """The head of the chain once this run is its end."""
+    """The head of the chain after this run is appended."""
     first = run.first
     author, writer = Inception(first.author), Inception(first.writer)
     ends = (run.last_sequence, run.ids[-1], run.last_stamp)
@@ -357,7 +357,7 @@ def joined(deltas: Sequence[Delta]) -> Joined | None:
 
 
 def _signatures(deltas: Sequence[Delta]) -> tuple[bytes, ...]:
-    """One for all or one for each; none where some of a batch are absent."""
+    """One batch signature, or one signature per delta; empty if part of a batch is missing."""
     proofs, first = [delta.proof for delta in deltas], deltas[0].header.sequence
     if all(proof.count == 0 for proof in proofs):
         return tuple(proof.signature for proof in proofs)

@@ -13,7 +13,7 @@ from hive.wire.ids import DIGEST_BYTES
 from hive.wire.schema import Record, record
 
 ENTRY_COUNT_MAX: Final = 512
-"""In one memory. A larger request takes several."""
+"""The most entries in one memory. A larger request is split over several."""
 KEY_COUNT_MAX: Final = 8
 """The entries under which one memory encrypts the term. Any one of them opens it."""
 

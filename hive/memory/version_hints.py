@@ -23,9 +23,9 @@ class Hints(NamedTuple):
     """Id prefixes. Both are empty for a delta without hints."""
 
     first: bytes = b""
-    """Of the memory's first version."""
+    """A prefix of the id of the memory's first version."""
     text: bytes = b""
-    """Of the version that introduced the text; empty if the text is new."""
+    """A prefix of the id of the version that introduced the text; empty if the text is new."""
     conflict_count: int = 0
     """The concurrent versions that the writer knew. `get` no longer reports those."""
 

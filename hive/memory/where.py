@@ -67,7 +67,7 @@ class Condition:
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """Holds if any of its two or more parts does, or else if all do."""
+    """Two or more clauses, combined with OR if `is_any` and with AND otherwise."""
 
     is_any: bool
     parts: tuple[Clause, ...]

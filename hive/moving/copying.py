@@ -262,7 +262,7 @@ class Copier:
     def _copy_of(self, original: Delta) -> Held | None:
         """The copy that this node wrote, or when it follows, that its organisation wrote."""
         store = self._new.store
-        for held in filter(None, map(store.delta, store.copies_of(original.id))):
+        for held in filter(None, map(store.delta, store.reissues_of(original.id))):
             header = held.delta.header
             is_own = header.writer == self._new.own.inception or (
                 self._plan.is_following

@@ -377,13 +377,13 @@ class StoreReader(IndexedRecords, Protocol):
     def cut_off_bytes(self) -> dict[bytes, int]:
         """How many bytes the cut-off deltas of each organisation take."""
 
-    def copies_of(self, origin: DeltaId) -> tuple[DeltaId, ...]:
+    def reissues_of(self, origin: DeltaId) -> tuple[DeltaId, ...]:
         """The deltas in logs that claim to restore this one; `restored_copies` checks them."""
 
     def restored_pairs(
         self, count_max: int, after: tuple[DeltaId, DeltaId] | None = None
     ) -> tuple[tuple[DeltaId, DeltaId], ...]:
-        """Every (origin, copy) of `copies_of`, in order."""
+        """Every (origin, copy) of `reissues_of`, in order."""
 
     def forks(self) -> tuple[KeptFork, ...]:
         """Every kept fork proof, by id."""
@@ -450,7 +450,7 @@ def standing_for(reader: StoreReader, id: DeltaId, naming: Header) -> DeltaId:
     If the target was cut off and restored, returns the copy that the same organisation wrote in the
     same namespace.
     """
-    copies = () if reader.has(id) else reader.copies_of(id)
+    copies = () if reader.has(id) else reader.reissues_of(id)
     org = org_in(reader.record, naming.leaf) if copies else None
     for copy in (held.delta for held in map(reader.delta, copies) if held):
         if may_amend(org, naming.namespace, org_in(reader.record, copy.header.leaf), copy.header):

@@ -1,8 +1,8 @@
-"""Backups: taken while the store is written, verified before they count, restored with care.
+"""Online backup, restore and compaction of a store, each with verification.
 
-A restored store is older than what its node has signed since. It is marked as restored, so that
-the node learns its own heads from peers, or starts a new log, before it authors. What must never
-be undone, forgets above all, is carried over from the newer store where that is at hand.
+A restored store may lack deltas that its node signed after the backup. It is marked as restored, so
+that the node fetches its own log heads from peers, or starts a new log, before it writes.
+Irreversible changes, such as forgets, are carried over from the newer store if that is available.
 """
 
 from __future__ import annotations
@@ -86,13 +86,13 @@ def back_up(store: LmdbStore, destination: Path, *, allow_damage: bool = False) 
     Raises `StateError` where the directory holds something and `StoreError` where the copy
     cannot be written or does not verify; nothing is left behind then.
     """
-    partial = _require_free(destination)
+    partial = _staging_path(destination)
     try:
         partial.mkdir(parents=True, mode=0o700)
         store.copy_to(partial)
         contents = verify_backup(partial, allow_damage=allow_damage)
         mark_directory(partial)
-        _settle(partial, destination)
+        _publish(partial, destination)
     except DamagedEntries as error:
         hint = "run `hive repair`; if no intact copy exists, repeat this with `--allow-damage`"
         raise DamagedEntries(str(error), hint=hint) from None
@@ -107,11 +107,11 @@ def encrypt_backup(
     plain: Path, destination: Path, passphrase: bytes, entropy: Callable[[int], bytes]
 ) -> None:
     """Writes an encrypted copy of a backup into a new directory; a failure leaves nothing there."""
-    partial = _require_free(destination)
+    partial = _staging_path(destination)
     try:
         partial.mkdir(parents=True, mode=0o700)
         encrypt(plain, partial / ENCRYPTED_FILE, passphrase, entropy)
-        _settle(partial, destination)
+        _publish(partial, destination)
     except OSError as error:
         raise StoreError(
             f"{destination} cannot be written: {error.strerror}",
@@ -124,12 +124,11 @@ def encrypt_backup(
 def compact(
     store: LmdbStore, settle: Callable[[Path], Sequence[Write]], without: Collection[str] = ()
 ) -> tuple[int, int]:
-    """Replaces the file of a store by a compacted, verified copy; its bytes before and after.
+    """Replaces a store's file with a compacted, verified one. Returns the old and new size.
 
-    The copy holds no page and no gap with what was erased, and no receipt that only cut deltas
-    needed. `settle` says what else to write into it, told where it lies. The swap is one rename: a
-    kill leaves the old file or the new one. The store is to be closed next: what it wrote from now
-    on would be lost with the old file. The namespaces in `without` are left out of the copy.
+    The new file has no erased bytes, no receipts that only truncated deltas needed, and none of the
+    namespaces in `without`. `settle` is given its path and returns further writes for it. The swap
+    is one atomic rename. Close the store afterwards: later writes would go to the old file.
     """
     data = store.directory / DATA_FILE
     partial = store.directory.with_name(store.directory.name + ".compact")
@@ -157,7 +156,7 @@ def compact(
 
 
 def _sweep(copy: Path, config: LmdbStoreConfig, without: Collection[str] = ()) -> None:
-    """Leaves out of a copy what cuts left behind; written anew where that was something."""
+    """Deletes what truncation orphaned, and rewrites the file if anything was deleted."""
     again = copy / "swept"
     env, tables = open_environment(copy, config, is_readonly=False)
     try:
@@ -228,20 +227,20 @@ def restore(
     retired since comes back. Raises `StateError` if the directory is not empty, or if the backup is
     not of `federation`, an id in hex.
     """
-    partial = _require_free(directory)
+    partial = _staging_path(directory)
     try:
         partial.mkdir(parents=True, mode=0o700)
-        with _at_rest(backup), blaming_backup():
+        with _locked_if_store(backup), blaming_backup():
             contents = verify_backup(backup, allow_damage=allow_damage)
             shutil.copyfile(backup / DATA_FILE, partial / DATA_FILE)
-        with LmdbStore(partial, config or _roomy(contents.file_bytes)) as restored:
+        with LmdbStore(partial, config or _config_for_size(contents.file_bytes)) as restored:
             if federation is not None:
-                _require_of(federation, restored, backup)
-            for writes in _in_portions(_what_stays(newer, restored) if newer else iter(())):
+                _require_federation(federation, restored, backup)
+            for writes in _batched(_carried_over(newer, restored) if newer else iter(())):
                 restored.apply(writes)
             mark = encode((contents.last_row, contents.newest_hlc))
             restored.apply([PutMeta(RESTORED, mark), *invalidate_marks(restored)])
-        _settle(partial, directory)
+        _publish(partial, directory)
     except OSError as error:
         raise fault_of(error) from None
     finally:
@@ -261,15 +260,15 @@ def blaming_backup() -> Iterator[None]:
         raise StoreError(str(error), hint=hint) from None
 
 
-def _roomy(file_bytes: int) -> LmdbStoreConfig:
-    """What takes a file of this length and what must not come back, however little is usual."""
+def _config_for_size(file_bytes: int) -> LmdbStoreConfig:
+    """The default configuration, with its size limit raised to fit a file of this size."""
     usual = LmdbStoreConfig()
     return replace(usual, map_bytes_max=max(usual.map_bytes_max, file_bytes))
 
 
 @contextmanager
-def _at_rest(backup: Path) -> Iterator[None]:
-    """Keeps writers out of a folder that is some node's store: a copy beside them may be torn."""
+def _locked_if_store(backup: Path) -> Iterator[None]:
+    """Locks the directory if it is a node's store, as concurrent writes could tear the copy."""
     if not os.access(backup / LOCK_FILE, os.W_OK):  # a backup, or a disk that nobody writes to
         yield
         return
@@ -280,7 +279,7 @@ def _at_rest(backup: Path) -> Iterator[None]:
         lock.release(is_in_order=not lock.was_killed)
 
 
-def _require_of(federation: str, restored: LmdbReader, backup: Path) -> None:
+def _require_federation(federation: str, restored: LmdbReader, backup: Path) -> None:
     """A federation's id is that of its first root, which every store of it holds."""
     if all(id.hex() != federation for id, _ in restored.records_by_id()):
         raise StateError(
@@ -289,7 +288,7 @@ def _require_of(federation: str, restored: LmdbReader, backup: Path) -> None:
         )
 
 
-def _what_stays(newer: LmdbReader, restored: LmdbReader) -> Iterator[Write]:
+def _carried_over(newer: LmdbReader, restored: LmdbReader) -> Iterator[Write]:
     for id, envelope in newer.records_by_id():
         yield PutRecord(id, envelope)
     for forget in newer.forgets():
@@ -300,9 +299,9 @@ def _what_stays(newer: LmdbReader, restored: LmdbReader) -> Iterator[Write]:
     yield from (tombstone(prefix, PURGING) for prefix in tombstones(newer))
     yield from stored_withdrawals(newer)
     yield from merge_stored_regions(newer, restored)
-    for chain, end in _ends_in_forgets(newer, restored).items():
-        yield from _continued(newer, restored, chain, end)
-    yield from map(DropBody, _ended(newer))
+    for chain, end in _last_missing_forgets(newer, restored).items():
+        yield from _catch_up_log(newer, restored, chain, end)
+    yield from map(DropBody, _expired(newer))
     yield from _cut_offs_as_in(newer, restored)
     yield from NOTHING_COUNTED
 
@@ -318,8 +317,8 @@ def _cut_offs_as_in(newer: LmdbReader, restored: LmdbReader) -> Iterator[Write]:
             yield DropBody(kept.delta.id)
 
 
-def _ended(newer: LmdbReader) -> Iterator[DeltaId]:
-    """What is live and has no body any more: its life was over."""
+def _expired(newer: LmdbReader) -> Iterator[DeltaId]:
+    """The deltas whose bodies expired: still in state LIVE, but erased."""
     last = Row(0)
     while rows := newer.erased_rows(last, _PAGE):
         for last in rows:
@@ -328,9 +327,11 @@ def _ended(newer: LmdbReader) -> Iterator[DeltaId]:
                     yield held.delta.id
 
 
-def _ends_in_forgets(newer: LmdbReader, restored: LmdbReader) -> dict[Digest, int]:
-    """The logs with forgets that the backup lacks, and where the last of each stands: who was away
-    when they were made hears of them from this store, or from nobody."""
+def _last_missing_forgets(newer: LmdbReader, restored: LmdbReader) -> dict[Digest, int]:
+    """For each log with forgets that the backup lacks, the sequence of the last such forget.
+
+    This store may be their only source for peers that were offline.
+    """
     ends: dict[Digest, int] = {}
     for id in dict.fromkeys(forget.forgetting for forget in newer.forgets()):
         made = None if restored.has(id) else newer.delta(id)
@@ -340,13 +341,17 @@ def _ends_in_forgets(newer: LmdbReader, restored: LmdbReader) -> dict[Digest, in
     return ends
 
 
-def _continued(newer: LmdbReader, restored: LmdbReader, chain: Digest, end: int) -> Iterator[Write]:
-    """A log as the newer store has it, up to a position or to what the disk changed of it."""
+def _catch_up_log(
+    newer: LmdbReader, restored: LmdbReader, chain: Digest, end: int
+) -> Iterator[Write]:
+    """The writes that make a log match the newer store, up to `end` or a damaged entry."""
     before = restored.head(chain)
     both = range(1, min(end, before.sequence if before else 0) + 1)
-    parted = bisect_left(both, True, key=lambda at: newer.at(chain, at) != restored.at(chain, at))
-    yield Truncate(chain, parted, keep_at_ms=max(1, newer.newest_hlc() >> 16))
-    for first in range(parted + 1, end + 1, _PAGE):
+    common_count = bisect_left(
+        both, True, key=lambda at: newer.at(chain, at) != restored.at(chain, at)
+    )
+    yield Truncate(chain, common_count, keep_at_ms=max(1, newer.newest_hlc() >> 16))
+    for first in range(common_count + 1, end + 1, _PAGE):
         page = newer.chain_slice(chain, first, min(_PAGE, end + 1 - first))
         for sequence, held in enumerate(page, first):
             if held.delta.header.sequence != sequence:
@@ -356,7 +361,7 @@ def _continued(newer: LmdbReader, restored: LmdbReader, chain: Digest, end: int)
             return
 
 
-def _in_portions(writes: Iterator[Write]) -> Iterator[list[Write]]:
+def _batched(writes: Iterator[Write]) -> Iterator[list[Write]]:
     while portion := list(islice(writes, _WRITES_AT_ONCE)):
         yield portion
 
@@ -370,16 +375,16 @@ def require_empty(directory: Path) -> None:
         )
 
 
-def _require_free(directory: Path) -> Path:
-    """The directory to work in beside an absent or empty one; what a kill left there goes."""
+def _staging_path(directory: Path) -> Path:
+    """Checks that `directory` is absent or empty, and returns a cleared staging path beside it."""
     require_empty(directory)
     partial = directory.with_name(directory.name + ".partial")
     shutil.rmtree(partial, ignore_errors=True)
     return partial
 
 
-def _settle(partial: Path, directory: Path) -> None:
-    """Syncs what was written and gives it its name."""
+def _publish(partial: Path, directory: Path) -> None:
+    """Syncs the staging directory and renames it into place."""
     for path in (*sorted(partial.iterdir()), partial):
         _sync(path)
     partial.replace(directory)

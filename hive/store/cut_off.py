@@ -1,11 +1,11 @@
-"""The deltas that were cut off their logs and are kept (P17), and the index of restored copies.
+"""The table of cut-off deltas, kept after a truncation (P17), and the index of their reissues.
 
 Both stores use this code over an ordered map of their own:
 
-    d id            -> erased row, time of the cut, organisation, envelope
+    d id            -> erased row, time of the truncation, organisation, envelope
     t hlc, id       -> nothing
     o organisation  -> bytes kept
-    c origin, copy  -> nothing
+    c origin, new id-> nothing
 
 Erasing a kept body takes a new row and lists it as erased. That schedules an erasure pass, and
 receipts wait for the pass, exactly as for a body in a log.
@@ -46,7 +46,7 @@ class OrderedMap(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class CutOffReader:
-    """Answers the `StoreReader` methods of the same names. Damaged entries are passed over."""
+    """Implements the `StoreReader` methods of the same names. Skips damaged entries."""
 
     entries: OrderedMap
 
@@ -72,7 +72,7 @@ class CutOffReader:
     def cut_off_bytes(self) -> dict[bytes, int]:
         return {org: self._bytes_of(org) for org in self._under(b"o")}
 
-    def copies_of(self, origin: DeltaId) -> tuple[DeltaId, ...]:
+    def reissues_of(self, origin: DeltaId) -> tuple[DeltaId, ...]:
         return tuple(map(DeltaId, self._under(b"c" + origin)))
 
     def restored_pairs(
@@ -98,16 +98,17 @@ class CutOffWriter(CutOffReader):
     """Allocates a row and lists it as erased."""
 
     def keep(self, delta: Delta, cut_at_ms: int) -> None:
-        """Keeps a delta; one without a body too, so that its log can return without a gap.
+        """Stores a cut-off delta, even without a body, so that its log can be restored without
+        gaps.
 
-        The caller has checked that no forget binds the body.
+        The caller has checked that no forget applies to the body.
         """
         if _is_intact(delta) and (delta.body or self.cut_off(delta.id) is None):
             self._remove(delta.id)
             self._put(CutOff(Row(0), delta, cut_at_ms))
 
     def take_back(self, id: DeltaId) -> bytes:
-        """The delta is in its log again. Returns the body that was kept, if any."""
+        """Removes a delta that has re-entered its log. Returns the body that was kept, if any."""
         kept = self.cut_off(id)
         if kept is None:
             return b""
@@ -115,7 +116,7 @@ class CutOffWriter(CutOffReader):
         return kept.delta.body
 
     def forget(self, forget: Forget) -> None:
-        """Erases the target's body if the forget binds it, or if its entry is damaged."""
+        """Erases the target's body if the forget applies to it, or if its entry is damaged."""
         kept = self.cut_off(forget.target)
         if kept is None:
             self.drop(forget.target)
@@ -135,13 +136,13 @@ class CutOffWriter(CutOffReader):
         if self._remove(id) and (kept is None or kept.delta.body):
             self.erased_row()
 
-    def note_copy(self, id: DeltaId, header: Header) -> None:
+    def index_reissue(self, id: DeltaId, header: Header) -> None:
         """Indexes a delta that enters a log under the deltas that it was restored from."""
         for origin in origins_of(header):
             self.entries.put(b"c" + origin.id + id, b"")
 
-    def unnote_copy(self, id: DeltaId, header: Header) -> None:
-        """Undoes `note_copy` for a delta that leaves its log."""
+    def unindex_reissue(self, id: DeltaId, header: Header) -> None:
+        """Undoes `index_reissue` for a delta that leaves its log."""
         for origin in origins_of(header):
             self.entries.delete(b"c" + origin.id + id)
 

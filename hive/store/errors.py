@@ -14,11 +14,11 @@ from hive.errors import StoreDamaged, StoreError
 
 
 class StoreFull(StoreError):
-    """The store or its disk takes nothing new; reads, forgets and exports still work."""
+    """The store or its disk is full. Reads, forgets and exports still work."""
 
 
 class DiskFull(StoreFull):
-    """It is the disk, whatever the store's own cap."""
+    """The disk is full, regardless of the store's own size limit."""
 
 
 class OutOfMemory(StoreError):
@@ -41,7 +41,7 @@ FAILED_HINT: Final = (
     "free space on the disk if it is full; otherwise check the system log for disk errors and, if "
     "they persist, copy the home to another disk and run `hive repair` there"
 )
-"""LMDB says the same of a write that a full disk took in part and of a broken disk."""
+"""LMDB reports the same error for a partial write to a full disk and for a failing disk."""
 MEMORY_HINT: Final = (
     "the store reserves address space for its maximum size: lower `map_mib_max` in config.toml, "
     "or raise the process's limit (`ulimit -v`, or LimitAS in a systemd unit)"
@@ -58,12 +58,12 @@ _CLOSED: Final = (errno.EROFS, errno.EACCES, errno.EPERM)
 
 
 def full() -> StoreFull:
-    """The refusal at the configured cap."""
+    """The error for a store that has reached its configured size limit."""
     return StoreFull("the store has reached its size limit", hint=FULL_HINT)
 
 
 def fault_of(error: Exception) -> StoreError:
-    """The family's form of an error of LMDB or the operating system."""
+    """Translates an LMDB or operating system error into a `StoreError`."""
     if isinstance(error, lmdb.MapFullError):
         return full()
     if _is_one_of(_DISK_FULL, error):

@@ -1,7 +1,7 @@
-"""One process to a store: an exclusive lock that dies with its holder.
+"""An exclusive lock on a store, which the operating system releases when its process exits.
 
-The lock file holds the holder's process id; it is emptied when the store is closed in order, so
-what is left in it says that the last holder was killed.
+The lock file contains the holder's process id and is emptied on a clean close. A non-empty file
+therefore shows that the last holder was killed.
 """
 
 from __future__ import annotations
@@ -51,17 +51,17 @@ class StoreLock:
         self._process = os.getpid()
         own = f"{self._process}\n".encode()
         try:
-            os.pwrite(self._fd, own, 0)  # before anything is cut: a full disk may take nothing
+            os.pwrite(self._fd, own, 0)  # before truncating: a full disk may refuse a new block
             os.ftruncate(self._fd, len(own))
         except OSError as error:
             os.close(self._fd)
             raise fault_of(error) from None
 
     def release(self, *, is_in_order: bool = True) -> None:
-        """Gives the lock up; once more does nothing."""
+        """Releases the lock. Idempotent. `is_in_order` records a clean shutdown."""
         if self._fd < 0:
             return
-        if os.getpid() == self._process:  # a forked one shares the lock, and may outlive this one
+        if os.getpid() == self._process:  # a forked child shares the lock and must not release it
             if is_in_order:
                 os.ftruncate(self._fd, 0)
             fcntl.flock(self._fd, fcntl.LOCK_UN)

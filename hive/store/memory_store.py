@@ -48,9 +48,9 @@ from hive.wire.ids import DeltaId, Digest, Inception, RecordId
 
 
 class BatchValidator:
-    """What the chains will be after the writes so far, to judge a batch before touching it.
+    """Validates a batch before any of it is applied, by tracking its effect on each chain.
 
-    For each chain: how many held deltas stay, and the deltas that the batch puts behind them.
+    For each chain it keeps the number of stored deltas that remain, and the deltas appended.
     """
 
     def __init__(
@@ -142,7 +142,7 @@ class _SortedMap:
 
 
 class MemoryStore:
-    """A `StoreReader` with `apply`: the contract in dictionaries and sorted lists."""
+    """A `StoreReader` with `apply`, backed by dictionaries and sorted lists."""
 
     def __init__(self, config: MemoryStoreConfig | None = None) -> None:
         self._config = config or MemoryStoreConfig()
@@ -194,7 +194,7 @@ class MemoryStore:
         """Does nothing, like `hold`."""
 
     def submit(self, writes: Sequence[Write], done: Done) -> None:
-        """`apply` for drivers: `done` hears None or the error, here at once."""
+        """Calls `apply`, then calls `done` synchronously with None or the error."""
         try:
             self.apply(writes)
         except HiveError as error:
@@ -256,33 +256,35 @@ class MemoryStore:
         if row is None:
             self._append_to_chain(delta)
         elif is_mended(self._rows[row].state, delta, state):
-            self._take_row(row)
+            self._remove_row(row)
         else:
             return
-        if state is State.LIVE and self._is_bound(delta):
+        if state is State.LIVE and self._is_forgotten(delta):
             state = State.FORGOTTEN
         if state is State.LIVE and (kept := self._cut_off.take_back(delta.id)):
             delta = replace(delta, body=kept)
-        self._cut_off.note_copy(delta.id, delta.header)
-        self._give_row(delta if state is State.LIVE else replace(delta, body=b""), state)
+        self._cut_off.index_reissue(delta.id, delta.header)
+        self._append_row(delta if state is State.LIVE else replace(delta, body=b""), state)
 
     def _put_cut_off(self, write: PutCutOff) -> None:
         held = self.delta(write.delta.id)
         if held is None or held.state is State.VOID:
-            delta = replace(write.delta, body=b"") if self._is_bound(write.delta) else write.delta
+            delta = (
+                replace(write.delta, body=b"") if self._is_forgotten(write.delta) else write.delta
+            )
             self._cut_off.keep(delta, write.cut_at_ms)
 
     def _repair(self, delta: Delta, state: State) -> None:
         if (row := self._row_of.get(delta.id)) is None:
             return
         old, was_erased = self._rows[row], row in self._erased
-        self._take_row(row)
+        self._remove_row(row)
         self._erased[row] = None
-        if state is State.LIVE and (old.state is State.FORGOTTEN or self._is_bound(delta)):
+        if state is State.LIVE and (old.state is State.FORGOTTEN or self._is_forgotten(delta)):
             state = State.FORGOTTEN
         is_true = commitment_of(old.delta.body) == delta.header.commitment
         body = delta.body or (old.delta.body if is_true else b"")
-        self._give_row(replace(delta, body=body if state is State.LIVE else b""), state)
+        self._append_row(replace(delta, body=body if state is State.LIVE else b""), state)
         if was_erased:
             self._drop_body(delta.id)
 
@@ -323,8 +325,8 @@ class MemoryStore:
             return
         held = self._rows[row]
         if write.delta in self._missing and write.body:
-            self._take_row(row)
-            self._give_row(replace(held.delta, body=write.body), State.LIVE)
+            self._remove_row(row)
+            self._append_row(replace(held.delta, body=write.body), State.LIVE)
 
     def _org_of(self, leaf: RecordId) -> bytes | None:
         return org_in(self.record, leaf)
@@ -366,14 +368,14 @@ class MemoryStore:
             if kept.pop(id, None) and not kept:
                 del self._forgets[target]
             held = self.delta(target)
-            if held and held.state is State.FORGOTTEN and not self._is_bound(held.delta):
+            if held and held.state is State.FORGOTTEN and not self._is_forgotten(held.delta):
                 self._move(held, State.LIVE)
 
     def _move(self, held: Held, state: State) -> None:
-        self._take_row(held.row)
+        self._remove_row(held.row)
         if held.state is State.LIVE:
             self._erased[held.row] = None
-        self._give_row(replace(held.delta, body=b""), state)
+        self._append_row(replace(held.delta, body=b""), state)
 
     def _truncate(self, write: Truncate) -> None:
         chain = self._chains.get(write.chain, [])
@@ -382,8 +384,8 @@ class MemoryStore:
             header, state = self._rows[row].delta.header, self._rows[row].state
             if write.keep_at_ms:
                 self._cut_off.keep(self._rows[row].delta, write.keep_at_ms)
-            self._cut_off.unnote_copy(id, header)
-            self._take_row(row)
+            self._cut_off.unindex_reissue(id, header)
+            self._remove_row(row)
             if state is State.LIVE:
                 self._erased[row] = None
             del self._row_of[id]
@@ -411,7 +413,7 @@ class MemoryStore:
         insort(self._ids, delta.id)
         insort(self._times.setdefault(head.namespace, []), (head.hlc, delta.id))
 
-    def _give_row(self, delta: Delta, state: State) -> None:
+    def _append_row(self, delta: Delta, state: State) -> None:
         self._last_row += 1
         self._rows[self._last_row] = Held(self._last_row, delta, state)
         self._order.append(self._last_row)
@@ -420,18 +422,18 @@ class MemoryStore:
         if state is State.LIVE and not delta.body:
             self._missing[delta.id] = None
 
-    def _take_row(self, row: int) -> None:
+    def _remove_row(self, row: int) -> None:
         held = self._rows.pop(row)
         self._missing.pop(held.delta.id, None)
         self._bytes_used -= _bytes_of(held.delta)
         if len(self._order) > 2 * len(self._rows) + 64:
             self._order = list(self._rows)
 
-    def _is_bound(self, delta: Delta) -> bool:
+    def _is_forgotten(self, delta: Delta) -> bool:
         return any(forget.binds(delta.header, self._org_of) for forget in self.forgets_of(delta.id))
 
     def delta(self, id: DeltaId) -> Held | None:
-        """See `StoreReader`; so for every method below."""
+        """`StoreReader` documents this method and the following ones."""
         row = self._row_of.get(id)
         return None if row is None else self._rows[row]
 
@@ -527,8 +529,8 @@ class MemoryStore:
     def cut_off_bytes(self) -> dict[bytes, int]:
         return self._cut_off.cut_off_bytes()
 
-    def copies_of(self, origin: DeltaId) -> tuple[DeltaId, ...]:
-        return self._cut_off.copies_of(origin)
+    def reissues_of(self, origin: DeltaId) -> tuple[DeltaId, ...]:
+        return self._cut_off.reissues_of(origin)
 
     def restored_pairs(
         self, count_max: int, after: tuple[DeltaId, DeltaId] | None = None
@@ -589,7 +591,7 @@ class MemoryStore:
 
 
 def is_refused_when_full(write: Write) -> bool:
-    """Whether a write waits for space: content does; forgets, records and proofs do not."""
+    """Whether a full store refuses a write. It still accepts forgets, records and proofs."""
     match write:
         case PutDelta():
             return write.delta.header.kind != Kind.FORGET and not write.is_repair

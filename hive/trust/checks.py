@@ -17,7 +17,7 @@ from hive.trust.head_tree import seal_root
 from hive.trust.keys import PublicKey, verify
 from hive.trust.links import DATED, IDENTITIES, Case, Requirement
 from hive.trust.records import (
-    SEAL_KEEPS_COPY,
+    SEAL_KEEPS_CLONE,
     AgentRecord,
     FreshnessRecord,
     IssuerRecord,
@@ -391,7 +391,7 @@ def wrong_seal(case: Case) -> str | None:
 
 
 def _lists_heads(record: RevocationRecord) -> bool:
-    return any(entry.head != SEAL_KEEPS_COPY for entry in record.seal)
+    return any(entry.head != SEAL_KEEPS_CLONE for entry in record.seal)
 
 
 def quota_exceeded(case: Case) -> str | None:

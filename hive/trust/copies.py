@@ -17,7 +17,7 @@ from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from hive.trust.records import (
-    SEAL_KEEPS_COPY,
+    SEAL_KEEPS_CLONE,
     IssuerRecord,
     NodeRecord,
     OrgRecord,
@@ -51,7 +51,7 @@ def without_sources(backends: Iterable[str]) -> tuple[str, ...]:
     return tuple(each for each in backends if not _TAG.fullmatch(each))
 
 
-def backends_of_copy(source: NodeRecord) -> tuple[str, ...]:
+def backends_of_clone(source: NodeRecord) -> tuple[str, ...]:
     """The `storage_backends` of an identity that enrols as a clone of `source`."""
     sources = [*sources_of(source), Source(source.inception, source.generation)]
     tags = [
@@ -63,11 +63,11 @@ def backends_of_copy(source: NodeRecord) -> tuple[str, ...]:
 
 def keeping(inceptions: Iterable[bytes]) -> list[SealEntry]:
     """The seal entries by which a revocation exempts these clones and their descendants."""
-    return [SealEntry(inception, 0, SEAL_KEEPS_COPY) for inception in dict.fromkeys(inceptions)]
+    return [SealEntry(inception, 0, SEAL_KEEPS_CLONE) for inception in dict.fromkeys(inceptions)]
 
 
 def kept_by(revocation: RevocationRecord) -> list[bytes]:
-    return [entry.chain for entry in revocation.seal if entry.head == SEAL_KEEPS_COPY]
+    return [entry.chain for entry in revocation.seal if entry.head == SEAL_KEEPS_CLONE]
 
 
 def descends(clone: NodeRecord, subject: Source, reason: str, kept: Iterable[bytes]) -> bool:
@@ -98,7 +98,7 @@ def source_revocation(trust: TrustState, clone: NodeRecord) -> RevocationRecord 
     return None
 
 
-def copies_in(trust: TrustState, org: bytes) -> list[NodeRecord]:
+def clones_in(trust: TrustState, org: bytes) -> list[NodeRecord]:
     """The newest record of each unrevoked clone in an org, even if expired: it could renew."""
     records = (signed.record for signed in trust.records_of(NodeRecord))
     tagged = {

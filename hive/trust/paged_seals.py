@@ -16,7 +16,7 @@ from typing import Annotated, Final, NamedTuple
 
 from hive.lazy_dataclass import dataclass
 from hive.trust.head_tree import HeadPage, HeadRoot, build_tree
-from hive.trust.records import SEAL_KEEPS_COPY, PagedRevocation, RevocationRecord, SealEntry
+from hive.trust.records import SEAL_KEEPS_CLONE, PagedRevocation, RevocationRecord, SealEntry
 from hive.wire.codec import Octets
 from hive.wire.ids import DIGEST_BYTES, ZERO_DIGEST, RecordId
 from hive.wire.schema import Record, record
@@ -41,9 +41,9 @@ def root_of(revocation: PagedRevocation) -> HeadRoot:
 
 def paged(revocation: RevocationRecord) -> tuple[PagedRevocation, tuple[HeadPage, ...]]:
     """An unsigned version 1 revocation of any size as version 2, with its pages."""
-    root, pages = build_tree(each for each in revocation.seal if each.head != SEAL_KEEPS_COPY)
+    root, pages = build_tree(each for each in revocation.seal if each.head != SEAL_KEEPS_CLONE)
     terms = {each.name: getattr(revocation, each.name) for each in fields(RevocationRecord)}
-    kept = tuple(each for each in revocation.seal if each.head == SEAL_KEEPS_COPY)
+    kept = tuple(each for each in revocation.seal if each.head == SEAL_KEEPS_CLONE)
     terms |= {"seal": kept, "seal_root": root.digest, "seal_count": root.count}
     return PagedRevocation(**terms), pages
 

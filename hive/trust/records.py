@@ -37,7 +37,7 @@ SEAL_ENTRY_COUNT_MAX: Final = 4_096
 """Entries inside a revocation record."""
 HEAD_COUNT_MAX: Final = 1 << 24
 """Entries under one root of `head_tree`."""
-SEAL_KEEPS_COPY: Final = digest("hive/kept-copy", b"")
+SEAL_KEEPS_CLONE: Final = digest("hive/kept-copy", b"")
 """The `head` of a seal entry that names a clone of the subject instead of a log."""
 RECORD_BYTES_MAX: Final = 8_192
 SEAL_BYTES_MAX: Final = 512 * 1_024
@@ -281,7 +281,7 @@ def sealed_count(revocation: RevocationRecord) -> int:
     """The number of logs that a revocation's seal lists."""
     if isinstance(revocation, PagedRevocation):
         return revocation.seal_count
-    return sum(entry.head != SEAL_KEEPS_COPY for entry in revocation.seal)
+    return sum(entry.head != SEAL_KEEPS_CLONE for entry in revocation.seal)
 
 
 @record("freshness", 1, bytes_max=RECORD_BYTES_MAX)

@@ -78,7 +78,7 @@ class KeptText:
         for id, delta in list(disk.texts.items()):
             if disk.store.cut_off(id) is not None:
                 self._world.sometimes.setdefault("text kept after a cut", 1)
-            if any(_text(disk.store, each) for each in (id, *disk.store.copies_of(id))):
+            if any(_text(disk.store, each) for each in (id, *disk.store.reissues_of(id))):
                 self._expect("P17", True, node, "")
                 continue
             del disk.texts[id]

@@ -88,4 +88,4 @@ def _parents(delta: Delta) -> Iterator[DeltaId]:
 
 def _versions(node: Node, id: DeltaId) -> list[Held]:
     """The delta and its copies, as far as they are in the node's logs."""
-    return list(filter(None, map(node.store.delta, (id, *node.store.copies_of(id)))))
+    return list(filter(None, map(node.store.delta, (id, *node.store.reissues_of(id)))))

@@ -15,7 +15,7 @@ from hive.node.seals import heads_signed_by, seal_of
 from hive.protocol.commands import AdmitRecords
 from hive.protocol.peer import Peer
 from hive.protocol.recovery.head_collection import CollectedHeads, CollectHeads
-from hive.trust.copies import backends_of_copy
+from hive.trust.copies import backends_of_clone
 from hive.trust.issuing import NodePlace
 from hive.trust.records import NodeRecord, RevocationRecord
 from hive.wire.clock import SECOND_US
@@ -72,7 +72,7 @@ class Clones:
         old, before = source.identity, source.identity.record.record
         self._sources.setdefault(fault, before)
         name = f"copy-{len(world.nodes)}"
-        place = NodePlace(before.region, before.zone, before.cell, backends_of_copy(before))
+        place = NodePlace(before.region, before.zone, before.cell, backends_of_clone(before))
         identity = replace(
             old,
             name=name,

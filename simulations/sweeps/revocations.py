@@ -83,7 +83,7 @@ class PartialViewRevocations:
 
     def _repeat(self, forget: Delta) -> bool:
         truth = self._checks.truth
-        if any(node.store.copies_of(forget.id) for node in self._checks.honest):
+        if any(node.store.reissues_of(forget.id) for node in self._checks.honest):
             return False
         for node in self._checks.honest:
             agent = Inception(node.identity.agents[0].record.inception)

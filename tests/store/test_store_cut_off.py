@@ -83,7 +83,7 @@ def test_a_forgotten_delta_is_not_kept(store):
 def test_copies_are_indexed_while_they_are_in_a_log(store, is_run):
     copies = signed([reissue_draft(each) for each in DELTAS[4:]], by=pen("bob"))
     store.apply([PutRun(joined(copies))] if is_run else put(copies))
-    assert store.copies_of(LAST.id) == (copies[1].id,)
+    assert store.reissues_of(LAST.id) == (copies[1].id,)
     first, second = store.restored_pairs(9)
     assert store.restored_pairs(9, first) == (second,)
     store.apply([Truncate(head_after(copies[0]).chain, 1, 77)])

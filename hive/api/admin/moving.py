@@ -212,7 +212,7 @@ def _with_body(call: Call, original: Delta) -> Delta:
         header = call.node.history.header_of(id)
         return [origin.id for origin in origins_of(header)] if header else []
 
-    for held in filter(None, map(call.get, call.node.store.copies_of(original.id))):
+    for held in filter(None, map(call.get, call.node.store.reissues_of(original.id))):
         copy = views.body_of(call.node.retention.as_of_now(held).delta)
         if copy and (body := original_body(original.header, copy, former_ids)):
             call.disclose(held.delta.header.namespace, [held.delta.id])

@@ -34,7 +34,7 @@ def cut_off_records(store: StoreReader) -> list[Delta]:
         kept.delta
         for kept in all_cut_offs(store)
         if kept.delta.header.kind == Kind.READS
-        if not (store.has(kept.delta.id) or store.copies_of(kept.delta.id))
+        if not (store.has(kept.delta.id) or store.reissues_of(kept.delta.id))
     ]
 
 

@@ -52,7 +52,7 @@ class History:
     def held_by_policies(self) -> list[CutOff]:
         """This organisation's deltas beyond a policy's cut that have not been restored."""
         reader = self._core.reader
-        kept = (reader.cut_off(id) for id in self._cut_review.held if not reader.copies_of(id))
+        kept = (reader.cut_off(id) for id in self._cut_review.held if not reader.reissues_of(id))
         return [each for each in kept if each and each.delta.body]
 
     def is_restorable(self, kept: CutOff) -> bool:

@@ -21,7 +21,7 @@ from hive.node.issuer.service import IssuerService
 from hive.node.labels import full_label
 from hive.node.logs import Log
 from hive.node.seals import sized
-from hive.trust.copies import copies_in, keeping, kept_by, sources_of
+from hive.trust.copies import clones_in, keeping, kept_by, sources_of
 from hive.trust.envelope import page_envelopes, sign_record
 from hive.trust.records import NodeRecord, RevocationRecord
 from hive.trust.revocation import make_revocation
@@ -44,7 +44,7 @@ class CopyWatch:
     ) -> None:
         self._facades, self._issuer_service, self._admit, self._log = facades, service, admit, log
         self._heads = heads
-        self._logged = {copy.inception for copy in copies_in(facades.trust, facades.own.org)}
+        self._logged = {copy.inception for copy in clones_in(facades.trust, facades.own.org)}
         self._changed = trio.Event()
         self.lock = trio.Lock()
         """Held while copies are revoked, so that none is revoked twice."""
@@ -70,7 +70,7 @@ class CopyWatch:
 
     def log_new(self) -> list[NodeRecord]:
         """Logs the copies that were not logged yet, and returns all that are not revoked."""
-        copies = copies_in(self._facades.trust, self._facades.own.org)
+        copies = clones_in(self._facades.trust, self._facades.own.org)
         if new := [copy for copy in copies if copy.inception not in self._logged]:
             self._log.write(
                 "warning",

@@ -42,7 +42,7 @@ from hive.protocol.policy.vouching import Vouching
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.trust.capability import Capability
 from hive.trust.checks import Rank
-from hive.trust.copies import backends_of_copy, source_revocation, without_sources
+from hive.trust.copies import backends_of_clone, source_revocation, without_sources
 from hive.trust.envelope import Signed
 from hive.trust.invite import (
     EnrolmentAnswer,
@@ -564,7 +564,7 @@ class IssuerService:
                 issuer, held, old, datagram_key=key, not_before_ms=now_ms, backends=backends
             )
         if letter.kind == REBIRTH and isinstance(record, NodeRecord):
-            backends = self._tagged(backends_of_copy(record), now_ms)
+            backends = self._tagged(backends_of_clone(record), now_ms)
             return issue_node(
                 issuer,
                 held,

@@ -7,7 +7,7 @@ from hive.node.monitoring.lost_voters import is_replaced
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.views import View
-from hive.trust.copies import copies_in, sources_of
+from hive.trust.copies import clones_in, sources_of
 from hive.trust.records import RevocationRecord
 from hive.trust.revocation import ROTATED
 from hive.wire.clock import iso_time
@@ -18,7 +18,7 @@ def findings(node: Node) -> list[View]:
     """One finding for each copied node in this organisation, until it or its original is
     revoked."""
     found = []
-    for copy in copies_in(node.trust, node.own.org):
+    for copy in clones_in(node.trust, node.own.org):
         inception = Inception(sources_of(copy)[-1].inception)
         if _is_revoked(node, inception):
             continue

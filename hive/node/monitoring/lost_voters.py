@@ -6,7 +6,7 @@ from hive.node.home import ROOT
 from hive.node.labels import full_label, listed_names
 from hive.node.node import Node
 from hive.protocol.consensus.entries import Voter
-from hive.trust.copies import copies_in, sources_of
+from hive.trust.copies import clones_in, sources_of
 from hive.trust.records import NodeRecord
 
 
@@ -37,7 +37,7 @@ def _loss_of(node: Node, voter: Voter) -> str:
 
 def is_replaced(node: Node, org: bytes, identity: bytes) -> bool:
     """Whether a valid node has enrolled from a copy or backup of this identity's home."""
-    sources = (each for copy in copies_in(node.trust, org) for each in sources_of(copy))
+    sources = (each for copy in clones_in(node.trust, org) for each in sources_of(copy))
     return any(each.inception == identity for each in sources)
 
 

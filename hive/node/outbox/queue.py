@@ -125,7 +125,7 @@ class Outbox:
     def sent_as(self, id: DeltaId) -> Held | None:
         """The delta that a provisional id became. Other organisations' claims do not count."""
         node = self._node
-        for held in filter(None, map(node.store.delta, node.store.copies_of(id))):
+        for held in filter(None, map(node.store.delta, node.store.reissues_of(id))):
             org = node.trust.org_of(RecordId(held.delta.header.leaf))
             if org == node.own.org and held.state is not State.VOID:
                 return held

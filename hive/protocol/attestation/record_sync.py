@@ -48,7 +48,7 @@ from hive.protocol.refusals import Refusal
 from hive.trust.archive import RecordArchive
 from hive.trust.chain import Chain
 from hive.trust.checks import begins_ms
-from hive.trust.copies import copies_in, source_revocation
+from hive.trust.copies import clones_in, source_revocation
 from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.records import (
     AgentRecord,
@@ -461,7 +461,7 @@ class RecordSync(Component):
     def copies_to_revoke(self) -> list[tuple[NodeRecord, RevocationRecord]]:
         """This organisation's other nodes cloned from a revoked node, with that revocation."""
         trust, own = self.core.trust, self.core.own
-        copies = (each for each in copies_in(trust, own.org) if each.inception != own.inception)
+        copies = (each for each in clones_in(trust, own.org) if each.inception != own.inception)
         return [(each, cause) for each in copies if (cause := source_revocation(trust, each))]
 
     def broadcast(self, envelopes: Sequence[bytes], but: PeerId | None) -> list[SendFrame]:

@@ -22,7 +22,7 @@ from hive.memory.delta import Header, Kind
 from hive.memory.expiry import replaced_by
 from hive.memory.life_cycle import version_of
 from hive.memory.log import Head, Held, State
-from hive.memory.reissue import drop_target, first_signed_ms, has_copies, origins_of
+from hive.memory.reissue import drop_target, first_signed_ms, has_reissues, origins_of
 from hive.policy.regions import admits
 from hive.protocol.core import Core
 from hive.protocol.persistence.expiry import Expiry, ExpiryConfig
@@ -68,7 +68,7 @@ def restored_copies(core: Core, origin: DeltaId, like: Header | None = None) -> 
     `like` count. It defaults to the original's header; if that is unknown, the caller must check
     them.
     """
-    if not (ids := core.reader.copies_of(origin)):
+    if not (ids := core.reader.reissues_of(origin)):
         return []
     like = like or header_of(core, origin)
     found = [held for id in ids if (held := core.pending.held(id)) and held.state is not State.VOID]
@@ -255,7 +255,7 @@ class CutOffKeeper:
                 ids.append(write.forget.target)
             elif isinstance(write, PutDelta) and origins_of(write.delta.header):
                 ids.append(write.delta.id)
-            elif isinstance(write, PutRun) and has_copies(write.run):
+            elif isinstance(write, PutRun) and has_reissues(write.run):
                 ids += write.run.ids
         return tuple(ids)
 
@@ -269,7 +269,7 @@ class CutOffKeeper:
         """The erasures that follow from what was stored since the last call."""
         ids, self._to_check, writes = self._to_check, {}, dict[Write, None]()
         for id in ids:
-            for each in (id, *self._core.reader.copies_of(id)):
+            for each in (id, *self._core.reader.reissues_of(id)):
                 writes.update(dict.fromkeys(self._erasure_of_copy(each)))
             if self._core.reader.forgets_of(id):
                 # Only a sweep finds the later versions and the `drop_target` that it also erases.

@@ -193,4 +193,4 @@ class Deadlines:
             return [held]
         if kept := reader.cut_off(id):
             held = Held(0, kept.delta, State.VOID)
-        return list(filter(None, (held, *map(reader.delta, reader.copies_of(id)))))
+        return list(filter(None, (held, *map(reader.delta, reader.reissues_of(id)))))

@@ -1,7 +1,8 @@
 """Stores the audit paths of one Merkle tree without repeating hashes.
 
-A value in the `groves` table holds a tree's known hashes level by level from the leaves, 32 bytes
-each, with zeros for unknown ones. A path takes at most six lookups.
+A *grove*, a value in the `groves` table, is a partial Merkle tree. It holds the known hashes level
+by level from the leaves, 32 bytes each, with zeros for unknown ones. A path takes at most six
+lookups.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ _UNKNOWN: Final = bytes(DIGEST_BYTES)
 
 @lru_cache(maxsize=_COMBINATIONS)
 def path_places(index: int, count: int) -> tuple[int, ...]:
-    """Where the hashes of a leaf's audit path begin in the grove of `count` leaves."""
+    """The byte offsets of a leaf's audit path in a stored tree of `count` leaves."""
     places, offset, size = [], 0, count
     while size > 1:
         sibling = index ^ 1
@@ -29,7 +30,7 @@ def path_places(index: int, count: int) -> tuple[int, ...]:
 
 
 def plant(grove: bytearray, index: int, count: int, path: Sequence[bytes]) -> bool:
-    """Puts a path into a grove; False, and nothing done, where the two do not fit each other."""
+    """Adds an audit path to a stored tree. Returns False, and adds no hash, if they conflict."""
     places = path_places(index, count) if 0 <= index < count else ()
     if len(places) != len(path) or not path:
         return False
@@ -51,6 +52,6 @@ def plant(grove: bytearray, index: int, count: int, path: Sequence[bytes]) -> bo
 
 
 def pick(grove: bytes, index: int, count: int) -> tuple[bytes, ...]:
-    """The audit path that was planted for this leaf."""
+    """Reads a leaf's audit path from a stored tree."""
     places = path_places(index, count)
     return tuple(grove[place : place + DIGEST_BYTES] for place in places)

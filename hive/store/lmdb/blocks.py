@@ -3,7 +3,7 @@
     a zero byte (no state has it), the count of deltas, their ids, the run's envelope
 
 Its rows and positions are consecutive, and `positions` holds only the first with the count. A
-forget or a cut first splits the block into single entries.
+forget or a truncation first splits the block into single entries.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ MARK: Final = 0
 _FRONT: Final = 2
 _POSITION_BYTES: Final = 8
 BLOCKS_READ: Final = 128
-"""Blocks whose run stays decoded, some 60 kB each: who asks for one delta asks for the next."""
+"""The size of the cache of decoded blocks, about 60 kB each. Reads tend to be sequential."""
 
 
 class Place(NamedTuple):
@@ -40,12 +40,12 @@ class Place(NamedTuple):
 
 
 def is_block(value: bytes) -> bool:
-    """Whether a value of the log is a block and no entry."""
+    """Whether a value in the `log` table is a block, as opposed to a single entry."""
     return value[0] == MARK
 
 
 def pack_block(run: Joined) -> bytes:
-    """The value of a run."""
+    """Encodes a run as a block."""
     return b"".join((bytes((MARK, run.count)), *run.ids, run.envelope))
 
 
@@ -64,7 +64,7 @@ class _Block(NamedTuple):
 
 
 def run_in(value: bytes) -> Joined:
-    """The run in a block; `StoreError` where the disk returns something else."""
+    """Decodes the run in a block; raises `StoreError` if it is damaged."""
     return _decode(_Block(value))
 
 
@@ -86,7 +86,7 @@ def deltas_in(value: bytes) -> tuple[Delta, ...]:
 
 
 def place_of(txn: Transaction, tables: Tables, row: bytes) -> Place | None:
-    """The block that a row lies in; None where it lies in none."""
+    """The block that contains a row, or None."""
     with txn.cursor(db=tables.log) as cursor:
         is_there = cursor.set_range(row)
         if not is_there or cursor.key() != row:
@@ -101,12 +101,12 @@ def place_of(txn: Transaction, tables: Tables, row: bytes) -> Place | None:
 
 
 def pack_position(row: int, count: int) -> bytes:
-    """The value of a block's position."""
+    """Encodes a block's value in the `positions` table."""
     return number_key(row) + bytes((count,))
 
 
 def row_at(txn: Transaction, tables: Tables, chain: int, sequence: int) -> bytes | None:
-    """The row of a position, be it that of an entry or one in a block."""
+    """The row at a log position, whether it is a single entry or inside a block."""
     key = position_key(chain, sequence)
     with txn.cursor(db=tables.positions) as cursor:
         is_there = cursor.set_range(key)

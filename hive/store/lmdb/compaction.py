@@ -1,7 +1,8 @@
 """Copies a store entry by entry, and finds unreferenced receipts and audit paths.
 
 LMDB's own copy takes whole pages, whose unused space may contain forgotten text. Receipts are
-shared between logs without reference counts, so only a full scan finds those that a cut orphaned.
+shared between logs without reference counts, so only a full scan finds those that a truncation
+orphaned.
 """
 
 from __future__ import annotations
@@ -84,7 +85,7 @@ class _Copy:
 
 
 def sweep(txn: Transaction, tables: Tables, checkpoint: Callable[[], None] = lambda: None) -> int:
-    """Removes the receipts, their ids and the groves that nothing needs; how many receipts."""
+    """Deletes unreferenced receipts and audit paths. Returns the number of receipts deleted."""
     receipts: set[bytes] = set()
     groves: set[bytes] = set()
     with txn.cursor(db=tables.log) as cursor:

@@ -62,7 +62,7 @@ class _Walk:
         self._delta_count = 0
         self._body_count = 0
         self._missing_count = 0
-        self._spared_count = 0
+        self._inside_block_count = 0
         self._last_row = 0
         self._newest_hlc = 0
 
@@ -104,11 +104,11 @@ class _Walk:
             yield Finding("chains", f"the head of {head.chain.hex()} is not its last delta")
 
     def _count_unread(self, row: bytes | None) -> None:
-        """What does not decode is still listed, and shall not look like other faults."""
+        """Counts an undecodable row, so that it does not also cause table size mismatches."""
         if row is not None:
             place = place_of(self._txn, self._tables, row)
             self._delta_count += 1
-            self._spared_count += place is not None and place.nth > 0
+            self._inside_block_count += place is not None and place.nth > 0
             self._body_count += self._txn.get(row, db=self._tables.bodies) is not None
             self._missing_count += self._txn.get(row, db=self._tables.missing) is not None
 
@@ -123,7 +123,7 @@ class _Walk:
         self._delta_count += 1
         place = place_of(self._txn, tables, row)
         self._body_count += bool(delta.body) and place is None
-        self._spared_count += place is not None and place.nth > 0
+        self._inside_block_count += place is not None and place.nth > 0
         self._last_row = max(self._last_row, held.row)
         self._newest_hlc = max(self._newest_hlc, delta.header.hlc)
         if self._txn.get(delta.id, db=tables.ids) != row:
@@ -140,10 +140,10 @@ class _Walk:
         self._missing_count += is_missing
         if is_missing != (self._txn.get(row, db=tables.missing) == delta.id):
             yield Finding("missing", f"row {held.row} is not indexed correctly")
-        if held.state is State.LIVE and self._is_bound(held):
+        if held.state is State.LIVE and self._is_forgotten(held):
             yield Finding("forgets", f"row {held.row} is live although it was forgotten")
 
-    def _is_bound(self, held: Held) -> bool:
+    def _is_forgotten(self, held: Held) -> bool:
         kept = under(self._txn, self._tables.forgets, held.delta.id)
         org_of = stored_orgs(self._txn, self._tables)
         return any(
@@ -152,7 +152,7 @@ class _Walk:
 
     def _counts(self) -> Iterator[Finding]:
         wanted = dict.fromkeys(("ids", "times"), self._delta_count)
-        wanted |= dict.fromkeys(("log", "positions"), self._delta_count - self._spared_count)
+        wanted |= dict.fromkeys(("log", "positions"), self._delta_count - self._inside_block_count)
         wanted |= {"bodies": self._body_count, "missing": self._missing_count}
         wanted |= dict.fromkeys(("by_space", "by_author"), self._count("chains"))
         wanted |= {"record_ids": self._count("records"), "receipt_ids": self._count("receipts")}

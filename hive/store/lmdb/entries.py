@@ -30,29 +30,29 @@ from hive.wire.codec import decode_typed, encode
 from hive.wire.ids import DeltaId, Digest
 
 STATE_BYTES: Final = 1
-_IN_ROW, _IN_PROOF_GROVE, _IN_RECEIPT_GROVE, _OPAQUE = 0, 1, 2, 3
+_IN_ROW, _IN_PROOF_TREE, _IN_RECEIPT_TREE, _OPAQUE = 0, 1, 2, 3
 
 
-class _Ours:
-    """The shape of what this store wrote itself."""
+class _AnyShape:
+    """A shape that accepts anything, for values that this store wrote itself."""
 
     def check(self, value: object) -> None:
         """Nothing to check: these bytes never came from outside."""
 
 
-_OURS: Final = _Ours()
+_ANY_SHAPE: Final = _AnyShape()
 
 
 def decode_own(value: bytes) -> Any:
-    """Decodes what `encode` gave; `StoreError` where the disk returns something else."""
+    """Decodes a stored value; raises `StoreError` if it is damaged."""
     try:
-        return decode_typed(value, _OURS, bytes_max=len(value))
+        return decode_typed(value, _ANY_SHAPE, bytes_max=len(value))
     except MalformedFrame as error:
         raise StoreDamaged(f"an entry does not decode: {error}", hint=DAMAGED_HINT) from None
 
 
 class _Receipt(NamedTuple):
-    """A travelling receipt in its shared and its own part."""
+    """A delta's receipt, split into the signed part that deltas share and its own audit path."""
 
     shared: bytes
     leaf: int
@@ -60,11 +60,11 @@ class _Receipt(NamedTuple):
 
 
 def _split(receipt: bytes) -> _Receipt | None:
-    """The parts of a receipt, where they make exactly these bytes again."""
+    """Splits a receipt; None unless the parts re-encode to exactly the same bytes."""
     if not receipt:
         return None
     try:
-        plain = decode_typed(receipt, _OURS, bytes_max=len(receipt))
+        plain = decode_typed(receipt, _ANY_SHAPE, bytes_max=len(receipt))
     except MalformedFrame:
         return None
     if not isinstance(plain, tuple) or len(plain) != 4 or encode(plain) != receipt:
@@ -84,28 +84,28 @@ def _delta_count(shared: bytes) -> int:
 
 
 def pack_alone(delta: Delta, state: State) -> bytes:
-    """The value of a row that refers to no other table, where the damage may have been."""
+    """Encodes a self-contained row for a repair, because the shared tables may be damaged."""
     proof, receipt = delta.proof, (delta.receipt,) if delta.receipt else ()
     signed = (delta.header_bytes, proof.signature, proof.first_sequence, proof.count)
     return bytes((state,)) + encode((*signed, _IN_ROW, proof.path, 0, 0, 0, _OPAQUE, receipt))
 
 
 class EntryWriter:
-    """Packs deltas in one transaction; `flush` writes the groves that grew."""
+    """Encodes deltas in one transaction. Call `flush` to write their shared audit paths."""
 
     def __init__(self, txn: Transaction, tables: Tables, counters: Counters) -> None:
         self._txn = txn
         self._tables = tables
         self._counters = counters
-        self._groves: dict[bytes, bytearray] = {}
+        self._trees: dict[bytes, bytearray] = {}
         self._receipts: dict[bytes, tuple[int, int]] = {}
 
     def pack(self, delta: Delta, state: State, chain: int) -> bytes:
         """The value of a delta's row; `chain` is the number of its chain."""
         proof = delta.proof
         index = delta.header.sequence - proof.first_sequence
-        key = _proof_grove(chain, proof.first_sequence, proof.count)
-        place = self._plant(key, index, proof.count, proof.path, _IN_PROOF_GROVE)
+        key = _proof_tree_key(chain, proof.first_sequence, proof.count)
+        place = self._store_path(key, index, proof.count, proof.path, _IN_PROOF_TREE)
         row: tuple[Any, ...] = (
             delta.header_bytes,
             proof.signature,
@@ -118,10 +118,10 @@ class EntryWriter:
         return bytes((state,)) + encode(row)
 
     def flush(self) -> None:
-        """Writes the groves that grew since the last flush."""
-        for key, grove in self._groves.items():
+        """Writes the Merkle trees that gained audit paths since the last flush."""
+        for key, grove in self._trees.items():
             self._txn.put(key, bytes(grove), db=self._tables.groves)
-        self._groves.clear()
+        self._trees.clear()
 
     def _pack_receipt(self, delta: Delta, proof_index: int) -> tuple[Any, ...]:
         shared = _split(delta.receipt)
@@ -132,12 +132,12 @@ class EntryWriter:
         index, path = shared.leaf, shared.path
         is_same_tree = (proof_index, delta.proof.count) == (index, count)
         if is_same_tree and path == delta.proof.path:
-            return (number, index, count, _IN_PROOF_GROVE, ())
-        place = self._plant(_receipt_grove(number), index, count, path, _IN_RECEIPT_GROVE)
+            return (number, index, count, _IN_PROOF_TREE, ())
+        place = self._store_path(_receipt_tree_key(number), index, count, path, _IN_RECEIPT_TREE)
         return (number, index, count, place, () if place else path)
 
     def _receipt_number(self, shared: bytes) -> tuple[int, int] | None:
-        """Number and delta count of a receipt; None where it is not worth sharing or not ours."""
+        """A shared receipt's number and delta count; None if it is invalid or covers one delta."""
         known = self._receipts.get(shared)
         if known is not None:
             return known
@@ -155,15 +155,15 @@ class EntryWriter:
         self._receipts[shared] = number_of(value[:-1]), value[-1]
         return self._receipts[shared]
 
-    def _plant(self, key: bytes, index: int, count: int, path: Any, place: int) -> int:
+    def _store_path(self, key: bytes, index: int, count: int, path: Any, place: int) -> int:
         if not path:
             return _IN_ROW
-        grove = self._groves.get(key)
+        grove = self._trees.get(key)
         if grove is None:
             grove = bytearray(self._txn.get(key, db=self._tables.groves) or b"")
         if not plant(grove, index, count, path):
             return _IN_ROW
-        self._groves[key] = grove
+        self._trees[key] = grove
         return place
 
 
@@ -193,7 +193,7 @@ class EntryReader:
         return [Held(number, delta, State.LIVE) for number, delta in deltas]
 
     def unpack(self, row: bytes, value: bytes, id: DeltaId | None = None) -> Held:
-        """The delta whose row has this value; `StoreError` where a disk changed it."""
+        """Decodes the delta in a row; raises `StoreError` if it is damaged."""
         try:
             return self._unpack(row, value, id)
         except (TypeError, ValueError, LookupError, OverflowError, struct.error) as error:
@@ -204,8 +204,10 @@ class EntryReader:
             value[STATE_BYTES:]
         )
         header = header_of(header_bytes)
-        if place == _IN_PROOF_GROVE:
-            path = self._pick(self._proof_key(header, first, count), header.sequence - first, count)
+        if place == _IN_PROOF_TREE:
+            path = self._load_path(
+                self._proof_key(header, first, count), header.sequence - first, count
+            )
         delta = Delta(
             id or DeltaId(Header.id_of(header_bytes)),
             header,
@@ -220,20 +222,20 @@ class EntryReader:
         place, path = rest
         if place == _OPAQUE:
             return path[0] if path else b""
-        if place == _IN_PROOF_GROVE:
+        if place == _IN_PROOF_TREE:
             path = proof_path
-        elif place == _IN_RECEIPT_GROVE:
-            path = self._pick(_receipt_grove(number), index, count)
+        elif place == _IN_RECEIPT_TREE:
+            path = self._load_path(_receipt_tree_key(number), index, count)
         shared = self._require(number_key(number), self.tables.receipts)
         return encode((*decode_own(shared), index, path))
 
     def _proof_key(self, header: Header, first: int, count: int) -> bytes:
         chain: Digest = header.chain
-        return _proof_grove(
+        return _proof_tree_key(
             int.from_bytes(self._require(chain, self.tables.chains)[:4]), first, count
         )
 
-    def _pick(self, key: bytes, index: int, count: int) -> tuple[bytes, ...]:
+    def _load_path(self, key: bytes, index: int, count: int) -> tuple[bytes, ...]:
         return pick(self._require(key, self.tables.groves), index, count)
 
     def _require(self, key: bytes, table: Any) -> bytes:
@@ -244,31 +246,31 @@ class EntryReader:
 
 
 class References(NamedTuple):
-    """What a row needs beside itself, by key."""
+    """The keys of the shared receipts and Merkle trees that a row refers to."""
 
     receipts: tuple[bytes, ...]
     groves: tuple[bytes, ...]
 
 
 def references_in(txn: Transaction, tables: Tables, value: bytes) -> References:
-    """What the value of a row refers to; a block has everything in itself."""
+    """The shared data that a row refers to. A block is self-contained."""
     if is_block(value):
         return References((), ())
     (header_bytes, _, first, count, place, _, number, _, _, receipt_place, _) = decode_own(
         value[STATE_BYTES:]
     )
     groves: list[bytes] = []
-    if place == _IN_PROOF_GROVE:
+    if place == _IN_PROOF_TREE:
         chain = txn.get(header_of(header_bytes).chain, db=tables.chains)
-        groves += [_proof_grove(int.from_bytes(chain[:4]), first, count)] if chain else []
-    if receipt_place == _IN_RECEIPT_GROVE:
-        groves.append(_receipt_grove(number))
+        groves += [_proof_tree_key(int.from_bytes(chain[:4]), first, count)] if chain else []
+    if receipt_place == _IN_RECEIPT_TREE:
+        groves.append(_receipt_tree_key(number))
     receipts = () if receipt_place == _OPAQUE else (number_key(number),)
     return References(receipts, tuple(groves))
 
 
 def header_of(header_bytes: bytes) -> Header:
-    """The header of bytes that were checked when they came in; `StoreError` for others."""
+    """Decodes a stored header without validating it again; raises `StoreError` if it is damaged."""
     try:
         return Header(*decode_own(header_bytes)[2:])
     except TypeError as error:
@@ -276,16 +278,16 @@ def header_of(header_bytes: bytes) -> Header:
 
 
 def identity_in(value: bytes) -> tuple[DeltaId, Header]:
-    """Id and header in the value of a row; `StoreError` where a disk changed it."""
+    """The id and header in a row; raises `StoreError` if it is damaged."""
     row = decode_own(value[STATE_BYTES:])
     if not isinstance(row, tuple) or not row or not isinstance(row[0], bytes):
         raise StoreDamaged("an entry has no header", hint=DAMAGED_HINT)
     return DeltaId(Header.id_of(row[0])), header_of(row[0])
 
 
-def _proof_grove(chain: int, first_sequence: int, count: int) -> bytes:
+def _proof_tree_key(chain: int, first_sequence: int, count: int) -> bytes:
     return b"p" + position_key(chain, first_sequence) + bytes((count,))
 
 
-def _receipt_grove(number: int) -> bytes:
+def _receipt_tree_key(number: int) -> bytes:
     return b"r" + number_key(number)

@@ -19,7 +19,7 @@ MARKER_FILE: Final = "hive.store"
 WALK_BYTES_MAX: Final = 2 << 20
 WALK_AFTER_KILL_BYTES_MAX: Final = 16 << 20
 _FINDINGS_SHOWN: Final = 3
-_OURS: Final = (0xBEEFC0DE, 1)
+_MAGIC_AND_VERSION: Final = (0xBEEFC0DE, 1)
 _META: Final = struct.Struct("=16xII16xI92xQQ")
 """Magic, version, page size, last page and transaction number in a meta page of LMDB 0.9."""
 
@@ -54,7 +54,7 @@ def require_sound_pages(path: Path) -> None:
 
 
 def mark_directory(directory: Path) -> None:
-    """Says that a store was made here, so that its absence is noticed."""
+    """Writes a marker file, so that a missing data file is not mistaken for a new store."""
     marker = directory / MARKER_FILE
     if not marker.exists():
         marker.write_text("A hive store lives here; data.mdb is its only file of worth.\n")
@@ -62,9 +62,9 @@ def mark_directory(directory: Path) -> None:
 
 def _require_whole(path: Path, size: int, file: BinaryIO) -> None:
     first = _META.unpack(file.read(_META.size))
-    file.seek(first[2] if first[:2] == _OURS else 0)
+    file.seek(first[2] if first[:2] == _MAGIC_AND_VERSION else 0)
     second = _META.unpack(file.read(_META.size))
-    if (first[:2], second[:2]) != (_OURS, _OURS):
+    if (first[:2], second[:2]) != (_MAGIC_AND_VERSION, _MAGIC_AND_VERSION):
         raise StoreDamaged(f"{path} is not a hive store: not an LMDB file", hint=DAMAGED_HINT)
     _, _, page_bytes, last_page, _ = max(first, second, key=lambda meta: int(meta[-1]))
     wanted = (last_page + 1) * page_bytes

@@ -16,7 +16,7 @@ from hive.store.lmdb.schema import Tables, Transaction, number_key, number_of, p
 
 
 class Remains(NamedTuple):
-    """What the old entry still says about its body."""
+    """The body and erasure state recovered from a damaged entry."""
 
     body: bytes = b""
     """Empty unless it matches the commitment."""

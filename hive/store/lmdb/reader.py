@@ -49,7 +49,7 @@ _ID_LAST = DeltaId(b"\xff" * DIGEST_BYTES)
 
 
 class Snapshot:
-    """A read transaction whose errors are of the family; `with` ends it."""
+    """A read transaction, as a context manager that translates errors into `StoreError`."""
 
     __slots__ = ("_env", "_txn")
 
@@ -113,11 +113,11 @@ class LmdbReader:
 
     @property
     def damaged_count(self) -> int:
-        """How many entries were passed over since the store was opened: they do not decode."""
+        """How many damaged entries reads have skipped since opening or `clear_damaged`."""
         return len(self._damaged)
 
     def clear_damaged(self) -> None:
-        """Starts `damaged_count` again, before a scan reads every entry."""
+        """Resets `damaged_count`, before a scan reads every entry."""
         self._damaged.clear()
 
     def snapshot(self) -> Snapshot:
@@ -129,7 +129,7 @@ class LmdbReader:
         return View(self._file)
 
     def delta(self, id: DeltaId) -> Held | None:
-        """See `StoreReader`; so for every method below."""
+        """`StoreReader` documents this method and the following ones."""
         with View(self._file) as (txn, tables):
             row = txn.get(id, db=tables.ids)
             return None if row is None else self._held(EntryReader(txn, tables), row, id)
@@ -316,9 +316,9 @@ class LmdbReader:
         with View(self._file) as view:
             return CutOffReader(CutOffEntries(*view)).cut_off_bytes()
 
-    def copies_of(self, origin: DeltaId) -> tuple[DeltaId, ...]:
+    def reissues_of(self, origin: DeltaId) -> tuple[DeltaId, ...]:
         with View(self._file) as view:
-            return CutOffReader(CutOffEntries(*view)).copies_of(origin)
+            return CutOffReader(CutOffEntries(*view)).reissues_of(origin)
 
     def restored_pairs(
         self, count_max: int, after: tuple[DeltaId, DeltaId] | None = None
@@ -361,7 +361,7 @@ class LmdbReader:
             return [(RecordId(id), txn.get(key, db=tables.records)) for key, id in orders]
 
     def record_page(self, after: int) -> list[tuple[int, bytes]]:
-        """The next trust records after this position, each with its own."""
+        """The next page of (position, envelope) of trust records."""
         with View(self._file) as (txn, tables), txn.cursor(db=tables.records) as cursor:
             if not cursor.set_range(number_key(after + 1)):
                 return []
@@ -381,21 +381,21 @@ class LmdbReader:
         return found[:count_max]
 
     def _page(self, entries: EntryReader, row: bytes, value: bytes) -> Sequence[Held]:
-        """The deltas in a value of the log; none where a disk changed what they are."""
+        """The deltas in a value of the `log` table; empty if it is damaged."""
         with suppress(StoreError):
             page = entries.unpack_all(row, value)
             if entries.txn.get(page[0].delta.id, db=entries.tables.ids) == row:
                 return page
-        self._pass_over(row)
+        self._note_damaged(row)
         return ()
 
     def _held(self, entries: EntryReader, row: bytes, id: DeltaId | None = None) -> Held | None:
         with suppress(StoreError):
             return entries.held(row, id)
-        self._pass_over(row)
+        self._note_damaged(row)
         return None
 
-    def _pass_over(self, row: bytes) -> None:
+    def _note_damaged(self, row: bytes) -> None:
         if len(self._damaged) < _DAMAGED_MAX:
             self._damaged.add(row)
 
@@ -430,7 +430,7 @@ class LmdbReader:
         return sum(self.table_bytes(txn, tables).values())
 
     def table_bytes(self, txn: Transaction, tables: Tables | None = None) -> dict[str, int]:
-        """What each table takes, in pages of the file, by name."""
+        """The bytes in each table's pages, by table name."""
         return {
             name: self._page_bytes * _page_count(txn.stat(getattr(tables or self.tables, name)))
             for name in TABLE_NAMES

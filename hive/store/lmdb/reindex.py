@@ -49,7 +49,7 @@ UNREADABLE: Final = (
     OverflowError,
     struct.error,
 )
-"""What decoding raises for bytes that the disk changed."""
+"""The exceptions that decoding damaged bytes can raise."""
 _LOST_ROWS_MAX: Final = 1 << 20
 """Bounds the work if the row counter is damaged too."""
 _STATES: Final = tuple(bytes((state,)) for state in State)

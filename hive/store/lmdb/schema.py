@@ -98,7 +98,7 @@ TABLE_NAMES: Final = tuple(field.name for field in fields(Tables))
 
 @dataclass(slots=True)
 class Counters:
-    """The last number given of each kind, and the highest stamp held."""
+    """The last allocated number of each kind, and the highest stored HLC timestamp."""
 
     row: int = 0
     chain: int = 0
@@ -110,13 +110,14 @@ class Counters:
 
 Migration = Callable[[Transaction, Tables], None]
 MIGRATIONS: Final[dict[int, Migration]] = {1: lambda txn, tables: None}
-"""From schema version n to n + 1, carried out in the transaction that opens the store.
+"""Migrations from schema version n to n + 1, run in the transaction that opens the store.
 
-From 1 to 2: the log may hold blocks from now on; what it holds stays as it is."""
+Version 2 allows blocks in the log. Existing entries need no change.
+"""
 
 
 def open_tables(env: Any, *, is_writable: bool) -> Tables:
-    """Opens the tables, makes them in an empty store, migrates; refuses what is not ours."""
+    """Opens the tables, creating or migrating them if needed. Refuses an unknown schema."""
     is_empty = env.stat()["entries"] == 0
     if is_empty and not is_writable:
         raise StoreDamaged("the store is empty: no tables", hint=DAMAGED_HINT)
@@ -194,7 +195,7 @@ def save_counters(txn: Transaction, tables: Tables, counters: Counters) -> None:
 
 
 def pack_head(number: int, head: Head) -> bytes:
-    """The value of a chain."""
+    """Encodes a value of the `chains` table."""
     fixed = _HEAD.pack(number, head.sequence, head.delta, head.hlc, head.author, head.writer)
     return fixed + head.namespace.encode()
 
@@ -220,13 +221,13 @@ def split_time_key(key: bytes) -> tuple[bytes, Hlc, DeltaId]:
 
 
 def pack_forget(forget: Forget) -> bytes:
-    """The value of a forget under target and forgetting id."""
+    """Encodes a value of the `forgets` table, whose key is the target's id and the forget's id."""
     scope = f"{forget.namespace}\0{forget.org.hex()}" if forget.org else forget.namespace
     return _FORGET.pack(forget.author, forget.is_any) + scope.encode()
 
 
 def unpack_forget(key: bytes, value: bytes) -> Forget:
-    """A kept forget."""
+    """Decodes an entry of the `forgets` table."""
     author, is_any = _FORGET.unpack_from(value)
     target, forgetting = DeltaId(key[:DIGEST_BYTES]), DeltaId(key[DIGEST_BYTES:])
     namespace, _, org = value[_FORGET.size :].decode().partition("\0")
@@ -244,12 +245,12 @@ def stored_orgs(txn: Transaction, tables: Tables) -> OrgOf:
 
 
 def pack_fork(fork: KeptFork) -> bytes:
-    """The value of a fork proof under its id."""
+    """Encodes a value of the `forks` table."""
     return _FORK.pack(fork.chain, fork.sequence, fork.generation) + fork.proof
 
 
 def unpack_fork(id: bytes, value: bytes) -> KeptFork:
-    """A kept fork proof."""
+    """Decodes an entry of the `forks` table."""
     chain, sequence, generation = _FORK.unpack_from(value)
     return KeptFork(Digest(id), Digest(chain), sequence, generation, value[_FORK.size :])
 

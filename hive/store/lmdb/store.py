@@ -44,7 +44,7 @@ REWRITE_PREFIX: Final = "rewrite-"
 _LMDB_LOCK_FILE: Final = "lock.mdb"
 _MAP_UNIT: Final = 1 << 20
 _WRITE_BYTES_MAX: Final = 2 * DELTA_BYTES_MAX
-"""More than one write can add to the file, its index pages included."""
+"""An upper bound on the bytes that one write adds to the file, including index pages."""
 
 
 def fitting_config(map_bytes_max: int) -> LmdbStoreConfig:
@@ -66,14 +66,14 @@ class LmdbStoreConfig:
     """How an LMDB store is opened.
 
     `map_bytes_max`: cap on what the store holds, in bytes; more costs address space only, as the
-    file grows with its content. Sane: 64 MiB to 1 TiB.
+    file grows with its content. Typical: 64 MiB to 1 TiB.
     `reserve_bytes`: map beyond the cap, for forgets, records and proofs in a full store.
     `is_durable`: sync every commit; off only where losing the newest writes at power loss is
     fine (simulations, benchmarks).
     `group_batches_max`: batches that may share one commit; more gives throughput and costs
-    latency. Sane: 64 to 256.
+    latency. Typical: 64 to 256.
     `queue_batches_max`: batches that may wait for the writer before new ones are refused.
-    `readers_max`: questions that may be open at once over all threads.
+    `readers_max`: read transactions that may be open at once across all threads.
     """
 
     map_bytes_max: int = field(default_factory=_default_map_bytes)
@@ -124,11 +124,11 @@ class LmdbStore(LmdbReader):
             env, tables = open_environment(directory, self.config)
             mark_directory(directory)
         except BaseException:
-            # who was killed is looked at as closely when it is opened once more
+            # Keep the unclean-shutdown mark, so that the next open runs the same checks.
             self._lock.release(is_in_order=not self._lock.was_killed)
             raise
         super().__init__(env, tables, self.config.map_bytes_max)
-        self._is_lost = False
+        self._has_disk_failed = False
         self.commit_lock = threading.Lock()
         self.journal: Journal | None = None
         """Receives every commit while a rewrite runs. Set it under `commit_lock`."""
@@ -149,10 +149,10 @@ class LmdbStore(LmdbReader):
         self.close()
 
     def submit(self, writes: Sequence[Write], done: Done) -> None:
-        """Queues writes that stand or fall together; `done(None)` once they are durable.
+        """Queues an atomic batch of writes, and calls `done(None)` once it is durable.
 
-        `done` is called in the writer's thread and must neither block nor raise. Where the queue
-        is full it hears a `StoreError` at once, in the caller's thread.
+        `done` runs in the writer's thread and must neither block nor raise. If the queue is full,
+        it is called immediately with a `StoreError`, in the caller's thread.
         """
         self._writer.submit(writes, done)
 
@@ -203,7 +203,7 @@ class LmdbStore(LmdbReader):
             self._heads.clear()
 
     def copy_to(self, directory: Path) -> None:
-        """Writes one consistent state into an empty directory, entry by entry; writing goes on."""
+        """Copies a snapshot into an empty directory, entry by entry, without blocking writes."""
         try:
             with self.view() as (txn, tables):
                 copy_entries(txn, tables, directory, self.config.map_bytes)
@@ -217,21 +217,24 @@ class LmdbStore(LmdbReader):
             (folder / DATA_FILE).replace(self.directory / DATA_FILE)
             self._replaced.add(self._file.env)
             self._file, self.journal = file, None
-            was_lost, self._is_lost = self._is_lost, True  # no writes unless the rename is durable
+            had_failed, self._has_disk_failed = (
+                self._has_disk_failed,
+                True,
+            )  # no writes unless the rename is durable
             system.fsync(directory)
-            self._is_lost = was_lost
+            self._has_disk_failed = had_failed
             (folder / _LMDB_LOCK_FILE).replace(self.directory / _LMDB_LOCK_FILE)
         finally:
             os.close(directory)
 
     def close(self) -> None:
-        """Writes what is queued, then lets go of the directory."""
+        """Commits the queued writes, then releases the directory's lock."""
         try:
             self._writer.close()
         finally:
             for env in (*self._replaced, self._file.env):
                 env.close()
-            self._lock.release(is_in_order=not self._is_lost)
+            self._lock.release(is_in_order=not self._has_disk_failed)
 
     def _commit(self, batches: Sequence[Sequence[Write]]) -> None:
         if (journal := self.journal) is not None:
@@ -245,15 +248,15 @@ class LmdbStore(LmdbReader):
             self.journal.append(batches, self.usage().bytes_used - before)
 
     def _write(self, batches: Sequence[Sequence[Write]]) -> None:
-        if self._is_lost:
+        if self._has_disk_failed:
             raise StoreError("the disk failed during a commit", hint="restart hive")
         try:
             with self._file.env.begin(write=True) as txn:
-                changed = self._carry_out(txn, batches)
+                changed = self._apply_batches(txn, batches)
         except HiveError:
             raise
         except lmdb.PanicError as error:
-            self._is_lost = True
+            self._has_disk_failed = True
             raise fault_of(error) from None
         except (lmdb.Error, OSError) as error:
             raise fault_of(error) from None
@@ -261,9 +264,9 @@ class LmdbStore(LmdbReader):
             raise StateError(
                 f"a write cannot be stored: {error}", hint="report this as a bug"
             ) from error
-        self._remember(changed)
+        self._cache_heads(changed)
 
-    def _carry_out(self, txn: Any, batches: Sequence[Sequence[Write]]) -> Heads | None:
+    def _apply_batches(self, txn: Any, batches: Sequence[Sequence[Write]]) -> Heads | None:
         ledger = WriteTransaction(txn, self.tables, self._heads)
         is_full = self._is_full(txn, sum(map(delta_count, batches)))
         for writes in batches:
@@ -273,13 +276,13 @@ class LmdbStore(LmdbReader):
         ledger.flush()
         return ledger.changed
 
-    def _remember(self, changed: Heads | None) -> None:
+    def _cache_heads(self, changed: Heads | None) -> None:
         if changed is None or len(self._heads) + len(changed) > CHAINS_KEPT:
             self._heads.clear()
         self._heads.update(changed or {})
 
     def _is_full(self, txn: Any, write_count: int) -> bool:
-        """Whether the cap is reached; counts pages only once it may have come near."""
+        """Whether the size limit is reached. Counts pages only when it could have been."""
         self._writes_until_count -= write_count
         if self._writes_until_count < 0:
             room = self.config.map_bytes_max - self._bytes_used(txn, self.tables)

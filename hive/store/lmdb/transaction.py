@@ -15,7 +15,7 @@ from hive.errors import StateError, StoreDamaged, StoreError
 from hive.memory.delta import Delta, Header
 from hive.memory.joined import Joined
 from hive.memory.log import Continuation, Head, State, continuation
-from hive.memory.reissue import has_copies
+from hive.memory.reissue import has_reissues
 from hive.memory.run import Run, head_after_run
 from hive.protocol.ports import (
     DropBody,
@@ -71,18 +71,18 @@ from hive.wire.clock import Hlc
 from hive.wire.ids import DeltaId, Digest, Inception
 
 CHAINS_KEPT: Final = 4_096
-"""Chains whose name and head are remembered between transactions; some 1 kB each."""
+"""The number of chain digests and heads cached between transactions, about 1 kB each."""
 
 _chain_digest = lru_cache(maxsize=CHAINS_KEPT)(chain_digest)
 
 _LIVE: Final = bytes((State.LIVE,))
 
 Heads = dict[Digest, tuple[int, Head]]
-"""Number and head of chains."""
+"""Maps a chain's digest to its number and head."""
 
 
 class _Entry(NamedTuple):
-    """An entry of the log, and whose it is."""
+    """An encoded log entry with its delta's id and header."""
 
     entry: bytes
     id: DeltaId
@@ -90,10 +90,10 @@ class _Entry(NamedTuple):
 
 
 class WriteTransaction:
-    """The writes of one transaction; useless once one of them failed.
+    """Applies the writes of one transaction. Discard it if a write fails.
 
-    `heads` are what earlier transactions left, so that they need not be read again; `changed`
-    are those that this one leaves, None where it cut chains.
+    `heads` caches the log heads from earlier transactions. `changed` gives the heads that this one
+    updated, or None if it truncated a log.
     """
 
     def __init__(self, txn: Transaction, tables: Tables, heads: Heads | None = None) -> None:
@@ -104,7 +104,7 @@ class WriteTransaction:
         self._counters = load_counters(txn, tables)
         self._entries = EntryWriter(txn, tables, self._counters)
         self._heads: Heads = {}
-        self._has_cut = False
+        self._has_truncated = False
         self._forget_count: int = txn.stat(tables.forgets)["entries"]
         self._spaces: dict[str, bytes] = {}
         self._has_cut_offs = bool(self._cut_off.cut_off_ids(b"", 1))
@@ -116,18 +116,18 @@ class WriteTransaction:
     @property
     def changed(self) -> Heads | None:
         """The heads to remember once the transaction is committed."""
-        return None if self._has_cut else self._heads
+        return None if self._has_truncated else self._heads
 
     def carry_out(self, writes: Sequence[Write]) -> None:
-        """The writes in order; raises `StateError` where a delta does not fit its chain."""
+        """Applies writes in order; raises `StateError` if a delta does not continue its chain."""
         for write in writes:
             self._carry_out(write)
 
     def flush(self) -> None:
-        """Writes heads, groves and counters."""
+        """Writes the buffered heads, audit paths and counters."""
         for chain, (number, head) in self._heads.items():
             self._put(chain, pack_head(number, head), self._tables.chains)
-        if self._has_cut:
+        if self._has_truncated:
             self._counters.newest_hlc = self._newest_hlc()
         self._entries.flush()
         save_counters(self._txn, self._tables, self._counters)
@@ -187,14 +187,14 @@ class WriteTransaction:
             number, _ = self._chain(delta.header.chain) or (0, None)
         else:
             number = self._append_to_chain(delta)
-        if state is State.LIVE and self._is_bound(delta):
+        if state is State.LIVE and self._is_forgotten(delta):
             state = State.FORGOTTEN
         body = delta.body if state is State.LIVE else b""
         if self._has_cut_offs and state is State.LIVE:
             body = self._cut_off.take_back(delta.id) or body
         if delta.header.parents:
-            self._cut_off.note_copy(delta.id, delta.header)
-        self._give_row(
+            self._cut_off.index_reissue(delta.id, delta.header)
+        self._append_row(
             delta.id, delta.header, self._entries.pack(delta, state, number), body, number
         )
 
@@ -205,12 +205,12 @@ class WriteTransaction:
         times = time_key(self._space(header.namespace), header.hlc, delta.id)
         if (old := take_out(self._txn, self._tables, known, delta, times)) is None:
             return
-        if state is State.LIVE and (old.was_forgotten or self._is_bound(delta)):
+        if state is State.LIVE and (old.was_forgotten or self._is_forgotten(delta)):
             state = State.FORGOTTEN
         # A forget erases the row of an unreadable entry, whether or not it has the authority.
-        has_expired = old.was_erased and not self._is_named(delta.id)
+        has_expired = old.was_erased and not self._is_forget_target(delta.id)
         body = (delta.body or old.body) if state is State.LIVE and not has_expired else b""
-        self._give_row(delta.id, header, pack_alone(delta, state), body, known[0])
+        self._append_row(delta.id, header, pack_alone(delta, state), body, known[0])
         if state is State.LIVE and has_expired:
             self._erase(number_key(self._counters.row))
 
@@ -219,7 +219,7 @@ class WriteTransaction:
         known = self._chain_to_extend(run.chain, run.first.author)
         end = known[1] if known else None
         is_next = continuation(run.ids[0], run.first, end, None) is Continuation.NEXT
-        if isinstance(run, Joined) and is_next and not any(map(self._is_named, run.ids)):
+        if isinstance(run, Joined) and is_next and not any(map(self._is_forget_target, run.ids)):
             self._put_block(run, head_after_run(run), known[0] if known else None)
             return
         for delta in run.deltas:
@@ -244,18 +244,18 @@ class WriteTransaction:
         if self._has_cut_offs:
             for id in run.ids:
                 self._cut_off.take_back(id)
-        if has_copies(run):
+        if has_reissues(run):
             for delta in run.deltas:
-                self._cut_off.note_copy(delta.id, delta.header)
+                self._cut_off.index_reissue(delta.id, delta.header)
 
-    def _is_named(self, id: DeltaId) -> bool:
+    def _is_forget_target(self, id: DeltaId) -> bool:
         """Whether a kept forget names this id."""
         if self._forget_count == 0:
             return False
         return next(under(self._txn, self._tables.forgets, id), None) is not None
 
     def _read(self, row: bytes) -> _Entry | None:
-        """The entry of a row as it stands; None where a disk changed it."""
+        """The entry in a row; None if it is damaged."""
         try:
             entry = self._require_entry(row)
             return _Entry(entry, *identity_in(entry))
@@ -263,15 +263,15 @@ class WriteTransaction:
             return None
 
     def _require_entry(self, row: bytes) -> bytes:
-        """The entry of a row; a block it lies in is broken up."""
+        """The entry in a row. If the row is inside a block, splits the block first."""
         entry: bytes | None = self._txn.get(row, db=self._tables.log)
         if entry is None or is_block(entry):
-            self._break_up(row)
+            self._split_block(row)
             entry = self._txn.get(row, db=self._tables.log)
             assert entry is not None
         return entry
 
-    def _break_up(self, row: bytes) -> None:
+    def _split_block(self, row: bytes) -> None:
         place = place_of(self._txn, self._tables, row)
         if place is None:
             raise StoreDamaged("an entry looks like a block", hint=DAMAGED_HINT)
@@ -304,7 +304,9 @@ class WriteTransaction:
         self._put(head.author + head.chain, b"", self._tables.by_author)
         return self._counters.chain
 
-    def _give_row(self, id: DeltaId, header: Header, entry: bytes, body: bytes, chain: int) -> None:
+    def _append_row(
+        self, id: DeltaId, header: Header, entry: bytes, body: bytes, chain: int
+    ) -> None:
         """Puts an entry at the end of the log and points every index to it."""
         self._counters.row += 1
         row, tables, put = number_key(self._counters.row), self._tables, self._txn.put
@@ -319,7 +321,7 @@ class WriteTransaction:
         put(times, entry[:STATE_BYTES], db=tables.times)
 
     def _put_body(self, write: PutBody) -> None:
-        """The delta moves to the end of the log, where projections come by."""
+        """Adds a missing body, and moves the delta to a new row so that indexers see it."""
         row = self._get(write.delta, self._tables.ids)
         if row is None or not write.body or self._get(row, self._tables.missing) is None:
             return
@@ -327,7 +329,7 @@ class WriteTransaction:
         self._delete(row, self._tables.missing)
         _, header = identity_in(entry)
         number, _ = self._chain(header.chain) or (0, None)
-        self._give_row(write.delta, header, entry, write.body, number)
+        self._append_row(write.delta, header, entry, write.body, number)
 
     # forgets
 
@@ -343,7 +345,7 @@ class WriteTransaction:
         if row is None:
             return
         found = self._read(row)
-        if found is None:  # whose it was, nobody can tell any more
+        if found is None:  # damaged: its author is unknown, so erase it to be safe
             self._erase(row)
         elif found.entry[0] == State.LIVE and forget.binds(found.header, self._org_of):
             self._erase(row)
@@ -369,8 +371,8 @@ class WriteTransaction:
         self._erase(number_key(self._counters.row))
         return self._counters.row
 
-    def _is_bound(self, delta: Delta | _Entry) -> bool:
-        if not self._is_named(delta.id):
+    def _is_forgotten(self, delta: Delta | _Entry) -> bool:
+        if not self._is_forget_target(delta.id):
             return False
         kept = under(self._txn, self._tables.forgets, delta.id)
         return any(
@@ -387,7 +389,12 @@ class WriteTransaction:
             self._delete(target + write.delta.id, self._tables.forgets)
             row = self._get(target, self._tables.ids)
             is_forgotten = row is not None and self._state_of(row) is State.FORGOTTEN
-            if row and is_forgotten and (found := self._read(row)) and not self._is_bound(found):
+            if (
+                row
+                and is_forgotten
+                and (found := self._read(row))
+                and not self._is_forgotten(found)
+            ):
                 self._move(row, found, State.LIVE)
 
     def _move(self, row: bytes, found: _Entry, state: State) -> None:
@@ -397,16 +404,16 @@ class WriteTransaction:
             self._erase(row)
         number, _ = self._chain(found.header.chain) or (0, None)
         entry = bytes((state,)) + found.entry[STATE_BYTES:]
-        self._give_row(found.id, found.header, entry, b"", number)
+        self._append_row(found.id, found.header, entry, b"", number)
 
-    # the rest
+    # truncation and records
 
     def _truncate(self, write: Truncate) -> None:
-        """No log ends in what a disk changed: that is cut too, and peers bring it again."""
+        """Truncates a log. Damaged entries at its new end go too, and are fetched again later."""
         known = self._chain(write.chain)
         if known is None or known[1].sequence <= write.last_sequence:
             return
-        self._has_cut, self._known_heads = True, {}
+        self._has_truncated, self._known_heads = True, {}
         number, head = known
         lost: dict[bytes, None] = {}
         for sequence in range(head.sequence, 0, -1):
@@ -419,18 +426,18 @@ class WriteTransaction:
                 self._heads[write.chain] = number, _head_at(found.id, found.header)
                 break
             if found is not None and write.keep_at_ms:
-                self._keep(row, found, write.keep_at_ms)
+                self._save_cut_off(row, found, write.keep_at_ms)
             self._delete(position_key(number, sequence), self._tables.positions)
             self._drop(row, found)
             if found is None:
                 lost[row] = None
         else:
-            self._end_chain(head)
+            self._delete_chain(head)
         if lost:
-            self._unlist(head.namespace, lost)
+            self._unindex(head.namespace, lost)
 
-    def _keep(self, row: bytes, found: _Entry, cut_at_ms: int) -> None:
-        """Keeps an entry that is about to be cut. Unpacking it reads its chain and groves."""
+    def _save_cut_off(self, row: bytes, found: _Entry, cut_at_ms: int) -> None:
+        """Saves an entry as cut off. Flushes first, as decoding reads its head and audit paths."""
         self._entries.flush()
         if (known := self._heads.get(found.header.chain)) is not None:
             self._put(found.header.chain, pack_head(*known), self._tables.chains)
@@ -442,7 +449,9 @@ class WriteTransaction:
     def _put_cut_off(self, write: PutCutOff) -> None:
         row = self._get(write.delta.id, self._tables.ids)
         if row is None or self._state_of(row) is State.VOID:
-            delta = replace(write.delta, body=b"") if self._is_bound(write.delta) else write.delta
+            delta = (
+                replace(write.delta, body=b"") if self._is_forgotten(write.delta) else write.delta
+            )
             self._cut_off.keep(delta, write.cut_at_ms)
             self._has_cut_offs = True
 
@@ -452,20 +461,20 @@ class WriteTransaction:
             self._erase(row)
         if found is not None:
             self._delete(found.id, self._tables.ids)
-            self._cut_off.unnote_copy(found.id, found.header)
+            self._cut_off.unindex_reissue(found.id, found.header)
             times = time_key(self._space(found.header.namespace), found.header.hlc, found.id)
             self._delete(times, self._tables.times)
 
-    def _unlist(self, namespace: str, rows: Container[bytes]) -> None:
-        """Takes rows out of the indexes where their entries do not say any more how they are
-        listed: reads the namespace's whole time index."""
+    def _unindex(self, namespace: str, rows: Container[bytes]) -> None:
+        """Removes damaged rows from the indexes. Their keys are unknown, so this scans the
+        namespace's whole time index."""
         tables, times = self._tables, under(self._txn, self._tables.times, self._space(namespace))
         found = [key for key, _ in times if self._get(split_time_key(key)[2], tables.ids) in rows]
         for key in found:
             self._delete(key, tables.times)
             self._delete(split_time_key(key)[2], tables.ids)
 
-    def _end_chain(self, head: Head) -> None:
+    def _delete_chain(self, head: Head) -> None:
         self._heads.pop(head.chain, None)
         self._delete(head.chain, self._tables.chains)
         self._delete(self._space(head.namespace) + head.chain, self._tables.by_space)

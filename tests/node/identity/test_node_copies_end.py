@@ -16,7 +16,7 @@ from hive.api.admin import revocations
 from hive.node.home import Home
 from hive.node.identity.records import FreshKeys, new_identity_request, node_renewal
 from hive.node.issuer.enrolment import join
-from hive.trust.copies import copies_in
+from hive.trust.copies import clones_in
 from hive.trust.envelope import parse_untrusted
 from hive.wire.ids import RecordId
 
@@ -95,7 +95,7 @@ def test_a_copy_listed_in_keep_stays_valid_and_a_copy_found_later_is_revoked(
                 letter = node_renewal(keyring, parse_untrusted(missed).id)
                 assert "copy of a revoked node" in service.renew(letter)[0].refusal
             await until(lambda: a.logged("copy_revoked"), "the issuer ends the copy")
-            standing = [each.inception for each in copies_in(core.trust, core.own.org)]
+            standing = [each.inception for each in clones_in(core.trust, core.own.org)]
             assert standing == [parse_untrusted(kept).record.inception]
 
     run(main)
