@@ -133,9 +133,8 @@ def _body(original: Delta, current_id: CurrentId) -> Body:
         )
         return body_for(content, with_hints(salt, hints_in(body.salt)))
     if isinstance(body, InvalidateBody):
-        until_ms = body.valid_until_ms or first_signed_ms(
-            original.header
-        )  # 0 means the signed time
+        # 0 means the signed time.
+        until_ms = body.valid_until_ms or first_signed_ms(original.header)
         target = current_id(DeltaId(body.target))
         return replace(body, salt=salt, target=target, valid_until_ms=until_ms)
     if isinstance(body, ForgetBody):

@@ -1,4 +1,4 @@
-"""Evidence bundles: what anybody verifies offline, and what they refuse and why."""
+"""Offline verification of evidence bundles, and its refusal reasons."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def verdicts(untrusted: bytes) -> list[tuple[str, str]]:
     return [(delta.verdict, delta.reason) for delta in report.deltas]
 
 
-def test_a_bundle_says_who_wrote_what_through_whom_and_when() -> None:
+def test_a_bundle_report_gives_author_node_time_and_content() -> None:
     gate, pen = scene()
     first = pen.write("the aurora is green")
     second = pen.write("otters hold hands", after=first)
@@ -70,8 +70,8 @@ def test_a_bundle_says_who_wrote_what_through_whom_and_when() -> None:
     assert json.loads(report.to_json())["totals"] == {"valid": 2}
 
 
-def test_a_bundle_says_whose_node_vouches_for_the_time() -> None:
-    """Names are an organisation's own: another may call its node the same."""
+def test_a_bundle_report_names_the_organisation_of_the_admitting_node() -> None:
+    """Node names are unique only within an organisation."""
     gate, _ = scene()
     pen = gate.pen(node=gate.bell.node("acme-1", EU))
     report = verify_bundle(bundle(pen.write()), Digest(gate.federation.id), START_MS)
@@ -79,7 +79,7 @@ def test_a_bundle_says_whose_node_vouches_for_the_time() -> None:
     assert (told.org, told.writer, told.writer_org) == ("acme", "acme-1", "bell")
 
 
-def test_a_bundle_says_which_regions_alone_may_hold_a_memory() -> None:
+def test_a_bundle_report_gives_the_residency_of_a_memory() -> None:
     gate, pen = scene()
     first = pen.write("for all")
     bound = pen.write("for some", after=first, residency=("eu", "us"))
@@ -87,7 +87,7 @@ def test_a_bundle_says_which_regions_alone_may_hold_a_memory() -> None:
     assert [told.residency for told in report.deltas] == [(), ("eu", "us")]
 
 
-def test_a_bundle_agrees_with_itself_alone_where_no_root_is_named() -> None:
+def test_a_bundle_without_a_trusted_root_is_valid_but_reported_as_untrusted() -> None:
     _, pen = scene()
     report = verify_bundle(bundle(pen.write()), None, START_MS)
     assert report.is_valid
@@ -138,14 +138,14 @@ def test_a_swapped_body_is_refused() -> None:
     assert verdicts(bundle(swapped)) == [("refused", "body_mismatch")]
 
 
-def test_an_expired_node_vouches_for_nothing() -> None:
+def test_a_receipt_from_an_expired_node_is_refused() -> None:
     gate, _ = scene()
     node = gate.acme.node("acme-9", EU, START_MS - 25 * 3_600_000)
     pen = gate.pen(node=node)
     assert verdicts(bundle(pen.write())) == [("refused", "writer_not_valid")]
 
 
-def test_a_receipt_under_another_epoch_makes_a_void_and_voids_do_not_spoil_a_bundle() -> None:
+def test_a_delta_whose_receipt_has_another_epoch_is_void() -> None:
     _, pen = scene()
     void = pen.write(receipt_changes={"epochs": (1, 2)})
     assert verdicts(bundle(void)) == [("void", "wrong_epoch")]
@@ -161,7 +161,7 @@ def test_a_forget_in_the_evidence_withholds_the_text() -> None:
     assert [delta.fields.get("targets") for delta in report.deltas] == [None, [secret.id.hex()]]
 
 
-def test_no_bundle_verifies_that_hides_what_a_forget_takes_back() -> None:
+def test_a_forget_without_its_body_makes_a_bundle_invalid() -> None:
     gate, pen = scene()
     secret = pen.write("a secret")
     forget = replace(pen.forget(secret.id, after=secret), body=b"")
@@ -169,29 +169,29 @@ def test_no_bundle_verifies_that_hides_what_a_forget_takes_back() -> None:
     assert (report.deltas[1].reason, report.is_valid) == ("body_mismatch", False)
 
 
-def test_a_void_forget_takes_nothing_back() -> None:
+def test_a_void_forget_has_no_effect() -> None:
     _, pen = scene()
     first = pen.write("first")
     void = pen.forget(first.id, after=first, receipt_changes={"epochs": (1, 2)})
-    for forget in (void, replace(void, body=b"")):  # as stores keep it
+    for forget in (void, replace(void, body=b"")):  # stores drop a void delta's body
         assert verdicts(bundle(first, forget)) == [("valid", ""), ("void", "wrong_epoch")]
 
 
-def test_a_memory_whose_body_was_taken_out_is_said_to_lack_it() -> None:
+def test_a_memory_without_its_body_is_reported_as_missing() -> None:
     gate, pen = scene()
     emptied = replace(pen.write("the aurora is green"), body=b"")
     report = verify_bundle(bundle(emptied), Digest(gate.federation.id), START_MS)
     assert (report.totals, report.is_valid) == ({"missing": 1}, True)
 
 
-def test_what_was_valid_once_is_so_years_later() -> None:
+def test_a_bundle_still_verifies_years_later() -> None:
     gate, pen = scene()
     years_ms = 3 * 365 * 86_400_000
     report = verify_bundle(bundle(pen.write()), Digest(gate.federation.id), START_MS + years_ms)
     assert report.totals == {"valid": 1}
 
 
-def test_a_fork_excludes_its_position_and_what_is_behind() -> None:
+def test_a_fork_invalidates_its_position_and_all_later_deltas() -> None:
     _, pen = scene()
     first = pen.write("stem")
     one, other = pen.write("one", after=first), pen.write("other", after=first)
@@ -203,8 +203,8 @@ def test_a_fork_excludes_its_position_and_what_is_behind() -> None:
     assert sorted(verdicts(bundle(first, one, other))) == sorted([good, bad, bad])
 
 
-def test_a_fork_under_a_renewed_record_is_proven_beside_what_was_written_before_it() -> None:
-    """Records live a day: what forked a log is seldom what signed its good part."""
+def test_a_bundle_proves_a_fork_signed_under_a_renewed_record() -> None:
+    """Records last a day, so a fork and the earlier deltas usually cite different records."""
     gate = Gate()
     renewed = gate.pen(gate.acme.agent("ann", ADMITTED_MS - 1_000))
     stem = gate.pen().write("stem")
@@ -214,7 +214,7 @@ def test_a_fork_under_a_renewed_record_is_proven_beside_what_was_written_before_
     assert (report.fork_count, report.totals) == (1, {"valid": 1})
 
 
-def test_records_that_the_trust_state_has_dropped_are_in_the_evidence() -> None:
+def test_a_bundle_includes_records_evicted_from_the_trust_state() -> None:
     gate, pen = scene()
     old, trust = pen.write("old"), TrustState(gate.federation.id, TrustConfig())
     for envelope in gate.federation.records:
@@ -233,7 +233,7 @@ def test_a_forged_fork_proof_excludes_nothing() -> None:
     assert verdicts(bundle(one, forks=[fork_proof(one, forged)])) == [("valid", "")]
 
 
-def test_a_seal_excludes_what_is_beyond_it() -> None:
+def test_deltas_after_a_seal_are_refused_as_revoked() -> None:
     gate = Gate()
     pen = gate.pen()
     good = pen.write("good")
@@ -253,7 +253,7 @@ def test_a_seal_excludes_what_is_beyond_it() -> None:
     assert verdicts(sealed) == [("valid", ""), ("refused", "revoked")]
 
 
-def test_a_missing_delta_in_between_is_said() -> None:
+def test_a_gap_in_a_log_is_reported() -> None:
     gate, pen = scene()
     first = pen.write("a")
     third = pen.write("c", after=pen.write("b", after=first))
@@ -290,7 +290,7 @@ def test_an_empty_bundle_proves_nothing() -> None:
         (lambda whole: b"PK" + whole, "not a version 1 hive bundle"),
     ],
 )
-def test_damage_is_named(damage, message: str) -> None:  # type: ignore[no-untyped-def]
+def test_a_damaged_bundle_gets_a_specific_error(damage, message: str) -> None:  # type: ignore[no-untyped-def]
     _, pen = scene()
     with pytest.raises(MalformedFrame, match=message):
         verify_bundle(damage(bundle(pen.write())), None, START_MS)
@@ -298,7 +298,9 @@ def test_damage_is_named(damage, message: str) -> None:  # type: ignore[no-untyp
 
 @settings(max_examples=60, deadline=None, suppress_health_check=list(HealthCheck))
 @given(data=st.data())
-def test_no_bytes_behind_a_right_checksum_raise_anything_else(data: st.DataObject) -> None:
+def test_an_altered_bundle_with_a_correct_checksum_is_invalid_or_malformed(
+    data: st.DataObject,
+) -> None:
     _, pen = scene()
     true = bundle(pen.write())
     body = bytearray(true[len(MAGIC) + 32 :])
@@ -318,8 +320,8 @@ def test_steps_and_codes_are_those_of_ingress() -> None:
 
 
 @pytest.mark.integration
-def test_what_no_reader_would_take_is_not_written() -> None:
-    """Else an export succeeds, or ends without a hint, and nobody can ever verify it."""
+def test_a_bundle_over_the_limits_is_not_written() -> None:
+    """Otherwise an export could succeed and produce a file that nobody can verify."""
     long = [n.to_bytes(4) * (ENVELOPE_BYTES_MAX // 4) for n in range(1, 1_000)]
     many = [n.to_bytes(4) for n in range(RECORD_COUNT_MAX + 1)]
     for records in (long[: FILE_BYTES_MAX // len(long[0]) + 1], many):

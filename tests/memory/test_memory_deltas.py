@@ -73,7 +73,7 @@ def receipted(delta: Delta) -> Delta:
 
 
 @pytest.mark.parametrize("count", [1, 2, 3, 5, 8, 17, 33, 63, 64])
-def test_every_delta_of_a_batch_travels_alone_with_its_proof(count: int) -> None:
+def test_every_delta_of_a_batch_verifies_alone(count: int) -> None:
     deltas = written(*(str(n) for n in range(count)))
     for delta in deltas:
         alone = parse_delta_untrusted(delta.to_bytes())
@@ -98,14 +98,14 @@ def test_a_batch_has_at_most_64_deltas_and_at_least_one() -> None:
 
 
 @pytest.mark.parametrize("wrong", [{"count": 4}, {"first_sequence": 2}, {"path": ()}])
-def test_a_proof_that_claims_another_place_in_its_batch_proves_nothing(wrong: dict) -> None:
+def test_a_proof_with_a_wrong_batch_position_does_not_verify(wrong: dict) -> None:
     delta = written("a", "b", "c")[1]
     bent = replace(delta, proof=replace(delta.proof, **wrong))
     subject = bent.signed_subject()
     assert subject is None or not verify(KEY.public, *subject, bent.proof.signature)
 
 
-def test_a_batch_proof_is_no_proof_in_another_chain() -> None:
+def test_a_batch_proof_is_bound_to_its_chain() -> None:
     delta = written("a", "b")[0]
     moved = replace(delta, header=replace(delta.header, namespace="acme/other"))
     assert moved.signed_subject() != delta.signed_subject()
@@ -113,7 +113,7 @@ def test_a_batch_proof_is_no_proof_in_another_chain() -> None:
 
 @quick
 @given(data=st.data())
-def test_one_changed_bit_of_an_envelope_is_refused_or_is_another_content(
+def test_a_flipped_bit_makes_an_envelope_malformed_or_a_different_delta(
     data: st.DataObject,
 ) -> None:
     delta = receipted(data.draw(st.sampled_from(written("one", "two", "three"))))
@@ -132,7 +132,7 @@ def test_one_changed_bit_of_an_envelope_is_refused_or_is_another_content(
 
 @quick
 @given(junk=st.binary(max_size=400))
-def test_parsers_of_memory_raise_one_kind_of_error(junk: bytes) -> None:
+def test_parsers_raise_only_malformed_frame_on_arbitrary_bytes(junk: bytes) -> None:
     for parse in (parse_delta_untrusted, parse_receipt_untrusted, parse_fork_untrusted):
         with pytest.raises(MalformedFrame):
             parse(junk)
@@ -144,7 +144,7 @@ def test_parsers_of_memory_raise_one_kind_of_error(junk: bytes) -> None:
 @pytest.mark.parametrize("kind", list(Kind), ids=lambda kind: kind.name.lower())
 @quick
 @given(data=st.data())
-def test_a_body_says_the_same_after_its_travel(kind: Kind, data: st.DataObject) -> None:
+def test_every_kind_of_body_round_trips(kind: Kind, data: st.DataObject) -> None:
     body = data.draw(of_record(BODY_OF[kind]))
     again = parse_body_untrusted(kind, body.to_body())
     assert again == body
@@ -169,7 +169,7 @@ def test_a_chain_counts_from_one_and_each_delta_names_the_one_before() -> None:
     assert fourth.header.hlc > third.header.hlc
 
 
-def test_a_stamp_exceeds_the_head_and_everything_named_newest() -> None:
+def test_a_new_timestamp_exceeds_the_head_and_the_newest_known_one() -> None:
     (first,) = written("a")
     newest = Hlc(first.header.hlc + (1 << 40))
     later = compose(pen(), [memory("b")], head_after(first), newest, AT_US)
@@ -196,7 +196,7 @@ def told(delta: Delta, head: Head | None, held_here: DeltaId | None) -> Continua
     return continuation(delta.id, delta.header, head, held_here)
 
 
-def test_a_fork_has_one_proof_whoever_makes_it_and_it_carries_no_body() -> None:
+def test_a_fork_proof_is_canonical_and_contains_no_body() -> None:
     (one,), (other,) = written("to one"), written("to the other")
     proof = fork_proof(receipted(one), other)
     assert proof == fork_proof(other, one)
@@ -205,7 +205,7 @@ def test_a_fork_has_one_proof_whoever_makes_it_and_it_carries_no_body() -> None:
     assert one.body not in proof.to_bytes()
 
 
-def test_what_is_no_fork_is_no_proof() -> None:
+def test_deltas_that_do_not_fork_cannot_form_a_fork_proof() -> None:
     first, second = written("a", "b")
     for one, other in ((first, first), (first, second)):
         with pytest.raises(MalformedFrame):
@@ -256,7 +256,7 @@ def test_namespaces_follow_the_grammar(name: str, is_good: bool) -> None:
 
 
 def envelopes() -> str:
-    """Golden forms that travel: a lone delta, one of a batch, a receipt, a batch, a fork."""
+    """The golden wire encodings: a single delta, a batched one, a receipt, a batch and a fork."""
     (lone,) = written("lone")
     batched = written("a", "b", "c")[1]
     proof = fork_proof(lone, written("rival")[0])
@@ -274,7 +274,7 @@ def envelopes() -> str:
     return "".join(f"{name} {octets.hex()}\n" for name, octets in lines.items())
 
 
-def test_golden_bytes_of_what_travels_have_not_moved(request: pytest.FixtureRequest) -> None:
+def test_wire_encodings_match_the_golden_file(request: pytest.FixtureRequest) -> None:
     if request.config.getoption("--rewrite"):
         GOLDEN.write_text(envelopes(), encoding="utf-8")
     assert GOLDEN.read_text(encoding="utf-8") == envelopes()

@@ -111,7 +111,9 @@ def test_a_forget_reaches_the_edits_that_keep_the_text_and_no_other(replica, wri
     assert set(replica.index.versions.forgotten_edits(9)) == {tagged.id, again.id}
 
 
-def test_an_invalidation_follows_the_text_and_any_id_names_the_memory(replica, write):
+def test_an_invalidation_applies_to_corrected_text_only_if_issued_after_the_correction(
+    replica, write
+):
     first = write("12 bar")
     tagged = write("12 bar", first)
     corrected = write("9 bar", tagged)

@@ -42,7 +42,9 @@ def test_golden_scores_do_not_move() -> None:
 
 
 @given(st.permutations(ITEMS), st.permutations(ITEMS))
-def test_fusion_is_a_total_order_whatever_comes(words: list[bytes], vectors: list[bytes]) -> None:
+def test_fused_results_are_sorted_by_score_then_id(
+    words: list[bytes], vectors: list[bytes]
+) -> None:
     fused = fuse(words, vectors[:5], CONFIG)
     keys = [(-each.score, each.item_id) for each in fused]
     assert keys == sorted(keys)

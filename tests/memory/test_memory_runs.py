@@ -70,7 +70,9 @@ def run_of(count: int, parents: int = 0) -> Joined:
 @pytest.mark.integration
 @given(count=st.integers(2, 64), parents=st.integers(0, 3))
 @settings(deadline=None, max_examples=40)
-def test_a_run_and_its_deltas_alone_are_the_same(count: int, parents: int) -> None:
+def test_a_run_and_its_separate_deltas_have_the_same_ids_and_proofs(
+    count: int, parents: int
+) -> None:
     run = run_of(count, parents)
     for id, delta in zip(run.ids, run.deltas, strict=True):
         again = parse_delta_untrusted(delta.to_bytes())
@@ -91,7 +93,7 @@ def test_a_run_and_its_deltas_alone_are_the_same(count: int, parents: int) -> No
 
 @given(count=st.integers(2, 9), parents=st.integers(0, 2))
 @settings(deadline=None, max_examples=40)
-def test_what_was_encoded_is_decoded_and_has_one_encoding(count: int, parents: int) -> None:
+def test_a_run_round_trips_and_is_canonical(count: int, parents: int) -> None:
     run = run_of(count, parents)
     undecoded = decode_run_typed(run.envelope)
     assert undecoded.is_canonical
@@ -101,7 +103,7 @@ def test_what_was_encoded_is_decoded_and_has_one_encoding(count: int, parents: i
 
 
 def test_every_changed_byte_is_malformed_or_another_run() -> None:
-    """Under what a run's author and node signed, no other bytes decode canonically."""
+    """No second encoding verifies under the same author and node signatures."""
     run = run_of(3)
     assert run.receipt is not None
     for place in range(len(run.envelope)):
@@ -115,7 +117,7 @@ def test_every_changed_byte_is_malformed_or_another_run() -> None:
         assert not is_same or other.receipt != run.receipt
 
 
-def test_every_shortening_and_every_widening_is_refused() -> None:
+def test_truncated_and_non_canonical_runs_are_refused() -> None:
     envelope = run_of(2).envelope
     for end in range(len(envelope)):
         with pytest.raises(MalformedFrame):
@@ -140,7 +142,7 @@ def test_uneven_columns_are_malformed(column: str) -> None:
         decode_run_typed(encode(tuple(said)))  # type: ignore[arg-type]
 
 
-def test_parents_are_said_only_where_there_are_any() -> None:
+def test_a_parents_column_with_only_empty_entries_is_malformed() -> None:
     said = parts(run_of(3))
     said[8] = run_of(3).columns._replace(parents=((), (), ()))
     with pytest.raises(MalformedFrame, match="inconsistent"):
@@ -148,7 +150,7 @@ def test_parents_are_said_only_where_there_are_any() -> None:
 
 
 @pytest.mark.parametrize("count", [0, 2])
-def test_signatures_are_one_or_one_each(count: int) -> None:
+def test_a_run_needs_one_signature_or_one_per_delta(count: int) -> None:
     said = parts(run_of(3))
     said[4] = (bytes(64),) * count
     with pytest.raises(MalformedFrame, match="inconsistent"):
@@ -162,7 +164,7 @@ def test_a_receipt_without_signature_is_malformed() -> None:
         decode_run_typed(encode(tuple(said)))  # type: ignore[arg-type]
 
 
-def test_one_delta_is_no_joined_run() -> None:
+def test_a_joined_run_of_one_delta_is_malformed() -> None:
     run, columns = run_of(2), run_of(2).columns
     said = parts(run)
     said[8] = type(columns)(*(column[:1] for column in columns))
@@ -170,7 +172,7 @@ def test_one_delta_is_no_joined_run() -> None:
         decode_run_typed(encode(tuple(said)))  # type: ignore[arg-type]
 
 
-def test_forgets_travel_alone() -> None:
+def test_forgets_are_never_joined_into_a_run() -> None:
     forget = Draft(Kind.FORGET, ForgetBody(bytes(32), (bytes(32),), "asked"))
     runs = signed(draft("one"), forget, draft("two"))
     assert [run.count for run in runs] == [1, 1, 1]
@@ -181,7 +183,7 @@ def test_forgets_travel_alone() -> None:
         decode_run_typed(encode(tuple(said)))  # type: ignore[arg-type]
 
 
-def test_what_is_too_long_for_one_run_travels_alone() -> None:
+def test_deltas_too_large_for_one_run_are_sent_separately() -> None:
     runs = signed(*(draft(f"{n}" + "x" * 60_000) for n in range(3)))
     assert [run.count for run in runs] == [1, 1, 1]
     assert all(len(run.envelope) <= RUN_BYTES_MAX for run in runs)
@@ -197,7 +199,7 @@ def test_deltas_that_were_not_signed_and_admitted_as_one_are_not_joined() -> Non
     assert joined(tuple(replace(delta, receipt=b"") for delta in deltas)) is None
 
 
-def test_the_name_of_other_bytes_is_that_of_nothing() -> None:
+def test_a_run_truncated_inside_its_receipt_gets_a_different_name() -> None:
     run = run_of(2)
     names = {name_in_untrusted(run.envelope[:end]) for end in range(len(run.envelope) - 1)}
     body_end = 8 + len(run.receipt.body) if run.receipt else 0
@@ -205,7 +207,7 @@ def test_the_name_of_other_bytes_is_that_of_nothing() -> None:
     assert run.name in names
 
 
-def test_the_golden_bytes_of_a_run_have_not_moved(request: pytest.FixtureRequest) -> None:
+def test_the_encoding_of_a_run_matches_the_golden_file(request: pytest.FixtureRequest) -> None:
     line = f"run {run_of(3, 2).envelope.hex()}\n"
     if request.config.getoption("--rewrite"):
         GOLDEN.write_text(line, encoding="utf-8")

@@ -60,7 +60,7 @@ def question(where):
         (EITHER, "recall-or"),
     ],
 )
-def test_a_filter_reaches_a_holder_in_the_oldest_kind_of_question(where, kind):
+def test_a_remote_filter_uses_the_oldest_query_format_that_can_express_it(where, kind):
     received = RECALL_KINDS[kind].from_body_untrusted(question(where).to_body())
     assert received.filter(frozenset()).where == compile_where(where)
 

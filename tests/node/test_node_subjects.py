@@ -87,7 +87,7 @@ def test_one_selector_finds_exports_and_erases_every_place(home, monkeypatch):
             )
             scene.mark()
             expected[await scene.write(text=f"hidden {NAME}")] = "cut_off", ["text"]
-            await scene.cut()
+            await scene.revoke()
             await node.call("recall", text="otter", where={"raw": "x"})
             await node.call("compact")
 

@@ -353,7 +353,7 @@ def test_cut_off_text_leaves_the_database_and_returns_with_a_restore(home, postg
         async with scene_in(home) as scene:
             kept, forgotten = [await scene.write(text=text) for text in ("amber", "basalt")]
             await scene.call("postgres_sync")
-            await scene.cut()
+            await scene.revoke()
             await scene.call("forget", ids=[forgotten])
             await scene.call("compact")
             assert not copied(postgres_url) & {kept, forgotten}

@@ -1,4 +1,4 @@
-"""Both stores, for the contract."""
+"""A fixture that runs a test against both store implementations."""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ WAITING_MAX = 8
 
 
 def batches(store: LmdbStore) -> Iterator[list[Write]]:
-    """Pairs of deltas in two batches: "2n" puts pair n, one bare; "2n+1" completes it."""
+    """Batch 2n writes the nth pair of deltas, one without its body. Batch 2n+1 completes it."""
     chain = chain_name(chain_of(1)[0])
     kept = int(store.meta("batch") or b"1")
     if kept % 2 == 0:

@@ -44,7 +44,7 @@ def forget_draft(target: bytes) -> Draft:
 
 
 def signed(drafts: list[Draft], head: Head | None = None, by: Pen | None = None) -> list[Delta]:
-    """Deltas behind `head` under one signature, each with a receipt that covers them all."""
+    """Deltas that follow `head`, sharing one signature and one receipt."""
     wall_us = (head.hlc >> 16) * 1000 if head else 1_700_000_000_000_000
     unsigned = compose(by or pen(), drafts, head, 0, wall_us)
     return with_receipts(list(attach(unsigned, SIGNATURE)))

@@ -43,7 +43,7 @@ def refuse_syncs() -> None:
 
 
 def write(directory: Path) -> None:
-    """Says what becomes of one write."""
+    """Attempts one write, and prints whether it was acknowledged or refused."""
     with LmdbStore(directory) as store:
         try:
             store.apply([PutMeta("mark", b"")])
@@ -53,7 +53,7 @@ def write(directory: Path) -> None:
 
 
 def main() -> None:
-    """Writes before and after; threads keep the filter that they were begun under."""
+    """Writes without and with the filter. The store is reopened so that its thread inherits it."""
     directory = Path(sys.argv[1])
     write(directory)
     refuse_syncs()

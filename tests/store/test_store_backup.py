@@ -87,7 +87,7 @@ def test_a_failed_backup_leaves_nothing_behind(store: LmdbStore, tmp_path: Path)
     assert sorted(path.name for path in tmp_path.iterdir()) == ["file", "store"]
 
 
-def test_a_restored_store_holds_what_the_backup_held_and_says_so(
+def test_a_restored_store_matches_the_backup_and_is_marked_as_restored(
     store: LmdbStore, tmp_path: Path
 ) -> None:
     deltas = chain_of(20, together=4)
@@ -122,15 +122,15 @@ def test_what_was_forgotten_since_the_backup_stays_forgotten(
         assert check(again) == ()
 
 
-@pytest.mark.parametrize("is_cut", [False, True], ids=["continued", "written anew"])
-def test_a_restored_log_reaches_as_far_as_its_last_forget(
-    store: LmdbStore, tmp_path: Path, is_cut: bool
+@pytest.mark.parametrize("is_truncated", [False, True], ids=["continued", "written anew"])
+def test_a_restore_extends_a_log_up_to_its_last_forget(
+    store: LmdbStore, tmp_path: Path, is_truncated: bool
 ) -> None:
-    """Who was away when it was made hears of it from this store, or from nobody."""
+    """This store may be the only source of the forget for peers that were offline."""
     deltas = chain_of(4)
     store.apply(put(deltas))
     back_up(store, tmp_path / "backup")
-    if is_cut:
+    if is_truncated:
         del deltas[2:]
         store.apply([Truncate(chain_name(deltas[0]), 2)])
     drafts = [memory("later"), forget_draft(deltas[0].id), memory("behind it")]
@@ -145,10 +145,10 @@ def test_a_restored_log_reaches_as_far_as_its_last_forget(
         assert check(again) == ()
 
 
-def test_a_text_whose_life_was_over_since_the_backup_is_not_restored(
+def test_a_body_that_expired_after_the_backup_is_not_restored(
     store: LmdbStore, tmp_path: Path
 ) -> None:
-    """A node that is cut off would keep it: it ends nothing by itself."""
+    """A disconnected node would keep it, because such a node does not expire bodies."""
     deltas = chain_of(3)
     store.apply(put(deltas))
     back_up(store, tmp_path / "backup")
@@ -162,7 +162,7 @@ def test_a_text_whose_life_was_over_since_the_backup_is_not_restored(
         assert check(again) == ()
 
 
-def test_what_is_forgotten_in_a_restored_store_takes_no_room_of_its_organisation(
+def test_forgotten_bodies_do_not_count_towards_the_quota_after_a_restore(
     store: LmdbStore, tmp_path: Path
 ) -> None:
     deltas = signed([memory("short"), memory("long " * 10_000)])
@@ -180,16 +180,16 @@ def test_what_is_forgotten_in_a_restored_store_takes_no_room_of_its_organisation
 
 
 def shares_in(store: LmdbStore) -> StorageQuotas:
-    """Who takes how much, as a node finds it at its start."""
+    """The storage usage per organisation, as a node computes it at startup."""
     shares = StorageQuotas(QuotaConfig(snapshot_every_count=1), lambda leaf: inception("acme"))
     shares.recover(store)
     return shares
 
 
-def test_a_restored_store_knows_what_was_bound_to_regions_since(
+def test_a_restore_carries_over_newer_residency_restrictions(
     store: LmdbStore, tmp_path: Path
 ) -> None:
-    """Else a rule that is gone would free what a forget's log brings along."""
+    """Otherwise deltas carried over with a forget could lose their residency restriction."""
     for bound in ((("acme/a", ("eu",)),), (("acme/a", ("eu", "us")), ("acme/b", ("eu",)))):
         store.apply([PutMeta(REGIONS_META, encode(bound))])
         if not (tmp_path / "backup").exists():
@@ -209,8 +209,8 @@ def test_forgets_survive_a_restore(store: LmdbStore, tmp_path: Path) -> None:
         assert [held.state for held in again.rows_after(Row(0), 9)] == [State.FORGOTTEN] * 2
 
 
-def test_a_store_that_is_written_to_is_no_backup(store: LmdbStore, tmp_path: Path) -> None:
-    """What is verified in it is not what a copy of its file holds a moment later."""
+def test_an_open_store_cannot_be_the_source_of_a_restore(store: LmdbStore, tmp_path: Path) -> None:
+    """Its file could change between verification and copying."""
     store.apply(put(chain_of(3)))
     with pytest.raises(StoreInUse):
         restore(store.directory, tmp_path / "restored")
@@ -279,10 +279,10 @@ def test_a_compacted_store_holds_everything_but_what_was_erased(tmp_path: Path) 
         assert all(again.forgets_of(DeltaId(delta.id)) for delta in gone)
 
 
-def test_no_copy_has_a_forgotten_text_behind_a_value_that_is_kept(
+def test_backup_and_compaction_leave_no_forgotten_text_in_page_padding(
     store: LmdbStore, tmp_path: Path
 ) -> None:
-    """A value of half a page and more has a page for itself, whose end is what lay in memory."""
+    """LMDB gives a large value its own page, whose unused end can contain stale memory."""
     head, secret = None, "the old gate code is 1234 "
     for number in range(40):
         first, kept = signed([memory(f"{number} {secret * 60}"), memory(f"{number} " * 700)], head)
@@ -311,10 +311,10 @@ def test_a_compaction_that_fails_changes_nothing(store: LmdbStore, tmp_path: Pat
     assert [path.name for path in tmp_path.iterdir()] == ["store"]
 
 
-def test_a_backup_larger_than_the_usual_room_is_restored(
+def test_a_backup_larger_than_the_default_map_size_is_restored(
     store: LmdbStore, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As if the usual room were 2 MiB and not 65 GiB."""
+    """The default map size is patched from 65 GiB to 2 MiB."""
     deltas = signed([memory(f"{number} {'long ' * 10_000}") for number in range(64)])
     store.apply(put(deltas))
     back_up(store, tmp_path / "backup")

@@ -1,4 +1,4 @@
-"""One contract, two stores."""
+"""The contract that both the LMDB and the in-memory store must meet."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def states(store: StoreReader, namespace: str = "acme/notes") -> list[State]:
     return [summary.state for summary in store.summaries(namespace, *ALL)]
 
 
-def test_a_body_that_ended_leaves_its_delta_live_and_is_neither_missing_nor_taken_again(
+def test_an_expired_body_leaves_its_delta_live_and_is_never_fetched_again(
     store: AnyStore,
 ) -> None:
     kept, ended, bare = chain_of(3)
@@ -78,7 +78,7 @@ def test_a_body_that_ended_leaves_its_delta_live_and_is_neither_missing_nor_take
         assert check(store) == ()
 
 
-def test_an_empty_store_answers_every_question(store: AnyStore) -> None:
+def test_every_query_works_on_an_empty_store(store: AnyStore) -> None:
     reader: StoreReader = store
     nothing = DeltaId(bytes(32))
     assert reader.delta(nothing) is None
@@ -100,7 +100,7 @@ def test_an_empty_store_answers_every_question(store: AnyStore) -> None:
 
 
 @pytest.mark.parametrize("together", [1, 2, 3, 64])
-def test_what_is_read_is_to_the_bit_what_was_written(store: AnyStore, together: int) -> None:
+def test_deltas_are_read_back_byte_for_byte(store: AnyStore, together: int) -> None:
     deltas = chain_of(70, together=together)
     store.apply(put(deltas))
     for delta in deltas:
@@ -118,7 +118,7 @@ def test_paths_survive_when_deltas_of_one_signature_arrive_one_by_one(store: Any
     assert [held.delta for held in store.rows_after(Row(0), 99)] == deltas
 
 
-def test_odd_receipts_and_paths_are_kept_as_they_came(store: AnyStore) -> None:
+def test_invalid_receipts_and_audit_paths_are_stored_unchanged(store: AnyStore) -> None:
     one, two, three, four = chain_of(4, together=2)
     crooked = replace(one.proof, path=(bytes(32),))
     odd = [
@@ -196,7 +196,7 @@ def test_ids_are_found_by_prefix_in_order(store: AnyStore) -> None:
     assert store.ids_with_prefix(byte, 99) == tuple(id for id in ids if id.startswith(byte))
 
 
-def test_a_delta_that_does_not_continue_its_chain_spoils_the_whole_batch(store: AnyStore) -> None:
+def test_a_delta_that_does_not_continue_its_chain_fails_the_whole_batch(store: AnyStore) -> None:
     deltas = chain_of(4)
     store.apply(put(deltas[:1]))
     with pytest.raises(StateError):
@@ -207,7 +207,7 @@ def test_a_delta_that_does_not_continue_its_chain_spoils_the_whole_batch(store: 
     assert store.last_row() == 1
 
 
-def test_a_rival_at_a_held_position_is_not_kept(store: AnyStore) -> None:
+def test_a_second_delta_at_an_occupied_position_is_refused(store: AnyStore) -> None:
     first, *_ = chain_of(1)
     rival = signed([memory("another first")])[0]
     store.apply(put([first]))
@@ -227,7 +227,7 @@ def test_writing_again_changes_nothing(store: AnyStore) -> None:
     assert store.last_row() == last
 
 
-def test_a_void_keeps_header_and_position_and_no_body(store: AnyStore) -> None:
+def test_a_void_delta_keeps_its_header_and_position_but_no_body(store: AnyStore) -> None:
     deltas = chain_of(2)
     store.apply([PutDelta(deltas[0], State.VOID), PutDelta(deltas[1], State.LIVE)])
     held = store.delta(deltas[0].id)
@@ -238,7 +238,7 @@ def test_a_void_keeps_header_and_position_and_no_body(store: AnyStore) -> None:
     assert store.delta(deltas[0].id) == held
 
 
-def test_a_void_becomes_live_with_the_receipt_that_justifies_it(store: AnyStore) -> None:
+def test_a_void_delta_becomes_live_when_stored_with_a_valid_receipt(store: AnyStore) -> None:
     deltas = chain_of(2)
     store.apply([PutDelta(replace(deltas[0], receipt=b""), State.VOID), *put(deltas[1:])])
     store.apply(put(deltas[:1]))
@@ -251,7 +251,7 @@ def test_a_void_becomes_live_with_the_receipt_that_justifies_it(store: AnyStore)
     assert store.delta(deltas[0].id) == held
 
 
-def test_a_forget_takes_the_receipt_that_came_last(store: AnyStore) -> None:
+def test_storing_a_forget_again_replaces_its_receipt(store: AnyStore) -> None:
     deltas = signed([forget_draft(bytes(32)), memory("behind it")])
     store.apply([*put([replace(deltas[0], receipt=b"")]), *put(deltas[1:])])
     store.apply(put(deltas[:1]))
@@ -300,7 +300,7 @@ def test_a_forget_of_the_author_erases_the_body_and_nothing_else(store: AnyStore
     assert store.delta(deltas[1].id) == held
 
 
-def test_a_forget_of_a_stranger_binds_only_where_it_may_forget_any(store: AnyStore) -> None:
+def test_forgetting_another_authors_delta_needs_forget_any(store: AnyStore) -> None:
     deltas = chain_of(2)
     store.apply(put(deltas))
     store.apply([PutForget(forget_of(delta, "eve")) for delta in deltas])
@@ -318,7 +318,7 @@ def test_a_forget_reaches_nothing_outside_its_namespace(store: AnyStore) -> None
     assert states(store) == [State.FORGOTTEN, State.LIVE]
 
 
-def test_a_forget_waits_for_its_target(store: AnyStore) -> None:
+def test_a_forget_applies_to_a_target_that_arrives_later(store: AnyStore) -> None:
     deltas = chain_of(2)
     store.apply([PutForget(forget_of(delta)) for delta in deltas])
     assert len(store.forgets_of(deltas[0].id)) == 1
@@ -330,7 +330,7 @@ def test_a_forget_waits_for_its_target(store: AnyStore) -> None:
     assert store.missing_bodies(9) == ()
 
 
-def test_a_void_that_a_forget_names_becomes_forgotten_once_justified(store: AnyStore) -> None:
+def test_a_forget_applies_to_a_void_delta_once_that_becomes_valid(store: AnyStore) -> None:
     (delta,) = chain_of(1)
     store.apply([PutDelta(delta, State.VOID), PutForget(forget_of(delta))])
     assert states(store) == [State.VOID]
@@ -371,14 +371,14 @@ def test_a_chain_truncated_to_nothing_is_gone(store: AnyStore) -> None:
     assert [held.delta for held in store.rows_after(Row(0), 9)] == deltas
 
 
-def test_a_batch_may_truncate_and_go_on_at_once(store: AnyStore) -> None:
+def test_one_batch_can_truncate_a_log_and_append_to_it(store: AnyStore) -> None:
     deltas = chain_of(4)
     other = signed([memory("x"), memory("y")], head_after(deltas[0]))
-    cut = Truncate(chain_name(deltas[0]), 1)
-    store.apply([*put(deltas[:3]), cut, *put(other), cut, *put(deltas[1:])])
+    truncation = Truncate(chain_name(deltas[0]), 1)
+    store.apply([*put(deltas[:3]), truncation, *put(other), truncation, *put(deltas[1:])])
     assert store.head(chain_name(deltas[0])) == head_after(deltas[3])
     with pytest.raises(StateError):
-        store.apply([cut, *put(other[1:])])
+        store.apply([truncation, *put(other[1:])])
     assert store.head(chain_name(deltas[0])) == head_after(deltas[3])
 
 
@@ -400,13 +400,13 @@ def test_forks_come_back_by_id_and_once(store: AnyStore) -> None:
     assert store.forks()[0].proof == b"proof" * 400
 
 
-def test_a_small_value_can_be_deleted(store: AnyStore) -> None:
+def test_a_metadata_value_can_be_deleted(store: AnyStore) -> None:
     store.apply([PutMeta("old", b"1"), PutMeta("kept", b"2")])
     store.apply([DropMeta("old"), DropMeta("absent")])
     assert (store.meta("old"), store.meta("kept")) == (None, b"2")
 
 
-def test_small_values_are_replaced_and_cannot_reach_the_stores_own(store: AnyStore) -> None:
+def test_metadata_can_be_replaced_and_cannot_overwrite_internal_keys(store: AnyStore) -> None:
     store.apply([PutMeta("boot", b"1"), PutMeta("boot", b"2"), PutMeta("\0counters", b"x")])
     assert store.meta("boot") == b"2"
     assert store.meta("\0counters") == b"x"
@@ -422,7 +422,7 @@ def test_a_long_body_is_kept(store: AnyStore) -> None:
     assert held.delta == delta
 
 
-def test_submit_tells_success_and_failure(store: AnyStore) -> None:
+def test_submit_reports_success_and_failure_to_its_callback(store: AnyStore) -> None:
     deltas = chain_of(3)
     outcomes: list[HiveError | None] = []
     store.submit(put(deltas[:1]), outcomes.append)
@@ -433,7 +433,7 @@ def test_submit_tells_success_and_failure(store: AnyStore) -> None:
     assert isinstance(outcomes[1], StateError)
 
 
-def test_the_forgetting_delta_itself_is_an_ordinary_one(store: AnyStore) -> None:
+def test_a_forget_is_itself_stored_as_a_live_delta(store: AnyStore) -> None:
     deltas = chain_of(1)
     forgetting = signed([forget_draft(deltas[0].id)], head_after(deltas[0]))
     forget = Forget(deltas[0].id, forgetting[0].id, inception("ann"), False, "acme/notes")

@@ -51,7 +51,7 @@ def test_a_killed_writer_loses_nothing_acknowledged(
 
 
 def kill_after(writer: subprocess.Popen[str], directory: Path, count: int) -> int:
-    """Kills a writer once it acknowledged so many batches; the last that it acknowledged."""
+    """Kills a writer after `count` acknowledgements. Returns the last acknowledged batch."""
     commands, lines = opened(writer)
     commands.write(f"{directory}\n")
     commands.flush()
@@ -70,7 +70,7 @@ def opened(writer: subprocess.Popen[str]) -> tuple[IO[str], IO[str]]:
 
 
 def require_everything(directory: Path, acknowledged: int) -> int:
-    """Reopens the store; what is there beyond the acknowledged is promised from now on."""
+    """Checks that no acknowledged batch was lost, and returns the last stored batch."""
     with LmdbStore(directory) as store:
         assert check(store) == ()
         kept = int(store.meta("batch") or b"1")
@@ -85,8 +85,8 @@ def require_everything(directory: Path, acknowledged: int) -> int:
 
 
 @pytest.mark.skipif(platform.machine() not in SYNCS, reason="the calls have other numbers")
-def test_no_write_is_acknowledged_that_the_disk_was_not_asked_to_sync(tmp_path: Path) -> None:
-    """What a killed process wrote, the kernel still has; only a sync outlives the power."""
+def test_a_write_is_not_acknowledged_if_its_sync_fails(tmp_path: Path) -> None:
+    """The page cache survives a kill, so kill tests cannot show that writes are synced."""
     script = Path(__file__).with_name("sync_refuser.py")
     command = [sys.executable, str(script), str(tmp_path / "store")]
     done = subprocess.run(command, capture_output=True, text=True, timeout=30, check=False)

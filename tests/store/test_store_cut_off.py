@@ -27,7 +27,7 @@ from tests.store.store_deltas import chain_of, inception, pen, put, signed
 
 DELTAS = chain_of(6, together=6)
 CHAIN, LAST = DELTAS[0].header.chain, DELTAS[-1]
-CUT = Truncate(CHAIN, 2, keep_at_ms=77)
+TRUNCATION = Truncate(CHAIN, 2, keep_at_ms=77)
 FORGET = Forget(LAST.id, b"f" * 32, inception("ann"), False, "acme/notes")
 ERASURES = [PutForget(FORGET), DropBody(LAST.id), DropCutOff(LAST.id)]
 QUICK = LmdbStoreConfig(is_durable=False)
@@ -40,13 +40,13 @@ def kept_in(store):
 @pytest.fixture
 def on_disk(tmp_path):
     with LmdbStore(tmp_path / "live", QUICK) as store:
-        store.apply([*put(DELTAS), CUT])
+        store.apply([*put(DELTAS), TRUNCATION])
         yield store
 
 
 @pytest.mark.parametrize("writes", [put(DELTAS), [PutRun(joined(DELTAS))]], ids=["single", "run"])
-def test_a_cut_hides_whole_deltas_until_they_return(store, writes):
-    store.apply([*writes, CUT])
+def test_a_truncation_keeps_cut_off_deltas_hidden_until_they_reenter_the_log(store, writes):
+    store.apply([*writes, TRUNCATION])
     assert kept_in(store) == DELTAS[2:]
     assert store.cut_offs(1, store.cut_off(DELTAS[2].id).position)[0].delta == DELTAS[3]
     assert store.cut_off(LAST.id).cut_at_ms == 77
@@ -59,35 +59,37 @@ def test_a_cut_hides_whole_deltas_until_they_return(store, writes):
 
 
 def test_a_delta_that_returns_without_its_body_gets_the_kept_one(store):
-    store.apply([*put(DELTAS), CUT, PutDelta(replace(DELTAS[2], body=b""), State.LIVE)])
+    store.apply([*put(DELTAS), TRUNCATION, PutDelta(replace(DELTAS[2], body=b""), State.LIVE)])
     assert store.delta(DELTAS[2].id).delta == DELTAS[2]
     store.apply([PutDelta(DELTAS[3], State.VOID)])
     assert kept_in(store) == DELTAS[3:]
 
 
 @pytest.mark.parametrize("erasure", ERASURES, ids=lambda each: type(each).__name__)
-def test_an_erasure_reaches_a_kept_delta_and_takes_an_erased_row(store, erasure):
-    store.apply([*put(DELTAS), CUT, PutForget(replace(FORGET, author=inception("bob")))])
+def test_erasing_a_cut_off_delta_records_an_erased_row(store, erasure):
+    store.apply([*put(DELTAS), TRUNCATION, PutForget(replace(FORGET, author=inception("bob")))])
     assert kept_in(store) == DELTAS[2:], "that forget has no authority"
     store.apply([erasure, erasure])
     assert kept_in(store) == DELTAS[2:-1]
     assert store.erased_rows(Row(6), 9) == (7,)
 
 
-def test_a_forgotten_delta_is_not_kept(store):
-    store.apply([*put(DELTAS), PutForget(FORGET), CUT, PutCutOff(LAST, 1), PutCutOff(DELTAS[0], 1)])
+def test_the_body_of_a_forgotten_delta_is_not_kept_as_cut_off(store):
+    store.apply(
+        [*put(DELTAS), PutForget(FORGET), TRUNCATION, PutCutOff(LAST, 1), PutCutOff(DELTAS[0], 1)]
+    )
     assert kept_in(store) == DELTAS[2:-1]
 
 
 @pytest.mark.parametrize("is_run", [False, True])
-def test_copies_are_indexed_while_they_are_in_a_log(store, is_run):
-    copies = signed([reissue_draft(each) for each in DELTAS[4:]], by=pen("bob"))
-    store.apply([PutRun(joined(copies))] if is_run else put(copies))
-    assert store.reissues_of(LAST.id) == (copies[1].id,)
+def test_reissued_deltas_are_indexed_while_they_are_in_a_log(store, is_run):
+    reissued = signed([reissue_draft(each) for each in DELTAS[4:]], by=pen("bob"))
+    store.apply([PutRun(joined(reissued))] if is_run else put(reissued))
+    assert store.reissues_of(LAST.id) == (reissued[1].id,)
     first, second = store.restored_pairs(9)
     assert store.restored_pairs(9, first) == (second,)
-    store.apply([Truncate(head_after(copies[0]).chain, 1, 77)])
-    assert store.restored_pairs(9) == ((DELTAS[4].id, copies[0].id),)
+    store.apply([Truncate(head_after(reissued[0]).chain, 1, 77)])
+    assert store.restored_pairs(9) == ((DELTAS[4].id, reissued[0].id),)
 
 
 @pytest.mark.parametrize("erasure", ERASURES, ids=lambda each: type(each).__name__)
@@ -101,7 +103,7 @@ def test_a_rewrite_keeps_the_text_until_it_is_erased(on_disk, erasure):
     assert LAST.body not in (on_disk.directory / DATA_FILE).read_bytes()
 
 
-def test_a_restore_keeps_what_the_newer_store_keeps(on_disk, tmp_path):
+def test_a_restore_takes_the_cut_off_deltas_of_the_newer_store(on_disk, tmp_path):
     back_up(on_disk, tmp_path / "backup")
     later = chain_of(1, pen("bob"))
     on_disk.apply([DropCutOff(LAST.id), *put(later), Truncate(later[0].header.chain, 0, 99)])
@@ -111,7 +113,7 @@ def test_a_restore_keeps_what_the_newer_store_keeps(on_disk, tmp_path):
             assert kept_in(restored) == wanted
 
 
-def test_a_purge_erases_the_kept_deltas_of_its_namespaces(on_disk):
+def test_a_purge_erases_the_cut_off_deltas_of_its_namespaces(on_disk):
     other = chain_of(1, pen(namespace="acme/other"))
     on_disk.apply([*put(other), Truncate(other[0].header.chain, 0, 99)])
     compact(on_disk, lambda data: (), without=["acme/notes"])

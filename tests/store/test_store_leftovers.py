@@ -1,4 +1,4 @@
-"""What a cut leaves behind goes when the store is written anew, and nothing that is needed."""
+"""Compaction removes the data that a truncation orphaned, and keeps everything still in use."""
 
 from __future__ import annotations
 
@@ -35,7 +35,9 @@ def compacted(directory: Path, deltas: list[Delta], *cuts: Truncate) -> LmdbStor
     return LmdbStore(directory, FAST)
 
 
-def test_receipts_and_groves_of_cut_deltas_leave_with_a_compaction(tmp_path: Path) -> None:
+def test_compaction_removes_the_receipts_and_audit_paths_of_truncated_deltas(
+    tmp_path: Path,
+) -> None:
     deltas = chain_of(64, together=8)
     keep, cut = deltas[:16], Truncate(chain_name(deltas[0]), 16)
     with compacted(tmp_path / "cut", deltas, cut) as store:
@@ -49,7 +51,7 @@ def test_receipts_and_groves_of_cut_deltas_leave_with_a_compaction(tmp_path: Pat
 
 
 def test_a_receipt_that_another_log_still_needs_stays(tmp_path: Path) -> None:
-    """Who signs a receipt chooses what it covers: here a log that stays and one that is cut."""
+    """One receipt can cover several logs. Here only one of them is truncated."""
     one = chain_of(1, pen("ann"))
     other = chain_of(1, pen("bob"))
     covered = with_receipts([replace(delta, receipt=b"") for delta in (*one, *other)])
@@ -59,7 +61,7 @@ def test_a_receipt_that_another_log_still_needs_stays(tmp_path: Path) -> None:
         assert store.delta(covered[0].id).delta == covered[0]  # type: ignore[union-attr]
 
 
-def test_what_a_cut_breaks_up_of_a_run_leaves_nothing_behind_either(tmp_path: Path) -> None:
+def test_compaction_cleans_up_after_a_truncation_that_splits_a_run(tmp_path: Path) -> None:
     deltas = signed([memory(f"memory {n}") for n in range(32)])
     run = joined(deltas)
     assert run is not None
@@ -76,7 +78,7 @@ def test_what_a_cut_breaks_up_of_a_run_leaves_nothing_behind_either(tmp_path: Pa
             assert (entries(store)["receipts"] > 0, entries(store)["log"]) == (last > 0, last)
 
 
-def test_a_run_that_nobody_touched_is_kept_whole(tmp_path: Path) -> None:
+def test_compaction_keeps_an_untruncated_run_intact(tmp_path: Path) -> None:
     deltas = signed([memory(f"memory {n}") for n in range(32)])
     run = joined(deltas)
     assert run is not None
@@ -88,10 +90,10 @@ def test_a_run_that_nobody_touched_is_kept_whole(tmp_path: Path) -> None:
         assert [store.delta(delta.id).delta for delta in deltas] == deltas  # type: ignore[union-attr]
 
 
-def test_a_store_with_more_room_than_usual_is_compacted_in_as_much(
+def test_a_store_larger_than_the_default_map_size_can_be_compacted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As if the usual room were 2 MiB and not 65 GiB."""
+    """The default map size is patched from 65 GiB to 2 MiB."""
     usual = partial(LmdbStoreConfig, map_bytes_max=1 << 20, reserve_bytes=1 << 20)
     monkeypatch.setattr(backup, "LmdbStoreConfig", usual)
     deltas = signed([memory(f"{number} {'long ' * 10_000}") for number in range(64)])

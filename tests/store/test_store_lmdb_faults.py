@@ -44,7 +44,7 @@ SMALL = LmdbStoreConfig(map_bytes_max=2 * MIB, reserve_bytes=MIB, is_durable=Fal
 
 
 def fill(store: LmdbStore | MemoryStore) -> list[Delta]:
-    """Long memories until the store refuses; the ones it took."""
+    """Writes long memories until the store is full, and returns those that it accepted."""
     taken: list[Delta] = []
     for number in range(1_000):
         head = head_after(taken[-1]) if taken else None
@@ -112,7 +112,7 @@ def test_a_full_store_can_be_backed_up(tmp_path: Path) -> None:
 
 @contextmanager
 def no_file_larger_than(limit_bytes: int) -> Iterator[None]:
-    """What a full disk does to every write beyond a point, without a disk to fill."""
+    """Simulates a full disk with a file size limit."""
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (limit_bytes, hard))
     try:
@@ -168,7 +168,7 @@ def test_a_second_process_on_one_store_is_refused_and_names_the_first(tmp_path: 
 
 @contextmanager
 def forked(action: Callable[[], None]) -> Iterator[None]:
-    """A child of this process that did something and lives on until the block ends."""
+    """Forks a child that runs `action` and stays alive until the block ends."""
     waiting, end = os.pipe()
     done, say = os.pipe()
     child = os.fork()
@@ -191,7 +191,7 @@ def forked(action: Callable[[], None]) -> Iterator[None]:
 
 
 @pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
-def test_a_lock_is_its_takers_and_not_a_forked_processes(tmp_path: Path) -> None:
+def test_a_forked_child_neither_releases_nor_retains_the_store_lock(tmp_path: Path) -> None:
     lock = StoreLock(tmp_path)
     with forked(lock.release), pytest.raises(StateError, match=str(os.getpid())):
         StoreLock(tmp_path)
@@ -262,7 +262,7 @@ def test_an_lmdb_file_that_is_not_hives_is_refused_and_left_alone(tmp_path: Path
 
 
 @pytest.mark.parametrize("page", [5, 9, 14])
-def test_a_scribbled_page_is_found_at_open(tmp_path: Path, page: int) -> None:
+def test_a_corrupted_page_is_detected_at_open(tmp_path: Path, page: int) -> None:
     filled(tmp_path)
     with (tmp_path / "data.mdb").open("r+b") as file:
         file.seek(page * 4_096)
@@ -287,14 +287,14 @@ def test_a_place_that_cannot_hold_a_store_is_refused(tmp_path: Path, place: str)
     refusal_of(tmp_path / place)
 
 
-def test_a_refused_store_lets_go_of_its_lock(tmp_path: Path) -> None:
+def test_a_failed_open_releases_the_lock(tmp_path: Path) -> None:
     (tmp_path / "data.mdb").write_bytes(b"nonsense" * 2_000)
     refusal_of(tmp_path)
     (tmp_path / "data.mdb").unlink()
     LmdbStore(tmp_path).close()
 
 
-def test_an_entry_that_does_not_decode_is_passed_over_and_found(tmp_path: Path) -> None:
+def test_an_undecodable_entry_is_skipped_and_reported(tmp_path: Path) -> None:
     deltas = filled(tmp_path, 3)
     with lmdb.open(str(tmp_path), map_size=1 << 36, max_dbs=32) as env:
         log = env.open_db(b"log")
@@ -310,7 +310,7 @@ def test_an_entry_that_does_not_decode_is_passed_over_and_found(tmp_path: Path) 
 
 
 @pytest.mark.parametrize("is_joined", [False, True])
-def test_whatever_bit_a_disk_flips_in_an_entry_all_others_are_read(
+def test_a_flipped_bit_in_one_entry_leaves_the_others_readable(
     tmp_path: Path, is_joined: bool
 ) -> None:
     deltas = chain_of(9, together=3)
@@ -337,12 +337,12 @@ def test_whatever_bit_a_disk_flips_in_an_entry_all_others_are_read(
     ("is_joined", "last", "end"),
     [(False, 7, 7), (False, 4, 3), (False, 0, 0), (True, 7, 7), (True, 6, 3), (True, 2, 2)],
 )
-def test_a_log_is_cut_through_what_a_disk_changed_and_goes_on(
+def test_a_log_with_a_damaged_entry_can_be_truncated_and_extended(
     tmp_path: Path, is_joined: bool, last: int, end: int
 ) -> None:
-    """Else a revocation is never kept, and neither is whatever is written together with it.
+    """Otherwise a revocation, and every write in its batch, could never be stored.
 
-    The fourth is changed, or the run of the fourth to the sixth: no log ends in those.
+    Entry 4, or the run of entries 4 to 6, is damaged. The log must not end in a damaged entry.
     """
     deltas = chain_of(9, together=3)
     run, chain = joined(deltas[3:6]), deltas[0].header.chain
@@ -365,7 +365,7 @@ def test_a_log_is_cut_through_what_a_disk_changed_and_goes_on(
         assert [held.delta for held in store.chain_slice(others[0].header.chain, 1, 9)] == others
 
 
-def test_a_closed_store_says_so(tmp_path: Path) -> None:
+def test_using_a_closed_store_raises_an_error(tmp_path: Path) -> None:
     store = LmdbStore(tmp_path)
     store.close()
     store.close()

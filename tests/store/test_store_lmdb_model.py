@@ -46,7 +46,7 @@ states = st.sampled_from(State)
 
 
 def answers(store: StoreReader, deltas: list[Delta]) -> list[object]:
-    """Every question of the contract, asked about everything the machine ever made."""
+    """The result of every store query, for all deltas generated so far."""
     ids = [delta.id for delta in deltas]
     chains = sorted({delta.header.chain for delta in deltas})
     middle = Hlc(deltas[len(deltas) // 2].header.hlc) if deltas else Hlc(5)

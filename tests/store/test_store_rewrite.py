@@ -47,7 +47,7 @@ def filled(tmp_path):
     ],
     ids=["forget", "retention", "handover"],
 )
-def test_every_kind_of_erasure_leaves_the_file(filled, erasure):
+def test_a_rewrite_removes_the_bytes_of_every_kind_of_erasure(filled, erasure):
     filled.apply([erasure])
     assert (LAST.body in files_of(filled), unscrubbed_count(filled)) == (True, 1)
     rewrite(filled)

@@ -1,4 +1,4 @@
-"""What an organisation may add for ever is bounded, and the bound grows with time."""
+"""An organisation's quota of permanent records is bounded, and grows with time."""
 
 from hive.trust.envelope import sign_record
 from hive.trust.paged_seals import paged

@@ -1,4 +1,4 @@
-"""Ceremonies by mail: what is bad is said, and who must still sign."""
+"""Offline signing ceremonies, and their errors for invalid or missing signatures."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def test_next_root_needs_old_and_committed_keys() -> None:
     admitted(state, combine(proposal, old + new, state.signed))
 
 
-def test_org_rotation_is_a_ceremony_of_roots_and_revealed_keys() -> None:
+def test_an_org_rotation_is_signed_by_the_root_and_the_precommitted_keys() -> None:
     state = FED.state()
     record = next_org(
         FED.root,
@@ -91,19 +91,19 @@ def test_combining_names_the_bad_signature_and_why() -> None:
         combine(proposal, [good, good[:100]])
 
 
-def test_combining_beside_an_unknown_root_says_so() -> None:
+def test_combining_a_proposal_with_an_unknown_root_is_refused() -> None:
     proposal = propose(make_test_org(FED.root))
     with pytest.raises(StateError, match="unknown record"):
         combine(proposal, [])
 
 
-def test_only_roots_and_orgs_are_proposed() -> None:
+def test_an_agent_record_cannot_be_signed_in_a_ceremony() -> None:
     sneaky = armour("HIVE PROPOSAL", Proposal(body=FED.agent.body).to_body())
     with pytest.raises(MalformedFrame, match="agent record cannot be signed in a ceremony"):
         sign_proposal(sneaky, key("root-acme"))
 
 
-def test_armour_survives_mailers() -> None:
+def test_armour_survives_email_quoting_and_crlf() -> None:
     payload = bytes(range(256)) * 3
     text = armour("HIVE TEST", payload)
     assert unarmour("HIVE TEST", text) == payload
@@ -112,7 +112,7 @@ def test_armour_survives_mailers() -> None:
 
 
 @pytest.mark.parametrize("cut", range(0, 420, 7))
-def test_truncation_is_told_from_corruption(cut: int) -> None:
+def test_truncated_armour_is_reported_as_truncated(cut: int) -> None:
     text = armour("HIVE TEST", bytes(200))
     if cut >= len(text.rstrip()):
         return
@@ -121,7 +121,7 @@ def test_truncation_is_told_from_corruption(cut: int) -> None:
     assert caught.value.hint
 
 
-def test_lost_line_and_changed_letter_are_told_apart() -> None:
+def test_each_kind_of_armour_damage_has_its_own_error() -> None:
     lines = armour("HIVE TEST", bytes(200)).splitlines()
     with pytest.raises(MalformedFrame, match="truncated"):
         unarmour("HIVE TEST", b"\n".join(lines[:3] + lines[4:]))

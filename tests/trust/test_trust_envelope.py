@@ -1,4 +1,4 @@
-"""Envelopes of trust records: what is known in a process is there once."""
+"""Parsed trust records are interned within a process."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hive.trust.envelope import parse_untrusted
 from tests.protocol.peer.peer_federation import found
 
 
-def test_an_envelope_that_somebody_holds_is_there_once_and_goes_with_its_last_holder() -> None:
+def test_a_parsed_envelope_is_shared_and_freed_with_its_last_reference() -> None:
     envelope = found("of-this-test-alone").records[0]
     one, other = parse_untrusted(envelope), parse_untrusted(bytes(bytearray(envelope)))
     assert one is other
@@ -20,7 +20,7 @@ def test_an_envelope_that_somebody_holds_is_there_once_and_goes_with_its_last_ho
     assert gone() is None
 
 
-def test_an_envelope_with_a_changed_bit_is_not_taken_for_the_one_that_is_known() -> None:
+def test_an_altered_envelope_does_not_hit_the_cache() -> None:
     envelope = found("acme").records[0]
     known = parse_untrusted(envelope)
     changed = parse_untrusted(envelope[:-1] + bytes([envelope[-1] ^ 1]))

@@ -27,7 +27,7 @@ def entries(count):
 
 
 @pytest.mark.parametrize("count", [0, 1, 512, 513, 1_100, 2_049, 3_500])
-def test_every_chain_is_answered_by_exactly_one_page(count):
+def test_every_log_falls_in_the_range_of_exactly_one_page(count):
     root, pages = build_tree(entries(count))
     assert (root.count, root.page_count) == (count, len(pages))
     alone = [PagedHeads(root) for _ in pages] or [PagedHeads(root)]
@@ -63,7 +63,7 @@ def test_an_altered_page_is_refused():
     assert heads.is_complete
 
 
-def test_a_signer_cannot_give_one_chain_two_answers():
+def test_a_signer_cannot_list_two_heads_for_one_log():
     _, [page] = build_tree(entries(PAGE_ENTRY_COUNT))
     other = (replace(page.entries[7], last_sequence=9_999),)
     left, right = seal_root(page.entries), seal_root(other)

@@ -1,4 +1,4 @@
-"""Invites: one use, one day, nothing else needed."""
+"""Invites are self-contained, work once and expire within a day."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def sealed(name: str = "second", nonce: bytes = b"n" * 24) -> bytes:
     return seal_request(SECRET, request(name), nonce)
 
 
-def test_invite_survives_a_file_and_ends_after_its_day() -> None:
+def test_an_invite_round_trips_and_expires_after_a_day() -> None:
     text = write_invite(invite())
     assert read_invite(text, NOW_MS) == invite()
     with pytest.raises(StateError, match="expired"):
@@ -82,20 +82,20 @@ def test_invite_survives_a_file_and_ends_after_its_day() -> None:
 
 
 @pytest.mark.parametrize("cut", range(1, 600, 41))
-def test_truncated_invite_says_so(cut: int) -> None:
+def test_a_truncated_invite_is_refused_with_a_hint(cut: int) -> None:
     text = write_invite(invite())
     with pytest.raises(MalformedFrame) as caught:
         read_invite(text[:-cut], NOW_MS) if cut > 1 else read_invite(text[:-2], NOW_MS)
     assert caught.value.hint
 
 
-def test_invite_beyond_a_day_or_of_no_kind_is_not_written() -> None:
+def test_an_invite_with_an_excessive_lifetime_or_unknown_kind_is_refused() -> None:
     for wrong in (invite(not_after_ms=NOW_MS + DAY_MS + 1), invite(kind="king")):
         with pytest.raises(ConfigError):
             write_invite(wrong)
 
 
-def test_request_and_answer_pass_only_under_the_secret_and_in_their_direction() -> None:
+def test_enrolment_messages_decrypt_only_with_the_right_secret_and_direction() -> None:
     assert open_request(SECRET, sealed()) == request()
     answer = EnrolmentAnswer(records=(FED.node.to_bytes(),), refusal="")
     box = seal_answer(SECRET, answer, b"n" * 24)
@@ -164,7 +164,7 @@ def test_spent_invite_stays_spent_over_a_restart() -> None:
     assert again.find(invite().id) == invite()
 
 
-def test_an_invite_that_went_to_the_wrong_person_is_withdrawn_by_the_next_for_that_name() -> None:
+def test_a_new_invite_cancels_the_unused_one_for_the_same_name() -> None:
     issued = ledger()
     issued.issue(invite(secret=b"t" * 32, kind="agent"), NOW_MS)
     assert issued.find(invite().id), "an agent of that name is somebody else"
@@ -190,7 +190,9 @@ def test_ledger_is_bounded_and_expired_invites_make_room() -> None:
 
 @settings(max_examples=60, deadline=None)
 @given(st.binary(max_size=200), st.integers(0, 10_000), st.integers(0, 255))
-def test_no_bytes_do_more_than_raise_malformed(junk: bytes, at: int, value: int) -> None:
+def test_arbitrary_request_bytes_are_refused_or_raise_malformed_frame(
+    junk: bytes, at: int, value: int
+) -> None:
     mutated = bytearray(sealed())
     mutated[at % len(mutated)] = value
     for untrusted in (junk, bytes(mutated)):

@@ -1,4 +1,4 @@
-"""One strict profile: foreign vectors, point checks, low S."""
+"""Strict signature verification: published test vectors, point checks and low S."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def test_all_twelve_speccheck_cases_are_refused() -> None:
     assert (len(cases), accepted) == (12, [])
 
 
-def test_wycheproof_ed25519_verdicts_are_ours() -> None:
+def test_ed25519_verification_matches_wycheproof() -> None:
     count = 0
     for group in vectors("wycheproof/ed25519_test.json")["testGroups"]:
         public = bytes.fromhex(group["publicKey"]["pk"])
@@ -60,7 +60,7 @@ def test_wycheproof_ed25519_verdicts_are_ours() -> None:
     assert count == 151
 
 
-def test_wycheproof_p256_verdicts_are_ours_but_for_high_s_which_is_refused() -> None:
+def test_p256_verification_matches_wycheproof_but_refuses_high_s() -> None:
     count = high = 0
     for group in vectors("wycheproof/ecdsa_secp256r1_sha256_p1363_test.json")["testGroups"]:
         point = bytes.fromhex(group["publicKey"]["uncompressed"])
@@ -96,13 +96,13 @@ def test_high_s_twin_of_a_p256_signature_is_refused() -> None:
 
 @settings(deadline=None)
 @given(st.integers(0, 3), st.binary(max_size=40))
-def test_no_bytes_make_the_point_check_fail_with_an_error(algorithm: int, octets: bytes) -> None:
+def test_the_point_check_never_raises_on_arbitrary_bytes(algorithm: int, octets: bytes) -> None:
     assert is_sound(PublicKey(algorithm, octets)) in (True, False)
 
 
 @settings(deadline=None)
 @given(st.binary(max_size=40), st.binary(max_size=80))
-def test_no_bytes_make_verification_fail_with_an_error(public: bytes, signature: bytes) -> None:
+def test_verification_never_raises_on_arbitrary_bytes(public: bytes, signature: bytes) -> None:
     for algorithm in (0, ED25519, P256, 3):
         assert verify_bytes(algorithm, public, b"m", signature) is False
 

@@ -1,4 +1,4 @@
-"""P3: rights only narrow, over more than 10^4 random chains of links."""
+"""Delegation only narrows rights (P3), checked on more than 10^4 random chains."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def drawn(stream: Stream) -> Capability:
 
 
 def child_of(stream: Stream, parent: Capability) -> Capability:
-    """Mostly a narrower one, with one field redrawn: near the edge of what is allowed."""
+    """A narrower capability, half the time with one random field that may exceed the parent's."""
     wild = drawn(stream)
     below = [prefix for prefix in PREFIXES if covers_namespace(parent.prefix, prefix)]
     fields = [
@@ -52,12 +52,12 @@ def child_of(stream: Stream, parent: Capability) -> Capability:
 
 
 def rights_of(capability: Capability) -> frozenset[Right]:
-    """By enumeration of a small universe: the naive model."""
+    """The reference model: the rights that a capability grants, enumerated over a small domain."""
     universe = product((1, 2, 4), PREFIXES[1:], ("eu", "us", "cn"), (5, 15, 25))
     return frozenset(right for right in universe if capability.allows(*right))
 
 
-def test_effective_right_is_within_every_link_of_random_chains() -> None:
+def test_every_ancestor_in_a_random_chain_has_the_rights_of_its_leaf() -> None:
     stream = Stream(b"narrowing", "chains")
     accepted = refused = 0
     for _ in range(CHAIN_COUNT):
@@ -82,7 +82,7 @@ def test_effective_right_is_within_every_link_of_random_chains() -> None:
     assert refused > CHAIN_COUNT // 20
 
 
-def test_accepted_link_gives_no_right_its_one_parent_lacks() -> None:
+def test_an_accepted_capability_is_a_subset_of_a_single_parent() -> None:
     stream = Stream(b"narrowing", "links")
     for _ in range(1_500):
         parents = (drawn(stream), drawn(stream))
@@ -99,10 +99,10 @@ def test_accepted_link_gives_no_right_its_one_parent_lacks() -> None:
     ("child", "is_covered"),
     [("org/eu", True), ("org/eu/x", True), ("org/europe", False), ("org", False), ("", False)],
 )
-def test_prefix_covers_segments_and_not_letters(child: str, is_covered: bool) -> None:
+def test_a_prefix_matches_whole_segments_only(child: str, is_covered: bool) -> None:
     assert covers_namespace("org/eu", child) is is_covered
 
 
-def test_union_of_two_parents_covers_no_child() -> None:
+def test_a_capability_cannot_combine_the_rights_of_two_parents() -> None:
     parents = (Capability("org", 1, (), (), 30), Capability("org", 2, (), (), 30))
     assert not are_narrower((Capability("org", 3, (), (), 30),), parents)

@@ -1,4 +1,4 @@
-"""Every way to be refused, each with its mutation twin: the check removed, the attack succeeds."""
+"""Each refusal reason has an attack, which must succeed when that check is removed."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ LOW_ORDER = PublicKey(
 
 
 def attack(reason: Reason) -> Callable[[Attack], Attack]:
-    """Registers an attack; its first part is admitted honestly before it, beyond `FED`."""
+    """Registers an attack, which returns valid records to admit first and the hostile record."""
 
     def register(found: Attack) -> Attack:
         ATTACKS[found.__name__] = (reason, found)
@@ -167,7 +167,7 @@ def org_that_commits_to_one_key_twice():
 
 
 @attack(Reason.UNREACHABLE_THRESHOLD)
-def org_that_nobody_can_speak_for():
+def org_with_a_threshold_above_its_key_count():
     return (), sign_record(make_test_org(FED.root, threshold=4), *root_signers())
 
 
@@ -241,7 +241,7 @@ def agent_in_a_namespace_that_only_looks_like_its_own():
 
 
 @attack(Reason.RIGHTS_AMPLIFIED)
-def session_that_may_more_than_its_agent():
+def session_with_more_rights_than_its_agent():
     given = capability("acme/notes", REMEMBER | ISSUE_AGENT, regions=("eu",))
     return (), changed(FED.session, key("agent"), capabilities=(given,))
 
@@ -267,7 +267,7 @@ def issuer_whose_capability_leaves_its_regions():
 
 
 @attack(Reason.REVOKES_BEYOND)
-def org_that_a_thief_ends_for_ever():
+def org_that_revokes_its_future_generations():
     org = Inception(FED.org.record.inception)
     return (), revocation(*org_signers(), signer=FED.org, subject=org, generation=2**63)
 
@@ -371,13 +371,13 @@ def seal_that_names_a_chain_twice():
 
 
 @attack(Reason.THRESHOLD_NOT_MET)
-def issuer_ended_by_one_of_two_keepers():
+def issuer_revoked_by_one_of_two_org_keys():
     subject = Inception(FED.issuer.record.inception)
     return (), revocation(key("org-0"), signer=FED.org, subject=subject)
 
 
 @attack(Reason.FORGED_SIGNATURE)
-def issuer_ended_by_a_keeper_and_another_keeper_s_name():
+def issuer_revoked_with_a_forged_second_signature():
     subject = Inception(FED.issuer.record.inception)
     genuine = revocation(*org_signers(), signer=FED.org, subject=subject)
     one, other = genuine.signatures
@@ -386,27 +386,27 @@ def issuer_ended_by_a_keeper_and_another_keeper_s_name():
 
 
 @attack(Reason.SIGNER_OF_OTHER_ORG)
-def issuer_ended_by_the_keepers_of_another_org():
+def issuer_revoked_by_another_org():
     org = another_org()
     subject = Inception(FED.issuer.record.inception)
     return honest(org), revocation(key("evil-0"), signer=org, subject=subject)
 
 
 @attack(Reason.THRESHOLD_NOT_MET)
-def org_ended_by_one_of_two_root_holders():
+def org_revoked_by_one_of_two_root_holders():
     subject = Inception(FED.org.record.inception)
     return (), revocation(*root_signers(1), signer=FED.root, subject=subject)
 
 
 @attack(Reason.FOREIGN_SIGNATURE)
-def org_ended_by_the_keys_that_the_root_only_committed_to():
+def org_revoked_with_the_next_roots_keys():
     subject = Inception(FED.org.record.inception)
     signers = (*root_signers(), *next_root_signers())
     return (), revocation(*signers, signer=FED.root, subject=subject)
 
 
 def another_org() -> Signed[Any]:
-    """An honest org with one keeper."""
+    """A second valid organisation, with one key."""
     keys, digests = [key("evil-0").public], [key("evil-next").public.digest]
     record = make_test_org(
         FED.root,
@@ -460,7 +460,7 @@ def test_attack_succeeds_where_its_check_is_removed(name: str) -> None:
     admitted(mutant, attacking)
 
 
-def test_first_root_whose_signers_are_one_holder_is_refused_only_by_the_check_on_holders() -> None:
+def test_the_holder_check_refuses_a_first_root_signed_twice_by_one_holder() -> None:
     keys = tuple(RootKey(holder, key(f"root-{i}").public) for i, holder in enumerate("aab"))
     root = sign_record(make_root(keys=keys), key("root-0"), key("root-1"))
     state = TrustState(FederationId(root.id), TrustConfig())
@@ -470,7 +470,7 @@ def test_first_root_whose_signers_are_one_holder_is_refused_only_by_the_check_on
     admitted(mutant(FederationId(root.id), TrustConfig()), root)
 
 
-def test_an_org_is_not_ended_by_two_keys_of_one_root_holder() -> None:
+def test_two_keys_of_one_root_holder_cannot_revoke_an_org() -> None:
     keys = tuple(RootKey(holder, key(f"root-{i}").public) for i, holder in enumerate("aab"))
     root = sign_record(make_root(keys=keys), key("root-0"), key("root-2"))
     org = sign_record(make_test_org(root), key("root-0"), key("root-2"))
@@ -493,7 +493,7 @@ def test_an_org_is_not_ended_by_two_keys_of_one_root_holder() -> None:
         assert state.is_revoked(chain) is (kind is mutant)
 
 
-def test_record_before_its_signer_waits_naming_what_is_missing() -> None:
+def test_a_record_with_an_unknown_signer_reports_the_missing_id() -> None:
     state = FED.empty_state()
     verdict = state.admit(FED.node.to_bytes(), NOW_MS)
     assert verdict == Unknown((FED.issuer.id,))
@@ -502,7 +502,7 @@ def test_record_before_its_signer_waits_naming_what_is_missing() -> None:
     assert isinstance(mutant.admit(FED.node.to_bytes(), NOW_MS), TrustRefusal)
 
 
-def test_rotation_before_its_predecessor_waits_naming_it() -> None:
+def test_a_rotation_with_an_unknown_predecessor_reports_the_missing_id() -> None:
     state = FED.empty_state()
     for signed in (FED.root, FED.org, FED.issuer, FED.node):
         admitted(state, signed)
@@ -515,7 +515,7 @@ def test_older_freshness_of_an_issuer_is_stale() -> None:
     assert refused(state, freshness(FED.issuer, key("issuer"), index=4)).reason is Reason.STALE
 
 
-def test_bytes_that_are_no_record_are_malformed() -> None:
+def test_undecodable_bytes_are_refused_as_malformed() -> None:
     for untrusted in (b"", b"\x90", b"\xc1" * 40, FED.node.to_bytes()[:-1]):
         verdict = FED.state().admit(untrusted, NOW_MS)
         assert isinstance(verdict, TrustRefusal)

@@ -1,4 +1,4 @@
-"""Goal: boxes open for their two ends only. Method: every other key, nonce and byte fails."""
+"""Only the two peers can decrypt a box. A wrong key or an altered byte fails."""
 
 from __future__ import annotations
 
@@ -48,11 +48,11 @@ def test_a_box_has_the_golden_bytes() -> None:
         bytes(33),
     ],
 )
-def test_a_public_key_of_low_order_or_wrong_length_shares_nothing(public: bytes) -> None:
+def test_a_low_order_or_wrong_length_public_key_gives_no_shared_key(public: bytes) -> None:
     assert shared_key(ALICE, public) is None
 
 
-def test_a_third_key_opens_nothing() -> None:
+def test_a_third_party_cannot_decrypt_a_box() -> None:
     shared, other = shared_key(ALICE, BOB.public), shared_key(MALLORY, BOB.public)
     assert shared is not None
     assert other is not None
@@ -60,7 +60,7 @@ def test_a_third_key_opens_nothing() -> None:
 
 
 @given(plaintext=st.binary(max_size=1_100), nonce=st.binary(min_size=24, max_size=24))
-def test_a_box_opens_to_what_was_sealed(plaintext: bytes, nonce: bytes) -> None:
+def test_encryption_round_trips(plaintext: bytes, nonce: bytes) -> None:
     key = bytes(32)
     box = seal(key, nonce, plaintext)
     assert len(box) == len(plaintext) + sealing.BOX_OVERHEAD_BYTES
@@ -68,7 +68,7 @@ def test_a_box_opens_to_what_was_sealed(plaintext: bytes, nonce: bytes) -> None:
 
 
 @given(untrusted=st.binary(max_size=1_300), nonce=st.binary(max_size=30))
-def test_any_bytes_open_to_none_and_never_raise(untrusted: bytes, nonce: bytes) -> None:
+def test_decrypting_arbitrary_bytes_returns_none(untrusted: bytes, nonce: bytes) -> None:
     assert open_box(bytes(32), nonce, untrusted) is None
 
 
@@ -80,7 +80,7 @@ def test_every_flipped_bit_is_refused() -> None:
         assert open_box(bytes(32), NONCE, bytes(flipped)) is None
 
 
-def test_an_authenticator_is_of_its_secret_and_message_only() -> None:
+def test_a_mac_verifies_only_with_its_secret_and_message() -> None:
     made = sealing.authenticate(b"secret", b"message")
     assert sealing.is_authentic(b"secret", b"message", made)
     assert not sealing.is_authentic(b"secret", b"massage", made)

@@ -1,4 +1,4 @@
-"""Chains, standing, revocation, rotation and what the trust state answers."""
+"""Queries on the trust state: chains, revocations, rotations and eviction."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def pair(name: str) -> Pair:
     return Pair(key(name), key(f"{name}-next").public.digest)
 
 
-def test_session_speaks_for_its_agent_along_the_whole_chain() -> None:
+def test_a_session_chain_has_the_identity_of_its_agent() -> None:
     chain = chain_at(FED.state(), FED.session.id)
     assert chain.record_ids == tuple(signed.id for signed in FED.all)
     assert (chain.kind, chain.identity_kind, chain.name) == ("session", "agent", "agent")
@@ -73,7 +73,7 @@ def test_session_speaks_for_its_agent_along_the_whole_chain() -> None:
     assert chain.key == key("session").public
 
 
-def test_chain_lives_where_all_its_links_live() -> None:
+def test_a_chain_is_valid_only_while_all_its_records_are() -> None:
     chain = chain_at(FED.state(), FED.session.id)
     assert chain.not_after_ms == FED.session.record.not_after_ms
     assert not chain.is_valid_at(NOW_MS - 1)
@@ -90,7 +90,7 @@ def test_chain_allows_only_inside_one_capability() -> None:
     assert not chain.allows(REMEMBER, "acme/notes", "eu", NOW_MS + 2 * DAY_MS)
 
 
-def test_expired_records_are_admitted_because_history_has_its_own_time() -> None:
+def test_expired_records_are_admitted_so_that_old_deltas_can_be_verified() -> None:
     state = FED.empty_state()
     for signed in FED.all:
         admitted(state, signed, NOW_MS + 3_000 * DAY_MS)
@@ -110,7 +110,7 @@ def test_node_chain_is_the_newest_record_of_a_node() -> None:
     assert state.node_chain(Inception(b"?" * 32)) is None
 
 
-def test_another_org_cannot_speak_for_a_node_by_copying_its_key() -> None:
+def test_another_org_cannot_claim_a_node_by_reusing_its_key() -> None:
     state = FED.state()
     record = make_test_org(FED.root, name="evil", keys=(key("evil").public,), threshold=1)
     with pytest.raises(AssertionError):
@@ -124,7 +124,7 @@ def seal(state: TrustState, *entries: SealEntry, generation: int = 0) -> RecordI
     return admitted(state, sealed).id
 
 
-def test_seal_leaves_good_what_it_lists_and_nothing_else() -> None:
+def test_only_positions_within_a_seal_stay_valid() -> None:
     state = FED.state()
     chain = chain_at(state, FED.agent.id)
     assert state.standing(chain, CHAIN_A, 9, b"x") is GOOD
@@ -136,7 +136,7 @@ def test_seal_leaves_good_what_it_lists_and_nothing_else() -> None:
     assert not state.standing(chain, CHAIN_B, 1, b"any").is_good
 
 
-def test_revoked_agent_takes_its_sessions_along_and_nobody_else() -> None:
+def test_revoking_an_agent_revokes_its_sessions_but_not_its_node() -> None:
     state = FED.state()
     session, node = chain_at(state, FED.session.id), chain_at(state, FED.node.id)
     assert not state.is_revoked(session)
@@ -148,7 +148,7 @@ def test_revoked_agent_takes_its_sessions_along_and_nobody_else() -> None:
     assert state.revocation_index == 1
 
 
-def test_two_seals_leave_good_only_what_both_leave() -> None:
+def test_a_position_must_be_within_both_of_two_seals() -> None:
     state = FED.state()
     chain = chain_at(state, FED.agent.id)
     seal(state, SealEntry(CHAIN_A, 7, b"h" * 32))
@@ -158,7 +158,7 @@ def test_two_seals_leave_good_only_what_both_leave() -> None:
 
 
 @pytest.mark.parametrize("name", ["node", "issuer", "org"])
-def test_revocation_of_any_link_ends_the_leaf(name: str) -> None:
+def test_revoking_any_ancestor_revokes_the_leaf(name: str) -> None:
     state = FED.state()
     subject = Inception(getattr(FED, name).record.inception)
     signed = revocation(*org_signers(), signer=FED.org, subject=subject)
@@ -200,7 +200,7 @@ def test_node_revokes_only_agents_that_it_issued() -> None:
     assert not state.is_revoked(chain_at(state, other.id))
 
 
-def test_another_orgs_revocation_does_not_reach() -> None:
+def test_a_revocation_by_another_org_has_no_effect() -> None:
     (org, issuer), state = bell(), FED.state()
     admitted(state, org)
     admitted(state, issuer)
@@ -233,7 +233,7 @@ def test_rotation_seals_the_old_generation_and_opens_the_new() -> None:
 
 @pytest.mark.parametrize(("reason", "is_final"), [("retired", True), ("compromised", False)])
 @pytest.mark.parametrize("is_heard_first", [True, False])
-def test_only_who_was_retired_is_ended_in_every_generation_whenever_it_is_heard(
+def test_only_retirement_revokes_later_generations_in_either_order_of_arrival(
     reason: str, is_final: bool, is_heard_first: bool
 ) -> None:
     state = FED.state()
@@ -246,7 +246,7 @@ def test_only_who_was_retired_is_ended_in_every_generation_whenever_it_is_heard(
     assert state.is_revoked(chain_at(state, rotation.record.id)) is is_final
 
 
-def test_renewals_of_a_rotated_agent_rest_on_its_rotation() -> None:
+def test_renewals_of_a_rotated_agent_cite_the_rotation_as_previous() -> None:
     state = FED.state()
     rotation = rotated()
     admitted(state, rotation.record)
@@ -258,7 +258,7 @@ def test_renewals_of_a_rotated_agent_rest_on_its_rotation() -> None:
     assert chain_at(state, second.id).generation == 1
 
 
-def test_every_kind_rotates() -> None:
+def test_orgs_issuers_and_nodes_can_rotate_their_keys() -> None:
     state = FED.state()
     org = rotate_org(
         FED.root,
@@ -305,7 +305,7 @@ def test_thief_of_the_current_key_cannot_rotate() -> None:
     assert caught.value.hint
 
 
-def test_root_change_ends_the_reign_whatever_came_first() -> None:
+def test_a_replaced_root_cannot_add_an_org_in_either_order_of_arrival() -> None:
     late = sign_record(
         make_test_org(FED.root, name="late", not_before_ms=NOW_MS + 500), *root_signers()
     )
@@ -319,7 +319,7 @@ def test_root_change_ends_the_reign_whatever_came_first() -> None:
     assert before.chain_of(FED.agent.id) == after.chain_of(FED.agent.id) is not None
 
 
-def test_two_roots_of_one_number_give_the_same_reign_in_both_orders() -> None:
+def test_the_smaller_id_wins_between_rival_roots_in_either_order_of_arrival() -> None:
     rivals = (second_root(), second_root(name="rival"))
     states = []
     for order in (rivals, rivals[::-1]):
@@ -339,7 +339,7 @@ def test_revocation_root_is_the_tree_over_sorted_ids() -> None:
     assert state.revocation_root() == merkle.root(sorted(ids))
 
 
-def test_export_is_taken_again_in_its_order() -> None:
+def test_exported_records_can_be_admitted_again_in_order() -> None:
     state = FED.state()
     seal(state, SealEntry(CHAIN_A, 7, b"h" * 32))
     admitted(state, freshness(FED.issuer, key("issuer")))
@@ -370,7 +370,7 @@ def test_any_order_of_arrival_reaches_the_same_verdicts(order: list[int]) -> Non
     assert state.is_revoked(chain)
 
 
-def test_full_shelf_drops_only_expired_leaves_that_nothing_rests_on() -> None:
+def test_eviction_drops_only_expired_leaves_without_dependants() -> None:
     state = FED.state(config=TrustConfig(leaf_count_max=3))
     extra = changed(FED.agent, key("node"), name="extra")
     assert refused(state, extra).reason is Reason.FULL
@@ -380,7 +380,7 @@ def test_full_shelf_drops_only_expired_leaves_that_nothing_rests_on() -> None:
     assert state.signed(FED.node.id) is not None
 
 
-def test_a_key_names_the_members_that_are_kept_and_no_others() -> None:
+def test_lookup_by_key_returns_only_the_records_in_memory() -> None:
     state = FED.state(config=TrustConfig(leaf_count_max=3))
     agent, org = FED.agent.record.key, FED.org.record.inception
     records = [changed(FED.agent, key("node"), name=f"day {day}") for day in range(2, 7)]
@@ -406,8 +406,8 @@ def agent_of(name: str, not_before_ms: int) -> Signed[AgentRecord]:
     )
 
 
-def test_who_is_away_stays_known_on_a_shelf_that_others_fill_with_renewals() -> None:
-    """Else the desk can neither renew nor revoke it any more."""
+def test_renewals_by_others_do_not_evict_the_last_record_of_an_offline_agent() -> None:
+    """Otherwise the issuer could no longer renew or revoke it."""
     state = FED.state(config=TrustConfig(leaf_count_max=6))
     issuer = key("issuer")
     away, busy = (agent_of(name, NOW_MS) for name in ("away", "busy"))
@@ -420,8 +420,8 @@ def test_who_is_away_stays_known_on_a_shelf_that_others_fill_with_renewals() -> 
     assert state.signed(away.id) is not None
 
 
-def test_a_node_that_was_away_on_a_full_shelf_is_known_again_and_stays_so() -> None:
-    """Its newest record went, an older one on which an agent rested stayed and goes later."""
+def test_a_returning_node_stays_known_when_its_old_record_is_evicted() -> None:
+    """Its newest record is evicted first, because an agent depends on the older one."""
     state = FED.state(config=TrustConfig(leaf_count_max=4))
     issuer, later = key("issuer"), NOW_MS + 2 * DAY_MS
     renewed = [
@@ -438,7 +438,7 @@ def test_a_node_that_was_away_on_a_full_shelf_is_known_again_and_stays_so() -> N
     assert found.leaf == renewed[1].id
 
 
-def test_who_signed_a_revocation_is_kept_so_that_newcomers_can_be_told() -> None:
+def test_the_signer_of_a_revocation_is_not_evicted() -> None:
     state = FED.empty_state(config=TrustConfig(leaf_count_max=1))
     for signed in FED.all[:4]:
         admitted(state, signed)
@@ -469,7 +469,7 @@ def test_one_orgs_leaves_do_not_crowd_out_anothers() -> None:
     admitted(state, agent)
 
 
-def test_quota_counts_nodes_of_one_time_not_of_all_times() -> None:
+def test_the_node_quota_counts_only_concurrently_valid_nodes() -> None:
     state = FED.state()
     admitted(state, node_named(FED.issuer, "second"))
     later = NOW_MS + 3 * DAY_MS
@@ -477,7 +477,7 @@ def test_quota_counts_nodes_of_one_time_not_of_all_times() -> None:
     admitted(state, third, later)
 
 
-def test_narrowing_fills_what_was_left_open_and_refuses_the_rest() -> None:
+def test_narrowing_inherits_unset_regions_and_refuses_excess_rights() -> None:
     held = (capability(),)
     open_ended = capability("acme/x", RECALL, regions=(), assertions=())
     assert narrowed(held, [open_ended])[0].regions == ("eu", "us")
@@ -519,7 +519,7 @@ def test_bounds_below_one_are_refused() -> None:
         TrustConfig(org_count_max=0)
 
 
-def test_author_logs_are_named_blindly_by_author_writer_and_namespace() -> None:
+def test_a_log_digest_depends_on_author_writer_and_namespace() -> None:
     author, writer = Inception(b"a" * 32), Inception(b"w" * 32)
     names = {
         chain_digest(author, writer, "acme"),

@@ -1,4 +1,4 @@
-"""Goal: a leaf says exactly what its node record says. Method: change each part, and refuse."""
+"""A TLS leaf certificate matches its node record exactly. Any changed part is refused."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def test_a_leaf_names_federation_org_node_and_record() -> None:
     )
 
 
-def test_the_same_leaf_and_anchor_are_the_same_bytes() -> None:
+def test_leaf_and_anchor_certificates_are_deterministic() -> None:
     assert issue_leaf(RECORD, ISSUER, ISSUER_KEY) == LEAF
     assert issuer_anchor(ISSUER) == issuer_anchor(ISSUER)
     p256 = issuer_record(p256_key("issuer").public)
@@ -91,14 +91,14 @@ def test_only_the_issuers_own_key_issues() -> None:
         issue_leaf(RECORD, ISSUER, ed25519_key("other"))
 
 
-def test_a_stand_in_key_is_carried_where_the_nodes_key_stays_in_hardware() -> None:
+def test_a_leaf_can_carry_a_separate_tls_key() -> None:
     stand_in = ed25519_key("stand-in").public
     leaf = issue_leaf(RECORD, ISSUER, ISSUER_KEY, stand_in)
     assert verify_leaf(leaf, RECORD, ISSUER.key)
     assert leaf_key_untrusted(leaf) == stand_in
 
 
-def test_an_anchor_is_no_leaf() -> None:
+def test_a_trust_anchor_is_refused_as_a_leaf() -> None:
     with pytest.raises(MalformedFrame):
         read_leaf_untrusted(issuer_anchor(ISSUER))
     assert not verify_leaf(issuer_anchor(ISSUER), RECORD, ISSUER.key)
@@ -120,7 +120,7 @@ def test_any_bytes_are_refused_as_malformed(untrusted: bytes) -> None:
 @given(position=st.integers(0, len(LEAF) - 1), value=st.integers(0, 255))
 @example(position=615, value=0)
 @example(position=620, value=1)
-def test_a_leaf_with_any_other_byte_never_verifies(position: int, value: int) -> None:
+def test_a_leaf_with_a_changed_byte_never_verifies(position: int, value: int) -> None:
     changed = bytearray(LEAF)
     changed[position] = value
     assert verify_leaf(bytes(changed), RECORD, ISSUER.key) == (bytes(changed) == LEAF)

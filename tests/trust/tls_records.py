@@ -1,4 +1,4 @@
-"""Issuer and node records for TLS; their chains are not what these tests are about."""
+"""Issuer and node records for TLS tests, without valid trust chains."""
 
 from __future__ import annotations
 

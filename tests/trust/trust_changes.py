@@ -1,4 +1,4 @@
-"""What is signed after the founding, honestly made: rotations, revocations, freshness."""
+"""Valid rotations, revocations and freshness statements for the test federation."""
 
 from __future__ import annotations
 
@@ -21,17 +21,17 @@ FED = build()
 
 
 def changed(signed: Signed[Any], *signers: Ed25519Key, **changes: Any) -> Signed[Any]:
-    """The record with other fields under these signatures."""
+    """The record with changed fields, signed by these keys."""
     return sign_record(dataclasses.replace(signed.record, **changes), *signers)
 
 
 def next_root_signers() -> tuple[Ed25519Key, ...]:
-    """Who signs R(1) beside the present holders."""
+    """The precommitted keys that sign the second root together with the current keys."""
     return tuple(key(f"root-next-{holder}") for holder in HOLDERS[:2])
 
 
 def second_root(**changes: Any) -> Signed[Any]:
-    """R(1), honestly made."""
+    """A valid second root, R(1)."""
     record = next_root(
         FED.root,
         keys=[RootKey(holder, key(f"root-next-{holder}").public) for holder in HOLDERS],
@@ -45,7 +45,7 @@ def second_root(**changes: Any) -> Signed[Any]:
 
 
 def rotated(*seal: SealEntry, revealed: str = "agent-next") -> Rotation[AgentRecord]:
-    """The agent's generation 1 and the end of the one before."""
+    """The agent's generation 1 and the revocation of generation 0."""
     return rotate_agent(
         FED.node,
         key("node"),
@@ -87,7 +87,7 @@ def revocation(
     at_ms: int = NOW_MS,
     seal: tuple[SealEntry, ...] = (),
 ) -> Signed[Any]:
-    """The end of the agent, or of another subject, by the issuer or another signer."""
+    """A revocation, by default of the agent by the issuer."""
     record = make_revocation(
         federation=FederationId(FED.root.id),
         org=Inception(FED.org.record.inception),

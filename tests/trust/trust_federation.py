@@ -64,13 +64,13 @@ class Federation:
 
     @property
     def all(self) -> tuple[Signed[Any], ...]:
-        """Parents first."""
+        """All records, parents first."""
         return (self.root, self.org, self.issuer, self.node, self.agent, self.session)
 
     def state(
         self, steps: Sequence[Step] | None = None, config: TrustConfig | None = None
     ) -> TrustState:
-        """A trust state that has admitted all of it, under other steps where given."""
+        """A trust state with all the records admitted. `steps` replaces its checks."""
         state = self.empty_state(steps, config)
         for signed in self.all:
             verdict = state.admit(signed.to_bytes(), NOW_MS)
@@ -160,7 +160,7 @@ def node_named(issuer: Signed[IssuerRecord], name: str, **changes: Any) -> Signe
 
 
 def build() -> Federation:
-    """All of it, signed."""
+    """Builds and signs the test federation."""
     root = sign_record(make_root(), *root_signers())
     org = sign_record(make_test_org(root), *root_signers())
     issuer = make_issuer(
@@ -187,14 +187,14 @@ def build() -> Federation:
 
 
 def refused(state: TrustState, signed: Signed[Any], now_ms: int = NOW_MS) -> TrustRefusal:
-    """The refusal of a record that must be refused."""
+    """Asserts that a record is refused, and returns the refusal."""
     verdict = state.admit(signed.to_bytes(), now_ms)
     assert isinstance(verdict, TrustRefusal), verdict
     return verdict
 
 
 def admitted(state: TrustState, signed: Signed[Any], now_ms: int = NOW_MS) -> Signed[Record]:
-    """The record that must be admitted."""
+    """Asserts that a record is admitted, and returns it."""
     verdict = state.admit(signed.to_bytes(), now_ms)
     assert isinstance(verdict, Admitted), verdict
     return verdict.signed

@@ -217,10 +217,8 @@ class LmdbStore(LmdbReader):
             (folder / DATA_FILE).replace(self.directory / DATA_FILE)
             self._replaced.add(self._file.env)
             self._file, self.journal = file, None
-            had_failed, self._has_disk_failed = (
-                self._has_disk_failed,
-                True,
-            )  # no writes unless the rename is durable
+            had_failed = self._has_disk_failed
+            self._has_disk_failed = True  # no writes unless the rename is durable
             system.fsync(directory)
             self._has_disk_failed = had_failed
             (folder / _LMDB_LOCK_FILE).replace(self.directory / _LMDB_LOCK_FILE)
@@ -267,14 +265,14 @@ class LmdbStore(LmdbReader):
         self._cache_heads(changed)
 
     def _apply_batches(self, txn: Any, batches: Sequence[Sequence[Write]]) -> Heads | None:
-        ledger = WriteTransaction(txn, self.tables, self._heads)
+        transaction = WriteTransaction(txn, self.tables, self._heads)
         is_full = self._is_full(txn, sum(map(delta_count, batches)))
         for writes in batches:
             if is_full and any(map(is_refused_when_full, writes)):
                 raise full()
-            ledger.carry_out(writes)
-        ledger.flush()
-        return ledger.changed
+            transaction.carry_out(writes)
+        transaction.flush()
+        return transaction.changed
 
     def _cache_heads(self, changed: Heads | None) -> None:
         if changed is None or len(self._heads) + len(changed) > CHAINS_KEPT:

@@ -30,7 +30,7 @@ def home(tmp_path):
 
 
 class Scene:
-    """A node with the agent `scribe`. `cut` revokes it, and hides its writes since `mark`."""
+    """A node with the agent `scribe`. `revoke` cuts off the agent's writes since `mark`."""
 
     def __init__(self, one):
         self.one, self.node, self.call, self.seal = one, one.node, one.call, []
@@ -45,7 +45,7 @@ class Scene:
     def mark(self):
         self.seal = seal_of(self.node.store, heads_signed_by(self.node.store, self.scribe))
 
-    async def cut(self):
+    async def revoke(self):
         subject = self.scribe
         signer, key = self.node.issuer_service.signer_for(subject)
         revocation = make_revocation(
@@ -95,7 +95,7 @@ def test_a_restore_is_idempotent_and_keeps_content_dates_versions_and_links(home
             await scene.write("kg_invalidate", id=link)
             await scene.write("link", **ends, object="pier 4")
             before = await scene.call("get", id=child)
-            await scene.cut()
+            await scene.revoke()
 
             assert await scene.visible() == ["ferry at six"]
             assert not (await scene.call("kg_query", entity="ferry"))["links"]
@@ -141,7 +141,7 @@ def test_a_decision_is_flagged_while_its_source_is_cut_off(home):
             async def flags():
                 return [x["state"] for x in (await scene.call("get", id=decision))["rests_on"]]
 
-            await scene.cut()
+            await scene.revoke()
             assert await flags() == ["revoked"]
             (ancestor,) = (await scene.call("lineage", id=decision))["ancestors"]
             assert (ancestor["state"], ancestor["text"]) == ("revoked", "")
@@ -160,7 +160,7 @@ def test_a_restore_does_not_replace_a_newer_version(home):
             scene.mark()
             await scene.write("update", id=sealed, text="price 2")
             await scene.write(text="theme light", key="theme")
-            await scene.cut()
+            await scene.revoke()
             await scene.call("update", id=sealed, text="price 3")
             await scene.call("remember", text="theme dark", key="theme")
             await scene.call("cut_off_restore", author="scribe")
@@ -183,7 +183,7 @@ def test_every_kind_of_forget_erases_cut_off_deltas_too(home):
             await scene.write(text="ember", key="fire")
             original, copied = await scene.write(text="fjord"), await scene.write(text="glacier")
             await scene.write(text="harbour")
-            await scene.cut()
+            await scene.revoke()
             await scene.call("cut_off_restore", ids=[original, copied])
 
             await scene.call("forget", ids=[sealed, by_id, original])
@@ -205,13 +205,13 @@ def test_every_kind_of_forget_erases_cut_off_deltas_too(home):
     run(main)
 
 
-def test_forgetting_either_an_original_or_its_restored_copy_erases_both(home):
+def test_forgetting_either_an_original_or_its_reissue_erases_both(home):
     """A forget names only one of them if its node has not seen the restore or the original."""
 
     async def main():
         async with scene_in(home) as scene:
             ids = [await scene.write(text=text) for text in ("amber", "basalt")]
-            await scene.cut()
+            await scene.revoke()
             entries = (await scene.call("cut_off_restore", ids=ids))["entries"]
             targets = tuple(map(bytes.fromhex, (ids[0], entries[1]["restored_as"])))
             draft = Draft(Kind.FORGET, ForgetBody(bytes(32), targets, ""))
@@ -224,7 +224,7 @@ def test_forgetting_either_an_original_or_its_restored_copy_erases_both(home):
     run(main)
 
 
-def test_dropping_a_cut_off_delta_keeps_other_versions_and_restored_copies(home):
+def test_dropping_a_cut_off_delta_keeps_other_versions_and_reissues(home):
     async def main():
         async with scene_in(home) as scene:
             sealed = await scene.write(text="amber first")
@@ -232,7 +232,7 @@ def test_dropping_a_cut_off_delta_keeps_other_versions_and_restored_copies(home)
             second = await scene.write("update", id=sealed, text="amber second")
             await scene.write("update", id=sealed, text="amber third")
             restored, local = await scene.write(text="basalt"), await scene.write(text="cedar")
-            await scene.cut()
+            await scene.revoke()
             await scene.call("cut_off_restore", ids=[restored])
             await scene.call(
                 "agent_issue",
@@ -275,7 +275,7 @@ def test_a_restore_does_not_extend_retention_and_cut_off_deltas_expire(home, ske
             for text in ("amber", "basalt"):
                 ids.append(await scene.write(text=text, namespace=f"{space}/short"))
             await scene.write(text="cedar")
-            await scene.cut()
+            await scene.revoke()
         assert (await later(12))[:2] == (["amber"], ["basalt", "cedar"])
         assert (await later(25))[:2] == ([], ["cedar"])
         assert not folders_with(home, b"amber") | folders_with(home, b"basalt")
@@ -292,7 +292,7 @@ def test_the_commands_work_with_no_node_running(home):
     async def main():
         async with scene_in(home) as scene:
             ids.extend([await scene.write(text=text) for text in ("amber", "basalt \x1b[2J")])
-            await scene.cut()
+            await scene.revoke()
 
     ids, laptop = [], Laptop(home.path)
     run(main)

@@ -1,4 +1,4 @@
-"""A call reads only the namespaces that it touches, and its answer does not change for that."""
+"""A call reads only the namespaces that it needs, and still gives the complete answer."""
 
 from contextvars import ContextVar
 

@@ -181,7 +181,7 @@ def test_every_kind_of_erasure_reaches_queued_drafts(run):
 
 
 @pytest.mark.integration
-def test_a_queued_forget_hides_at_once_and_takes_the_versions_that_it_missed(run):
+def test_a_queued_forget_hides_at_once_and_later_erases_concurrent_versions(run):
     @run
     async def _(world, laptop, office):
         door = await laptop("remember", text="The door code is 1234", key="door")
@@ -205,7 +205,7 @@ def test_a_queued_forget_hides_at_once_and_takes_the_versions_that_it_missed(run
 
 
 @pytest.mark.integration
-def test_a_policy_that_came_meanwhile_applies_and_no_text_is_lost(run):
+def test_a_policy_adopted_while_offline_applies_to_queued_writes_and_keeps_their_text(run):
     @run
     async def _(world, laptop, office):
         await disconnect(world, days=2)
@@ -233,7 +233,7 @@ def test_a_policy_that_came_meanwhile_applies_and_no_text_is_lost(run):
 
 
 @pytest.mark.integration
-def test_an_agent_that_was_revoked_meanwhile_gets_nothing_in(run):
+def test_queued_writes_of_an_agent_revoked_while_offline_are_refused(run):
     @run
     async def _(world, laptop, office):
         await laptop("remember", agent="other", text="Before")
@@ -263,7 +263,7 @@ def test_an_update_postpones_its_own_expiry_but_not_one_that_was_set_elsewhere(r
 
 
 @pytest.mark.integration
-def test_an_agent_that_keeps_writing_leaves_the_outbox_and_keeps_its_order(run):
+def test_the_outbox_drains_in_order_while_an_agent_keeps_writing(run):
     @run
     async def _(world, laptop, office):
         await disconnect(world)

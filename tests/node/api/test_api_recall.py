@@ -116,7 +116,7 @@ def test_pages_neither_repeat_nor_skip_a_hit(hive, space):
     assert sorted(hit["id"] for page in pages for hit in page["hits"]) == sorted(ids)
 
 
-def test_a_folded_hit_shows_its_latest_date(hive, space):
+def test_a_hit_that_merges_duplicates_shows_their_latest_date(hive, space):
     states = {"2024-01-01": "open", "2024-02-01": "closed", "2024-03-01": "open"}
     items = [{"text": f"The gate is {x}", "created_at_ms": ms(day)} for day, x in states.items()]
     hive.remember_many(items, namespace=space)

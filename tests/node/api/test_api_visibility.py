@@ -72,7 +72,7 @@ class WorldLink:
         return await self.world.call(self.node, verb, **arguments)
 
 
-def test_a_client_reads_its_writes_after_a_failover_or_is_told_once(in_world):
+def test_after_a_failover_a_client_reads_its_writes_or_gets_one_error(in_world):
     @in_world
     async def _(world):
         one, two = WorldLink(world, "acme-1"), WorldLink(world, "acme-2")

@@ -1,4 +1,4 @@
-"""What the driver does in its callers' tasks, and what it must wake up for."""
+"""Events that the driver handles inline in a caller's task, and its own wake-ups."""
 
 from types import SimpleNamespace
 

@@ -70,7 +70,7 @@ async def _replay(tmp_path: Path, tape: Recorded) -> None:
             )
         target = nodes[0].node.address
     kinds = {datagram[0] for _, address, datagram in tape if address == target}
-    assert 8 in kinds  # sealed ones
+    assert 8 in kinds  # encrypted datagrams
     assert kinds & {3, 4}  # and one side of each handshake
     async with living(homes[0]) as again:
         datagrams = again.node.driver.datagrams
