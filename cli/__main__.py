@@ -1,6 +1,6 @@
 """`python -P -m hive.cli`: the same as `hive`; a detached node is started this way.
 
-Without -P a checkout in the present folder would stand in for the installed package.
+Without -P, a checkout in the current directory would shadow the installed package.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The files of a ceremony: read, shown, made once, and made again without harm."""
+"""Reads, displays and writes the files of offline signing ceremonies. Every step is idempotent."""
 
 from __future__ import annotations
 
@@ -59,8 +59,8 @@ from .times import moment
 
 T = TypeVar("T")
 
-_UNDER_NOTHING: Final = (RootRecord, RevocationRecord)
-"""What a proposal needs no federation's file for: it founds one, or brings its own evidence."""
+_SELF_CONTAINED: Final = (RootRecord, RevocationRecord)
+"""Proposals that need no federation file: they create a federation or carry their own evidence."""
 CARD_FILE: Final = "founder.card"
 """The founder's own copy of its card, beside its keys."""
 
@@ -74,7 +74,7 @@ def make_card_file(
     custody: str = "",
     **wanted: Any,
 ) -> None:
-    """Keys in the folder, and the card; the same again is no change."""
+    """Creates an organisation's keys and its public card. Idempotent."""
     others = [_parsed(path, read_card) for path in keepers]
     require_card_terms(wanted["name"], wanted["namespaces"], others, wanted.get("org_threshold", 1))
     require_ready(custody)
@@ -99,7 +99,7 @@ def propose_federation(
     *,
     is_upgraded: bool = False,
 ) -> None:
-    """A proposal; where the file is there already, for the same cards, it stays."""
+    """Writes a founding proposal. An existing file for the same cards is kept."""
     read = [_parsed(path, read_card) for path in cards]
 
     def make_at(now_ms: int) -> bytes:
@@ -110,7 +110,7 @@ def propose_federation(
 
 
 def propose_org(session: Session, card: Path, federation: Path, output: Path) -> None:
-    """A proposal for one more organisation; namespaces that others own too are named."""
+    """Writes a proposal to enrol an organisation, and lists namespaces that it would co-own."""
     read, founded = _parsed(card, read_card), read_founded(federation)
     for org in founded.orgs:
         shared = sorted(set(org.record.namespaces) & set(read.namespaces))
@@ -120,7 +120,7 @@ def propose_org(session: Session, card: Path, federation: Path, output: Path) ->
 
 
 def write_made_proposal(session: Session, output: Path, make_at: Callable[[int], bytes]) -> None:
-    """A proposal dated now; where the file is there already, dated as that one."""
+    """Writes a proposal. An existing file's date is reused, so a rerun gives the same bytes."""
     now_ms = present_ms()
     if output.exists():
         first = _parsed(output, read_ceremony)[0]
@@ -132,7 +132,7 @@ def write_made_proposal(session: Session, output: Path, make_at: Callable[[int],
 def sign_file(
     session: Session, proposal: Path, directory: Path, output: Path, *, is_agreed: bool
 ) -> None:
-    """Shows what is signed, asks a person at a terminal, and signs."""
+    """Displays a proposal, asks for confirmation on a terminal, and signs it."""
     untrusted = _content(proposal)
     records = _parsed(proposal, read_ceremony)
     keyring = opened(session, directory)
@@ -147,10 +147,10 @@ def sign_file(
 
 
 def _require_own(session: Session, directory: Path, records: Sequence[Proposable]) -> None:
-    """What the proposal says of the signer's own organisation is what its card says.
+    """Checks that the proposal describes the signer's organisation exactly as its card does.
 
-    Its keys above all: one more, or another issuer's, would speak for it. The card of one keeper
-    does not know the others' keys, so that person is told in whose company it signs.
+    An extra or substituted key could act for the organisation. One key holder's card does not list
+    the other holders' keys, so those are displayed for the signer to check.
     """
     if not (directory / CARD_FILE).exists():
         return
@@ -162,7 +162,7 @@ def _require_own(session: Session, directory: Path, records: Sequence[Proposable
         if isinstance(proposed, OrgRecord) and own.org_key in proposed.keys:
             is_keeper = proposed.inception != own.org and _may_be_keeper(own, proposed, records)
             is_changed = _is_misnamed(proposed, own) or not (
-                is_keeper or _is_as_told(proposed, own, records)
+                is_keeper or _matches_card(proposed, own, records)
             )
             if is_keeper and not is_changed:
                 session.say(
@@ -176,7 +176,7 @@ def _require_own(session: Session, directory: Path, records: Sequence[Proposable
             and proposed.generation
         ):
             counts = {len(proposed.keys), len(proposed.next_digests), len(own.org_keys)}
-            is_same = len(counts) == 1 and _is_as_told(proposed, own, records)
+            is_same = len(counts) == 1 and _matches_card(proposed, own, records)
             is_changed = _is_misnamed(proposed, own) or not is_same
         if is_changed:
             raise StateError(
@@ -211,10 +211,10 @@ def _with_grants(session: Session, own: Card, records: Sequence[Proposable]) -> 
 def _require_succession(
     keyring: FileKeyring, directory: Path, records: Sequence[Proposable]
 ) -> None:
-    """A root's successor that names the signer has its key, and its commitment to the next.
+    """Checks that a new root that lists the signer has its key and its next-key commitment.
 
-    Who is left out by it is not named. A commitment of somebody else's would end the signer's voice
-    with the successor after this one.
+    A substituted commitment would lock the signer out at the following rotation. The check does not
+    apply to a holder that the new root removes.
     """
     first = records[0]
     if not isinstance(first, RootRecord) or not first.number:
@@ -236,21 +236,21 @@ def _require_succession(
 
 
 def _may_be_keeper(own: Card, org: OrgRecord, records: Sequence[Proposable]) -> bool:
-    """Whether the signer may have given its card to whoever made the organisation's.
+    """Whether the signer may be a co-holder whose card was merged into the organisation's.
 
-    Who made that one comes first among the keys, and founds under a root key of its own.
+    The author of the joint card is not: its key is listed first, and its root key is in the root.
     """
     roots = [entry.key for root in records if isinstance(root, RootRecord) for entry in root.keys]
     return not own.keeper_keys and org.keys[0] != own.org_key and own.root_key not in roots
 
 
 def _is_misnamed(org: OrgRecord, own: Card) -> bool:
-    """Whether an organisation differs in what the cards of all its keepers say."""
+    """Whether the name, namespaces or regions differ from the card. All holders share these."""
     return (org.name, org.namespaces, org.regions) != (own.name, own.namespaces, own.regions)
 
 
-def _is_as_told(org: OrgRecord, own: Card, records: Sequence[Proposable]) -> bool:
-    """Whether keys and rights are the card's, its root key too where a federation is founded."""
+def _matches_card(org: OrgRecord, own: Card, records: Sequence[Proposable]) -> bool:
+    """Whether the keys and rights match the card, including the root key in a founding proposal."""
     said = (org.inception, org.threshold, org.next_threshold, org.assertions, org.node_quota)
     wanted = (own.org, own.org_threshold, own.org_threshold, own.assertions, own.node_quota)
     return said == wanted and all(
@@ -267,9 +267,9 @@ def combine_files(
     output: Path,
     federation: Path | None = None,
 ) -> None:
-    """The federation's file."""
+    """Combines a proposal and its signatures into a federation or revocation file."""
     founded = read_founded(federation) if federation else None
-    if founded is None and not isinstance(_parsed(proposal, read_ceremony)[0], _UNDER_NOTHING):
+    if founded is None and not isinstance(_parsed(proposal, read_ceremony)[0], _SELF_CONTAINED):
         raise ConfigError(
             "this proposal is for an existing federation",
             hint="run `hive org combine PROPOSAL SIGNATURES --federation FILE -o FILE`",
@@ -312,7 +312,7 @@ def founding_charter(path: Path) -> str:
 
 
 def show_file(session: Session, path: Path) -> None:
-    """Whatever of the ceremony the file is."""
+    """Detects the type of a ceremony file and displays it."""
     content = _content(path)
     readers: tuple[tuple[bytes, Callable[[], dict[str, Any]]], ...] = (
         (b"HIVE ORGANISATION CARD", lambda: _card_shown(_parsed(path, read_card))),
@@ -335,7 +335,7 @@ def show_file(session: Session, path: Path) -> None:
 
 
 def write_made(session: Session, output: Path, content: bytes, data: dict[str, Any]) -> None:
-    """A file made once, and what it says."""
+    """Writes a file with `write_once` and prints its summary."""
     is_new = write_once(output, content)
     data = {"file": str(output), **data}
     session.emit(data, str(output))
@@ -373,7 +373,7 @@ def present_ms() -> int:
     return clocks.read().wall_us // 1_000
 
 
-# What they say.
+# Display.
 
 
 def _card_shown(card: Card) -> dict[str, Any]:
@@ -402,7 +402,7 @@ def _proposal_shown(
 
 
 def _record_shown(proposed: Proposable, evidence: Founded | None) -> dict[str, Any]:
-    """A proposed record as a person reads it before signing."""
+    """The fields of a proposed record, for review before signing."""
     if isinstance(proposed, RevocationRecord):
         return revocation_shown(proposed, evidence)
     life = f"{moment(proposed.not_before_ms)} to {moment(proposed.not_after_ms)}"

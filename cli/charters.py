@@ -71,7 +71,7 @@ def upgrade_charter(
 def sign_file(
     session: Session, path: Path, directory: Path, output: Path, *, is_agreed: bool
 ) -> None:
-    """Shows a charter, asks a person at a terminal, and writes a signed copy."""
+    """Displays a charter, asks for confirmation on a terminal, and writes a signed copy."""
     file = _read(path)
     if file.signed.charter.action != UPGRADE_ACTION:
         check_voters(file.signed.charter.voters, file.signed.charter.faults)

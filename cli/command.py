@@ -32,7 +32,7 @@ class HiveCommand(click.Command):
     """Options for which using only the last of several values could destroy the wrong data."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Reads the arguments; what looks like an option may have been meant as a text."""
+        """Parses the arguments, with a hint if text was mistaken for an option."""
         try:
             if not ctx.resilient_parsing:
                 refuse_repeated(ctx, args, self.unrepeatable)
@@ -43,7 +43,7 @@ class HiveCommand(click.Command):
             raise click.NoSuchOption(error.option_name, told, error.possibilities, ctx) from None
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Runs it; every `HiveError` leaves as a `Failure`, and so does what we may not open."""
+        """Runs the command, converting hive, OS and out-of-memory errors to `Failure`."""
         try:
             return super().invoke(ctx)
         except HiveError as error:
@@ -56,7 +56,7 @@ class HiveCommand(click.Command):
             denied = StoreError(f"permission denied: {what}", hint=hint)
             raise Failure(denied) from None
         except BrokenPipeError:
-            raise  # whoever read stdout has gone: click ends quietly
+            raise  # the reader closed stdout; click exits quietly
         except OSError as error:
             raise Failure(_disk_failed(error)) from None
         except MemoryError:
@@ -65,7 +65,7 @@ class HiveCommand(click.Command):
 
 
 def _disk_failed(error: OSError) -> StoreError:
-    """What the system refused outside the store: a full disk, a folder in the way of a file."""
+    """Wraps an OS error from outside the store, such as a full disk."""
     what = f"{error.filename}: " if error.filename else ""
     hint = "free space on the disk if it is full; otherwise check this path and its file system"
     return StoreError(f"{what}{error.strerror or error}", hint=hint)
@@ -74,7 +74,7 @@ def _disk_failed(error: OSError) -> StoreError:
 def command(
     name: str, *, example: str, has_home: bool = True, cls: type[HiveCommand] = HiveCommand
 ) -> Callable[[Callable[..., Any]], HiveCommand]:
-    """Makes a command; `example` is one line that runs."""
+    """Declares a command. `example` must be a working command line."""
 
     def make(function: Callable[..., Any]) -> HiveCommand:
         def run(is_json: bool, passphrase_fd: int | None, home: Path | None = None, **given: Any):  # type: ignore[no-untyped-def]
@@ -128,7 +128,7 @@ def default_home() -> Path:
 
 
 def _require_text(home: Path) -> None:
-    """Raises `ConfigError` where the home's name is no text: the store's library opens no such."""
+    """Raises `ConfigError` if the path is not UTF-8, which the LMDB binding cannot open."""
     try:
         str(home).encode("utf-8")
     except UnicodeEncodeError:

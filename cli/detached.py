@@ -32,7 +32,7 @@ def start(
     *,
     passphrase: Passphrase | None = None,
 ) -> dict[str, Any]:
-    """Starts the node and gives what it says once it listens; its own error where it does not."""
+    """Starts the node and returns its report once it listens. Raises its error if it fails."""
     from hive.node.home import Home
 
     Home(session.home).settings(bootstrap=bootstrap or None, http=http)
@@ -69,7 +69,7 @@ def start(
     if "error" in found:
         process.wait()
         raise _not_started(found["error"], found["hint"], found["exit_code"])
-    process.returncode = 0  # it lives on without us
+    process.returncode = 0  # the child outlives us; this prevents Popen's ResourceWarning
     if (locked := found.pop("locked", None)) is not None:
         _unlock(session, locked)
     return {**found, "log": str(log)}
@@ -104,7 +104,7 @@ def _not_started(why: str, hint: str, code: int) -> Failure:
 
 
 def _failure(code: int, log: Path, began: int) -> Failure:
-    """The error that a node wrote last which ended without a word to us."""
+    """The last error in the log of a node that exited without reporting to this process."""
     with log.open("rb") as file:
         file.seek(max(began, file.seek(0, os.SEEK_END) - _LOG_BYTES_SHOWN))
         lines = file.read().decode("utf-8", "replace").splitlines()

@@ -1,4 +1,4 @@
-"""Files that are made once: the same content again is no change, another is refused."""
+"""Write-once files: writing the same content again does nothing, and other content is refused."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from hive.errors import StateError, StoreError
 
 
 def write_once(path: Path, content: bytes, mode: int = 0o644) -> bool:
-    """Writes a new file, all or nothing; False where it holds just that already.
+    """Writes a new file atomically. Returns False if it already has this content.
 
-    Raises `StateError` where it holds something else, `StoreError` where it cannot be written.
+    Raises `StateError` if it has other content, and `StoreError` if it cannot be written.
     """
     if str(path) == "-":
         sys.stdout.buffer.write(content)
@@ -47,19 +47,19 @@ def write_once(path: Path, content: bytes, mode: int = 0o644) -> bool:
             "permissions",
         ) from None
     finally:
-        with suppress(OSError):  # else what did not fit keeps the disk full
+        with suppress(OSError):  # a leftover partial file would keep the disk full
             partial.unlink(missing_ok=True)
     return True
 
 
 def _name(partial: Path, path: Path) -> None:
-    """Gives a whole file its name, which nobody has; raises `FileExistsError`."""
+    """Gives the finished file its final name without overwriting; raises `FileExistsError`."""
     try:
         os.link(partial, path)
-    except PermissionError:  # what FAT says, as on USB sticks: it knows one name a file
+    except PermissionError:  # FAT, common on USB sticks, has no hard links
         os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL))
         try:
             partial.replace(path)
         except OSError:
-            path.unlink()  # it holds nothing, and would be taken for another's
+            path.unlink()  # the empty placeholder would block a retry
             raise

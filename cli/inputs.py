@@ -1,4 +1,4 @@
-"""Arguments checked before anything is opened or written; each says what would be right."""
+"""Validates arguments before anything is opened or written. Errors describe the expected form."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from hive.trust.capability import ACTIONS
 
 if TYPE_CHECKING:
     _ParamType = click.ParamType[Any]
-else:  # generic in later versions only
+else:  # `ParamType` is generic only in newer versions of click
     _ParamType = click.ParamType
 
 TEXT_BYTES_MAX: Final = 64 * 1_024
@@ -33,7 +33,7 @@ CAPABILITY_HINT: Final = (
 
 
 class _Checked(_ParamType):
-    """A text that must satisfy a rule."""
+    """The base class of validated string parameters."""
 
     def _refuse(self, value: str, hint: str, param: Any, ctx: Any) -> None:
         self.fail(f"{value!r}: {hint}", param, ctx)
@@ -45,7 +45,7 @@ class Namespace(_Checked):
     name = "namespace"
 
     def convert(self, value: str, param: Any, ctx: Any) -> str:
-        """The name itself."""
+        """Validates the name and returns it unchanged."""
         if not is_namespace(value):
             self._refuse(value, GRAMMAR_HINT, param, ctx)
         return value
@@ -63,7 +63,7 @@ class DeltaIdPrefix(_Checked):
     name = "id"
 
     def convert(self, value: str, param: Any, ctx: Any) -> str:
-        """Lower case."""
+        """Validates the prefix and returns it in lower case."""
         lowered = value.lower()
         low, high = ID_CHARACTERS
         if not re.fullmatch(rf"[0-9a-f]{{{low},{high}}}", lowered):
@@ -72,12 +72,12 @@ class DeltaIdPrefix(_Checked):
 
 
 class Moment(_Checked):
-    """A day or moment in ISO form; without an offset it is UTC. Converts to milliseconds."""
+    """An ISO 8601 date or time, in UTC unless it has an offset."""
 
     name = "moment"
 
     def convert(self, value: str | int, param: Any, ctx: Any) -> int:
-        """Wall milliseconds."""
+        """Returns milliseconds since the Unix epoch."""
         from hive.graph.model import parse_time
 
         if isinstance(value, int):
@@ -99,7 +99,7 @@ class Allow(_Checked):
     name = "capability"
 
     def convert(self, value: str | dict[str, Any], param: Any, ctx: Any) -> dict[str, Any]:
-        """Prefix and names of actions."""
+        """Returns the namespace prefix and the action names."""
         if isinstance(value, dict):
             return value
         prefix, separator, names = value.partition("=")
@@ -117,7 +117,7 @@ class Seed(_Checked):
     name = "host:port"
 
     def convert(self, value: str, param: Any, ctx: Any) -> str:
-        """The text itself; `ConfigError` carries the hint."""
+        """Validates the address and returns it unchanged."""
         from hive.transport.addresses import parse_seed
 
         try:
@@ -133,7 +133,7 @@ class Address(_Checked):
     name = "host:port"
 
     def convert(self, value: str, param: Any, ctx: Any) -> str:
-        """The text itself; `ConfigError` carries the hint."""
+        """Validates the address and returns it unchanged."""
         from hive.transport.addresses import parse_address
 
         try:
@@ -149,7 +149,7 @@ class Cell(_Checked):
     name = "cluster/cell"
 
     def convert(self, value: str, param: Any, ctx: Any) -> str:
-        """The text itself; `ConfigError` carries the hint."""
+        """Validates the cell name and returns it unchanged."""
         from hive.node.placement import require_cell
 
         try:
@@ -160,10 +160,10 @@ class Cell(_Checked):
 
 
 class NamedPath(click.Path):
-    """A path that is named: an empty one, of a variable that is not set, is no present folder."""
+    """A non-empty path, so that an unset shell variable does not select the current directory."""
 
     def convert(self, value: Any, param: Any, ctx: Any) -> Any:
-        """The path."""
+        """Rejects an empty path."""
         if value == "":
             self.fail("the path is empty; check for an unset shell variable", param, ctx)
         return super().convert(value, param, ctx)
@@ -213,7 +213,7 @@ def checked_text(text: str, what: str) -> str:
 
 
 def too_large(what: str, size: int = 0) -> DeltaTooLarge:
-    """The error for a text beyond the format's bound."""
+    """The error for a text that exceeds `TEXT_BYTES_MAX`."""
     found = f"{size:,} bytes" if size else f"more than {TEXT_BYTES_MAX:,} bytes"
     return DeltaTooLarge(
         f"{what} is {found}; the limit is {TEXT_BYTES_MAX:,}",
@@ -222,7 +222,7 @@ def too_large(what: str, size: int = 0) -> DeltaTooLarge:
 
 
 def checked_prefix(prefix: str) -> str:
-    """A namespace, or nothing for all."""
+    """Validates a namespace prefix. An empty one means all namespaces."""
     if prefix and not is_namespace(prefix):
         raise ConfigError(f"{prefix!r} is not a valid namespace", hint=GRAMMAR_HINT)
     return prefix

@@ -15,8 +15,8 @@ from .session import Session
 
 
 def opened(session: Session, directory: Path, descriptor: int | None = None) -> FileKeyring:
-    """An existing keyring, under the passphrase of a descriptor or what the session finds."""
-    # Not as the home's keyring: that skips the prompt while the node runs.
+    """Opens a keyring with the passphrase from `descriptor` or the session's other sources."""
+    # Override `home`, because the session skips the prompt for the keyring of a running node.
     given = replace(session, home=directory).passphrase(directory, descriptor) or from_unlock_file(
         directory
     )

@@ -144,7 +144,7 @@ queue_option = click.option(
 
 
 def given(options: Mapping[str, Any]) -> dict[str, Any]:
-    """Only the options that were typed, so that a node of an earlier version accepts the call."""
+    """Drops unset options, so that a node of an earlier version accepts the call."""
     return {
         name: value
         for name, value in options.items()

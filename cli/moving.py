@@ -87,7 +87,7 @@ def found_and_move(session: Session, typed: dict[str, Any], options: MoveOptions
 
 
 def _passphrase(session: Session, switch: Switch) -> Passphrase | None:
-    # Not as the home's keyring: that skips the prompt while the node runs.
+    # Override `home`, because the session skips the prompt for the keyring of a running node.
     return replace(session, home=switch.old.keys).passphrase(switch.old.keys)
 
 

@@ -1,6 +1,6 @@
-"""What a command says: data on stdout, talk on stderr, errors with hints, exit codes.
+"""Command output: data on stdout, messages on stderr, errors with hints, and exit codes.
 
-Texts come from other organisations: what could steer a terminal is never printed raw.
+Text may come from other organisations, so terminal control characters are never printed raw.
 """
 
 from __future__ import annotations
@@ -42,25 +42,25 @@ _EXITS: Final[dict[str, int]] = {
     **dict.fromkeys(("StoreError", "StoreInUse"), STORE),
     "NotYetDurable": NOT_DURABLE,
 }
-"""By name of class, so that no command loads the floor that defines it."""
+"""Keyed by class name, to avoid importing the modules that define the errors."""
 
 _KEPT: Final = "\n\t"
-_STEERING: Final = re.compile(
+_TERMINAL_CONTROL: Final = re.compile(
     "[\x7f-\x9f\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069\ud800-\udfff]"
 )
-"""Controls that JSON leaves as they are, marks of direction, and bytes that are no text."""
+"""Control characters that JSON does not escape, bidirectional marks and lone surrogates."""
 
 _WORD: Final = re.compile(r"[\w.@#+-]*")
 
 _MOMENT_MS_MIN: Final = 100_000_000_000
-"""Milliseconds from here on, three years, are a moment and no span."""
+"""A `_ms` value of at least this (three years) is shown as a timestamp, not a duration."""
 
 
 def open_streams() -> None:
-    """Puts `/dev/null` where whoever started us had closed a standard stream.
+    """Opens `/dev/null` for each standard stream that the parent process closed.
 
-    Else the next file that is opened, maybe the store's, takes its descriptor, and with it what any
-    library says on stderr. Characters that the locale lacks are said as `?`.
+    Otherwise the next file opened, possibly the store, would take that descriptor and receive
+    whatever a library prints. Also makes characters that the locale lacks print as `?`.
     """
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
         stream = getattr(sys, name)
@@ -71,7 +71,7 @@ def open_streams() -> None:
 
 
 class Failure(click.ClickException):
-    """A `HiveError` on its way to the person, with its exit code."""
+    """A `HiveError` wrapped for click to display, with its exit code."""
 
     def __init__(self, error: HiveError) -> None:
         super().__init__(str(error))
@@ -94,7 +94,7 @@ def exit_code_of(error: BaseException) -> int:
 
 
 def plain(text: str) -> str:
-    """The text without what could steer a terminal or turn its direction."""
+    """Replaces terminal control characters and bidirectional marks."""
     if text.isascii() and text.isprintable():
         return text
     return "".join(
@@ -104,18 +104,18 @@ def plain(text: str) -> str:
 
 
 def unbroken(text: str) -> str:
-    """A name or number as it stands within a line: others chose it, and it may begin no new one."""
+    """Like `plain`, but also replaces newlines and tabs, so that a value cannot forge a line."""
     return plain(text).replace("\n", "�").replace("\t", "�")
 
 
 def whose(name: str, org: str) -> str:
-    """An author and its organisation, in words. A name of several is quoted: its organisation chose
-    it, and it may say that it is of another."""
+    """Formats "AUTHOR of ORG". A name of several words is quoted, so that an agent named "bot of
+    acme" cannot appear to belong to acme."""
     return f"{quoted(name)} of {quoted(org)}"
 
 
 def quoted(name: str) -> str:
-    """A name within a sentence, which it may not go on with."""
+    """Quotes a name unless it is one word, so that it cannot be read as part of the sentence."""
     return name if _WORD.fullmatch(name) else f'"{unbroken(name).replace(chr(34), "�")}"'
 
 
@@ -126,9 +126,9 @@ def line(text: str, width: int) -> str:
 
 
 def as_json(data: Mapping[str, Any]) -> bytes:
-    """One JSON document in UTF-8, whatever the locale; what could steer a terminal is escaped."""
+    """One JSON document in UTF-8, whatever the locale, with terminal controls escaped."""
     document = json.dumps(data, ensure_ascii=False, indent=2)
-    return _STEERING.sub(lambda found: f"\\u{ord(found[0]):04x}", document).encode("utf-8")
+    return _TERMINAL_CONTROL.sub(lambda found: f"\\u{ord(found[0]):04x}", document).encode("utf-8")
 
 
 def table(rows: Iterable[Sequence[object]]) -> str:
@@ -172,7 +172,7 @@ def _listed(values: Sequence[object]) -> str:
 
 
 def _within(text: str, depth: int) -> str:
-    """A field's text; its further lines are marked, so that no author can write a field."""
+    """Prefixes a value's continuation lines, so that its text cannot forge another field."""
     return text.replace("\n", "\n" + "  " * (depth + 1) + "| ")
 
 

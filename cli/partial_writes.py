@@ -1,4 +1,5 @@
-"""Keeps exit code 2 true, "nothing was written", where input can only be judged after a write."""
+"""Exit code 2 means "nothing was written". These helpers keep that true for commands that can
+detect bad input only after they have started writing."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How far a long command is: a bar on a terminal, in a log a line from time to time; on stderr."""
+"""Progress on stderr: a bar on a terminal, and periodic lines otherwise."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ LINE_INTERVAL_US: Final = 60 * SECOND_US
 def bar(
     title: str, total: int, *, line_interval_us: int = LINE_INTERVAL_US
 ) -> Iterator[Callable[[int], None]]:
-    """Gives a function that says how many more are done; `total` is 0 where nobody knows."""
+    """Yields a function that advances the progress by a count. `total` is 0 if unknown."""
     if not sys.stderr.isatty():
         yield _Lines(title, total, line_interval_us).advance
         return
@@ -37,7 +37,7 @@ def bar(
 
 
 class _Lines:
-    """Says so in a log; a command that ends within the interval says nothing."""
+    """Prints one progress line per interval, and none if the command finishes within the first."""
 
     def __init__(self, title: str, total: int, interval_us: int) -> None:
         self._title, self._total, self._interval_us = title, total, interval_us

@@ -1,4 +1,4 @@
-"""Renewals by hand: an issuer at a node or in a file, and files admitted at a node."""
+"""Manual renewal and rotation of trust records, through a node or through files."""
 
 from __future__ import annotations
 
@@ -59,13 +59,13 @@ PRIVATE_ONLY = (
 def renew_at_node(
     session: Session, directory: Path, descriptor: int | None, *, is_unattended: bool = False
 ) -> None:
-    """A new issuer record, made from what the node knows, admitted there."""
+    """Signs a new issuer record based on the node's records, and submits it to the node."""
     keyring = opened(session, directory, descriptor)
     with session.client() as client:
         known = client.call("org_records")
         founded = _followed(keyring, known)
         issuer = renewed_issuer(founded, keyring, present_ms())
-        if issuer.record.inception.hex() in known.get("revoked", ()):  # an older node does not say
+        if issuer.record.inception.hex() in known.get("revoked", ()):  # an older node omits the key
             raise NotPermitted("this issuer was revoked", hint=ENROL_ANEW)
         _admit(client, [issuer.to_bytes()])
         data = _issuer_shown(issuer, founded)
@@ -142,7 +142,7 @@ def propose_renewed(
     *,
     issuers_only: bool,
 ) -> None:
-    """A proposal of organisations and their issuers, or of issuers alone, under new dates."""
+    """Writes a proposal to renew organisations and their issuers, or only the issuers."""
     founded = read_founded(federation)
     make = propose_issuers if issuers_only else propose_renewal
     write_made_proposal(session, output, lambda at_ms: make(founded, names, at_ms))
@@ -173,11 +173,11 @@ def propose_rotation(
 def make_succession_file(
     session: Session, directory: Path, federation: Path, output: Path, custody: str = ""
 ) -> None:
-    """A holder's card for the root's successor; the same again is no change."""
+    """Writes a holder's card for the next root. Idempotent."""
     keyring, founded = opened(session, directory), read_founded(federation)
     if (directory / CARD_FILE).exists():
         own = read_card(read_file_bounded(directory / CARD_FILE, ARMOUR_BYTES_MAX))
-    else:  # the keys of a home
+    else:  # a node's keyring has no card file
         org = founded.org_of(keyring).record
         own = make_card(keyring, name=org.name, namespaces=org.namespaces)
     card = make_succession_card(keyring, own, founded.root.record, clocks.entropy, custody)
@@ -213,7 +213,7 @@ def propose_successor(
 
 
 def admit_file(session: Session, path: Path) -> None:
-    """Gives a federation's or revocation's file to the node; what it knew is no change."""
+    """Submits a federation or revocation file to the node, which skips known records."""
     founded = read_admissible(path)
     with session.client() as client:
         answer = _admitted(client, founded.envelopes)
@@ -225,7 +225,7 @@ def admit_file(session: Session, path: Path) -> None:
 
 
 def _admit(client: Client, envelopes: Sequence[bytes]) -> int:
-    """How many records were new there; `StateError` where one was refused."""
+    """Submits records and returns how many were new. Raises `StateError` if one is refused."""
     return int(_admitted(client, envelopes)["new"])
 
 

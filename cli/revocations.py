@@ -1,4 +1,4 @@
-"""Revocations that several sign: proposed at a node, and shown so that a person knows whom."""
+"""Proposes revocations that need several signatures, and displays them for review."""
 
 from __future__ import annotations
 
@@ -27,11 +27,11 @@ from .inputs import read_file_bounded
 from .session import Session
 from .times import moment
 
-_ENDED: Final = (OrgRecord, IssuerRecord, NodeRecord, AgentRecord)
+_REVOCABLE: Final = (OrgRecord, IssuerRecord, NodeRecord, AgentRecord)
 
 
 def propose_revoked(session: Session, output: Path, wanted: Mapping[str, Any]) -> None:
-    """A proposal made at a node; where the file is there already for the same end, it stays."""
+    """Writes a proposal drafted by the node. An existing file with the same terms is kept."""
     with session.online_client() as client:
         made = client.call("propose_revocation", **wanted)
     proposal = made.pop("proposal").encode("ascii")
@@ -60,7 +60,7 @@ def _first_record(path: Path) -> object:
 
 
 def _terms(record: object) -> tuple[object, ...]:
-    """The subject and generation, then the other terms; the date and log positions move on."""
+    """The fields that identify a proposal. The date and log positions vary between runs."""
     if not isinstance(record, RevocationRecord):
         return ()
     keeps_nothing = not record.seal and not sealed_count(record)
@@ -68,7 +68,7 @@ def _terms(record: object) -> tuple[object, ...]:
 
 
 def revocation_shown(revocation: RevocationRecord, evidence: Founded | None) -> dict[str, Any]:
-    """A revocation as a person reads it before signing; what it ends is proven, or refused."""
+    """A revocation's fields, for review. Raises unless the evidence identifies its subject."""
     subject = _subject_in(revocation, evidence)
     signer = evidence.state.signed(RecordId(revocation.signer_record)) if evidence else None
     if subject is None or signer is None or evidence is None:
@@ -94,12 +94,12 @@ def revocation_shown(revocation: RevocationRecord, evidence: Founded | None) -> 
 def _subject_in(
     revocation: RevocationRecord, evidence: Founded | None
 ) -> OrgRecord | IssuerRecord | NodeRecord | AgentRecord | None:
-    """The newest proven record of the subject."""
+    """The subject's newest verified record in the evidence."""
     found = None
-    for kind in _ENDED if evidence else ():
+    for kind in _REVOCABLE if evidence else ():
         for signed in evidence.state.records_of(kind) if evidence else ():
             record = signed.record
-            assert isinstance(record, _ENDED)
+            assert isinstance(record, _REVOCABLE)
             if record.inception == revocation.subject:
                 found = record
     return found

@@ -1,4 +1,4 @@
-"""One invocation: where home is, how its keys open, whom to ask, and what is printed."""
+"""The context of one command: its home, passphrases, node connection and output."""
 
 from __future__ import annotations
 
@@ -28,27 +28,27 @@ if TYPE_CHECKING:
 
 VARIABLE: Final = "HIVE_PASSPHRASE_FD"
 PATIENCE_S: Final = 3.0
-"""After which a person wants to know whether anything goes on."""
+"""The delay before a slow command explains what it is waiting for."""
 STORE_WAIT_S: Final = 60.0
 """How long a command waits for another process to close the store."""
 
 
 @dataclass(frozen=True, slots=True)
 class Session:
-    """What every command gets first."""
+    """The first argument of every command."""
 
     home: Path
     is_json: bool
     passphrase_fd: int | None
     is_stdout_taken: bool = False
-    """Whether the file that the command makes goes there: then all else is talk."""
+    """Whether the output file goes to stdout. All other output then goes to stderr."""
     _read: dict[int | None, Passphrase] = field(default_factory=dict, repr=False)
 
     def __post_init__(self) -> None:
         pins.prompt = _prompt_for_pin
         pins.descriptor = os.environ.pop(pins.VARIABLE, pins.descriptor)  # not for child processes
 
-    # Saying.
+    # Output.
 
     def emit(self, data: Mapping[str, Any], text: str = "") -> None:
         """The command's data on stdout: JSON where asked for, else `text`."""
@@ -58,7 +58,7 @@ class Session:
             click.echo(text, err=self.is_stdout_taken)
 
     def say(self, text: str) -> None:
-        """Talk, on stderr."""
+        """Prints a message to stderr."""
         click.echo(plain(text), err=True)
 
     def warn(self, result: Mapping[str, Any]) -> None:
@@ -68,7 +68,7 @@ class Session:
 
     @contextmanager
     def explained(self, reason: str) -> Iterator[None]:
-        """Says why something takes so long, where it takes long."""
+        """Prints `reason` if the block takes longer than `PATIENCE_S`."""
         timer = threading.Timer(PATIENCE_S, self.say, (reason,))
         timer.daemon = True
         timer.start()
@@ -77,11 +77,11 @@ class Session:
         finally:
             timer.cancel()
 
-    # Asking a node.
+    # Node calls.
 
     @contextmanager
     def client(self, patience_s: float | None = None) -> Iterator[Client]:
-        """The running node, else the store opened by this process."""
+        """A client of the running node. If none runs, this process opens the store."""
         with self._connect(patience_s) as client:
             yield client
 
@@ -129,15 +129,15 @@ class Session:
                 waited_s += pause_s
 
     def call(self, verb: str, **arguments: Any) -> dict[str, Any]:
-        """One verb."""
+        """Calls one operation."""
         with self.client() as client:
             return client.call(verb, **arguments)
 
     def call_node(
         self, verb: str, patience_s: float | None = None, **arguments: Any
     ) -> dict[str, Any]:
-        """One verb that makes sense for a running node only; `TransportError` where none is, or
-        none that answers in time."""
+        """Calls an operation that needs a running node. Raises `TransportError` if none is running
+        or the call times out."""
         if not self.is_node_running():
             raise TransportError(
                 f"no node is running in {self.home}", hint="start it with `hive up`"
@@ -146,7 +146,7 @@ class Session:
             return client.call(verb, **arguments)
 
     def is_node_running(self) -> bool:
-        """Whether somebody answers on the home's control socket."""
+        """Whether the home's control socket accepts connections."""
         from hive.node.home import Home
 
         path = Home(self.home).socket
@@ -157,10 +157,10 @@ class Session:
                 return False
         return True
 
-    # Asking a person.
+    # Prompts.
 
     def confirm(self, question: str) -> None:
-        """Goes on after a yes only; `StateError` where nobody is there to say it."""
+        """Aborts unless the user confirms. Raises `StateError` if there is no terminal."""
         if not _is_person():
             raise StateError(
                 "confirmation is required, but there is no terminal", hint="pass `--yes` to confirm"
@@ -175,9 +175,9 @@ class Session:
         return self.passphrase_fd is None or self.passphrase_fd in self._read
 
     def passphrase(self, keys: Path, descriptor: int | None = None) -> Passphrase | None:
-        """What opens a keyring: a descriptor, the environment, an unlock file (None), a person.
+        """A keyring's passphrase, from a file descriptor, the environment or a prompt.
 
-        A running node needs none: it has its keys open.
+        None if the keyring has an unlock file. There is no prompt if the running node has it open.
         """
         if descriptor is None and system.exists(keys / UNLOCK_FILE):
             return None
@@ -189,7 +189,8 @@ class Session:
         return _typed(click.prompt("Passphrase", hide_input=True, err=True))
 
     def secret(self, descriptor: int | None, prompt: str, *, is_new: bool = False) -> bytes:
-        """A passphrase of its own, such as a backup's; `ConfigError` where nobody gives one."""
+        """Reads a separate passphrase, such as a backup's. Raises `ConfigError` if none is
+        given."""
         if descriptor is not None:
             from hive.custody.passphrase import from_descriptor
 
@@ -203,7 +204,7 @@ class Session:
         return _typed(text).secret
 
     def new_passphrase(self) -> Passphrase | None:
-        """What seals a new keyring; None means an unlock file beside the keys, and says so."""
+        """The passphrase for a new keyring. None, after a notice, means to use an unlock file."""
         given = self.given_passphrase()
         if given is None and _is_person():
             text = click.prompt(

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 
 def moment(wall_ms: int) -> str:
-    """Milliseconds as a moment in UTC, to the second; "-" for 0."""
+    """Formats Unix milliseconds as a UTC timestamp, to the second; "-" for 0."""
     if not wall_ms:
         return "-"
     try:

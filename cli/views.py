@@ -1,4 +1,4 @@
-"""What several commands show alike."""
+"""Output shared by several commands."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def emit_made(session: Session, made: Made, *, has_peers: bool = False, **more: object) -> None:
-    """A new home, and what comes next."""
+    """Prints the summary of a new home and the next steps."""
     data = {
         "home": str(made.path),
         "federation": made.federation,

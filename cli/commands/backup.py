@@ -46,7 +46,7 @@ def backup(
         from hive.node.home import Home
         from hive.store.backup import encrypt_backup, require_empty
 
-        Home(session.home).settings()  # says that there is no home
+        Home(session.home).settings()  # raises if there is no home
         require_empty(directory)
         passphrase = session.secret(backup_passphrase_fd, "Backup passphrase", is_new=True)
         with staging(session.home) as plain:
@@ -62,7 +62,7 @@ def _back_up(session: Session, directory: Path, allow_damage: bool) -> dict[str,
     from hive.node.home import Home
 
     marks = marks_file(session.home)
-    # Read first, so that the store's copy has every memory that the marks name.
+    # Read the import history first, so that the backup has every memory that it lists.
     imported = marks.read_bytes() if system.exists(marks) else b""
     options = {"allow_damage": True} if allow_damage else {}  # unknown to an older node
     done = session.call("backup", path=str(directory.absolute()), **options)

@@ -88,9 +88,9 @@ LEAST: Final[dict[str, dict[str, int]]] = {
     "storage": {"memory_count": 1},
     "versions": {"version_count": 1, "round_count": 1},
 }
-"""With less there is nothing to measure: no graph of vectors, no whole receipt, no write."""
+"""Minimum values of settings. Below them, a benchmark has nothing to measure."""
 MOST: Final = 2**63 - 1
-"""What a count or a seed fits into."""
+"""The largest allowed count or seed."""
 
 _BASELINE: Final = click.Option(
     ["--baseline"],

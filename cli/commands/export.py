@@ -87,7 +87,7 @@ def export(
             raise DeltaTooLarge(
                 "the export does not fit in one bundle", hint="write to files instead: `-o FILE`"
             )
-        below = first.get("below", [])  # an older node does not say
+        below = first.get("below", [])  # an older node omits this key
         made = [_written(output, first, int(bool(first.get("next"))))]
         with reporting_progress(lambda: f"the export stopped after {made[-1]['file']}"):
             for number, part in enumerate(parts, 2):
@@ -174,7 +174,7 @@ def _say_scope(
 
 
 def _parts(client: Client, ids: list[str], namespace: str | None) -> Iterator[dict[str, Any]]:
-    """One bundle after the other; an older node gives one."""
+    """Yields the bundles of an export. An older node returns only one."""
     made = client.call("bundle", ids=ids, namespace=namespace)
     yield made
     while place := made.get("next"):
@@ -183,7 +183,7 @@ def _parts(client: Client, ids: list[str], namespace: str | None) -> Iterator[di
 
 
 def _written(output: Path, made: Mapping[str, Any], number: int) -> dict[str, Any]:
-    """One file; `number` is that of its part, 0 where it is the only one."""
+    """Writes one bundle. `number` is its part number, or 0 if the export has one part."""
     file = output.with_stem(f"{output.stem}-{number}") if number else output
     content = base64.b64decode(made["bundle"])
     write_once(file, content)

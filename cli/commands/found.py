@@ -32,7 +32,7 @@ FEDERATION = click.option("--federation", type=OLD_FILE, required=True, help="Th
 
 
 def sign_of(noun: str) -> click.Command:
-    """`hive NOUN sign`: a founding is signed as what comes after it."""
+    """Builds the `sign` command, which `hive found` and `hive org` share."""
 
     @command(
         "sign", example=f"hive {noun} sign proposal --dir acme-founder -o acme.sig", has_home=False

@@ -123,7 +123,7 @@ def _take_bundle(session: Session, path: Path) -> None:
 
     content = read_file_bounded(path, FILE_BYTES_MAX)
     done = session.call("take_bundle", bundle=base64.b64encode(content).decode("ascii"))
-    admitted, absent = done.get("admitted", 0), done.get("absent", 0)  # an older node does not say
+    admitted, absent = done.get("admitted", 0), done.get("absent", 0)  # an older node omits these
     known = max(0, done["count"] - absent - admitted)
     session.emit(done, f"{admitted} of {done['count']} admitted, {known} already known")
     if absent:

@@ -156,7 +156,7 @@ def init(
         found_and_move(session, founding, options)
         return
     refuse_flags("without --move", "--into", "--dry-run", "--yes")
-    require_vacant(session.home)  # before anybody thinks of a passphrase
+    require_vacant(session.home)  # fail before prompting for a passphrase
     check_listen(session, listen, bootstrap if founder else (), is_up=is_up)
     if founder is None or federation is None:
         passphrase = session.new_passphrase()

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 _ARMOUR: Final = "-----BEGIN HIVE "
 _DAMAGED: Final = re.compile(r"^\s*hive:|[A-Za-z0-9_-]{100}")
-"""The start of a one-line invite, or a longer run of its characters than a file's name has."""
+"""Detects a damaged invite: its prefix, or a run of its characters too long for a file name."""
 _NODE_FLAGS: Final = (
     "--name",
     "--agent",

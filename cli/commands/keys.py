@@ -213,7 +213,7 @@ def recover(
 def _rotations_since(
     session: Session, keyring: FileKeyring, names: Sequence[str]
 ) -> dict[str, int]:
-    """How often each was rotated since the backup, as far as the home's store knows."""
+    """How often each key was rotated since the backup, according to the home's store."""
     from hive.node.home import Home
     from hive.node.identity.records import rotations_since
 

@@ -442,7 +442,7 @@ def _pages(
             session.warn(page)
             yield page
             count = count - len(page[key]) if page["cursor"] else 0
-            # The answer's own times keep `now` the same on every page.
+            # Reuse the times that the node resolved, so that `now` is the same on every page.
             arguments |= {name: page[name] for name in ("cursor", "as_of", "valid_at")}
 
 

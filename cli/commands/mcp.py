@@ -57,7 +57,7 @@ def _checked_url(context: click.Context, option: click.Parameter, url: str | Non
 
 
 def _chosen_url(url: str | None) -> str | None:
-    """A typed --home wins over $HIVE_URL."""
+    """The URL to use, if any. An explicit --home overrides $HIVE_URL."""
     if not url or typed_flags("--home", "--url") == ["--home"]:
         return None
     warn_ignored("with --url or $HIVE_URL", "--home", "--passphrase-fd")

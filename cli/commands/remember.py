@@ -133,7 +133,7 @@ def wait(session: Session, ids: tuple[str, ...], **options: Any) -> None:
 
 
 def _checked(options: dict[str, Any]) -> dict[str, Any]:
-    """The typed options; common mistakes are reported before the store is opened."""
+    """Validates the options given, to report common mistakes before the store is opened."""
     start, end = options["valid_from_ms"], options["valid_until_ms"]
     if start and end and end <= start:
         raise click.BadParameter("it expires before it becomes valid", param_hint="--valid-until")

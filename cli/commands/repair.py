@@ -131,7 +131,7 @@ def _repair_stopped(
         parse_seed(peer)
     home = Home(session.home)
     if not home.keys.exists():
-        home.settings()  # says that there is no home
+        home.settings()  # raises if there is no home
     passphrase = session.passphrase(home.keys)
     keyring = home.open_keyring(passphrase)
     rebuilder = Rebuilder(home, keyring, peers)

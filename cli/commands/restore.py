@@ -55,22 +55,23 @@ def restore(
             home.mkdir(mode=0o700, parents=True, exist_ok=True)
             plain = stack.enter_context(plain_backup(session, directory, backup_passphrase_fd))
             contents = _restore(session, plain, fresh, store, allow_damage)
-        shutil.rmtree(home / "recall", ignore_errors=True)  # first: it has the old store's rows
+        # Remove the search index first, because it refers to the old store's rows.
+        shutil.rmtree(home / "recall", ignore_errors=True)
         if store.exists():
             store.rename(old)
-        fresh.rename(store)  # nothing that may fail stands between the two
-        _take_along(plain / "config.toml", home / "config.toml")
-        _take_along(plain / marks_file(home).name, marks_file(home))
+        fresh.rename(store)  # keep the two renames adjacent: between them there is no store
+        _copy_if_missing(plain / "config.toml", home / "config.toml")
+        _copy_if_missing(plain / marks_file(home).name, marks_file(home))
         for each in Home(plain).originals:
-            _take_along(each, home / each.name)
+            _copy_if_missing(each, home / each.name)
     if old.exists():
         session.say(f"The previous store was moved to {old}.")
     data = {"home": str(home), "deltas": contents[0], "bytes": contents[1]}
     session.emit(data, outline(data))
 
 
-def _take_along(kept: Path, wanted: Path) -> None:
-    """A file of the backup that is absent in the home."""
+def _copy_if_missing(kept: Path, wanted: Path) -> None:
+    """Copies a file from the backup unless the home already has it."""
     if kept.exists() and not wanted.exists():
         wanted.parent.mkdir(mode=0o700, exist_ok=True)
         shutil.copyfile(kept, wanted)
@@ -86,7 +87,7 @@ def _free_name(path: Path) -> Path:
 def _restore(
     session: Session, backup: Path, fresh: Path, store: Path, allow_damage: bool
 ) -> tuple[int, int]:
-    """Restores beside the old store, with what must not come back carried over from it."""
+    """Restores to a new directory, and carries over the old store's forgets and revocations."""
     from hive.node.home import Home
     from hive.store.backup import blaming_backup, verify_backup
     from hive.store.backup import restore as put_back
@@ -102,16 +103,16 @@ def _restore(
             backup, fresh, newer=newer, federation=federation, allow_damage=allow_damage
         )
         if marks_file(session.home).exists():
-            _doubt_what_is_lost(marks_file(session.home), newer, fresh)
+            _allow_reimport(marks_file(session.home), newer, fresh)
     finally:
         if newer is not None:
             newer.close()
     return contents.delta_count, contents.file_bytes
 
 
-def _doubt_what_is_lost(marks_file: Path, newer: LmdbStore | None, fresh: Path) -> None:
-    """What was imported since the backup may be imported again, unless it was forgotten: then the
-    store that is replaced holds it no more."""
+def _allow_reimport(marks_file: Path, newer: LmdbStore | None, fresh: Path) -> None:
+    """Lets memories that the backup lacks be imported again, except those that the replaced store
+    has forgotten."""
     from hive.store.lmdb.store import LmdbStore
 
     with Marks(marks_file) as marks, LmdbStore(fresh) as restored:
@@ -120,7 +121,7 @@ def _doubt_what_is_lost(marks_file: Path, newer: LmdbStore | None, fresh: Path) 
 
 
 def _memories(reader: StoreReader, marks: Marks) -> Iterator[str]:
-    """Everything that is remembered in a store, as an import marks it."""
+    """Yields the import history's mark (content digest) for each memory in a store."""
     from hive.importers.model import destination
     from hive.importers.writing import marks_of_body
     from hive.node.views import body_of, log_of
@@ -132,9 +133,9 @@ def _memories(reader: StoreReader, marks: Marks) -> Iterator[str]:
 
 
 def _newer(session: Session, store: Path, backup: Path) -> LmdbStore | None:
-    """The store that is replaced; where a restore was killed, the one that it moved aside.
+    """Opens the store being replaced, or the one that an interrupted restore moved aside.
 
-    Never what is restored itself: it holds nothing newer, and is to lie at rest.
+    Skips the backup itself, which holds nothing newer and must not be modified.
     """
     from hive.store.errors import OutOfMemory
     from hive.store.lmdb.store import LmdbStore

@@ -60,18 +60,19 @@ def revoke(
     Revoking a node also revokes every identity that enrolled from a copy of its disk, except the
     node that runs this command. NAME may be a label from `hive peers`, such as `web#1f0c9a2e`.
     """
-    kept: dict[str, Any] = {"keep": list(keep)} if keep else {}  # an older node knows neither
+    # Omit unused arguments, which an older node would reject.
+    kept: dict[str, Any] = {"keep": list(keep)} if keep else {}
     kept |= {"wait_s": wait} if wait else {}
     with session.online_client() as client:
         if not yes:
             found = client.call("revoke", name=name, reason=reason, dry_run=True, **kept)
-            _require_meant(session, found, is_for_ever=reason == "retired")
+            _confirm_impact(session, found, is_for_ever=reason == "retired")
         done = client.call("revoke", name=name, reason=reason, **kept)
     session.emit(done, outline(done))
 
 
-def _require_meant(session: Session, found: Mapping[str, Any], *, is_for_ever: bool) -> None:
-    """Asks a person about what this home loses, if anything."""
+def _confirm_impact(session: Session, found: Mapping[str, Any], *, is_for_ever: bool) -> None:
+    """Asks for confirmation if the revocation would stop something in this home from working."""
     question = f"Revoke the {found['kind']} {found['name']}?"
     if copies := found.get("copies"):
         session.say(

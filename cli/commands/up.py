@@ -62,7 +62,7 @@ def up(
 def run(
     session: Session, bootstrap: tuple[str, ...], ready_fd: int | None, http: str | None = None
 ) -> None:
-    """The daemon, in this process."""
+    """Runs the node in this process."""
     signal.signal(signal.SIGHUP, signal.SIG_IGN)  # also while the node starts and stops
     from functools import partial
 
@@ -107,7 +107,7 @@ def run(
 
     def ready(node: Node) -> None:
         nonlocal is_told
-        with suppress(OSError):  # it is for people: a full disk keeps no node from running
+        with suppress(OSError):  # the file is informational, so a full disk is not fatal
             pid_file.write_text(f"{os.getpid()}\n", encoding="ascii")
         found = _described(node, session.home) | ({"http": url} if url else {})
         if node.started_as_copy:
@@ -138,7 +138,7 @@ def run(
 
 
 def _remove_own(pid_file: Path) -> None:
-    """Takes the file away unless another node wrote it."""
+    """Removes the PID file unless another process wrote it."""
     if pid_file.exists() and pid_file.read_bytes().strip() == b"%d" % os.getpid():
         pid_file.unlink()
 
@@ -157,7 +157,7 @@ def _described(node: Node, home: Path) -> dict[str, Any]:
 
 
 def _failed(error: HiveError) -> dict[str, Any]:
-    """What keeps the node from starting, for who waits: on a full disk the log takes nothing."""
+    """A start-up error for the parent process. The log may be unwritable if the disk is full."""
     return {"error": str(error), "hint": error.hint, "exit_code": exit_code_of(error)}
 
 
@@ -178,7 +178,7 @@ def _tell(descriptor: int, found: dict[str, Any]) -> None:
 
 
 def _innermost(error: BaseException) -> BaseException:
-    """The one error inside groups that hold nothing else."""
+    """Unwraps nested exception groups that hold a single error."""
     while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
         error = error.exceptions[0]
     return error

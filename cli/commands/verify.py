@@ -164,7 +164,7 @@ def _report_erasure(session: Session, report: dict[str, Any]) -> None:
 
 
 def _known(revocations: tuple[Path, ...], now_ms: int) -> list[bytes]:
-    """The records of revocations' files; the same may stand in several."""
+    """The records in the revocation files, without duplicates."""
     if not revocations:
         return []
     from hive.federation.file import read_revocation
@@ -176,7 +176,8 @@ def _known(revocations: tuple[Path, ...], now_ms: int) -> list[bytes]:
 
 
 def _shown(report: dict[str, Any]) -> str:
-    """Totals, by whom, then the first of what does not stand: a foreign bundle has nothing else."""
+    """Totals, authors and only the first refusals, because a bundle from another federation is
+    refused entirely."""
     refused = {
         "refused_records": report["refused_records"],
         "refused_deltas": [each for each in report["deltas"] if each["verdict"] == "refused"],

@@ -22,7 +22,7 @@ from ..times import moment
 
 WAIT_S: Final = 10
 PAUSE_S: Final = 1
-"""Between polls while no node runs. The store is closed meanwhile, so that others can write."""
+"""The poll interval while no node runs. The store is closed between polls so others can write."""
 TEXT_WIDTH: Final = 200
 
 
@@ -94,7 +94,7 @@ def _poll(
 
 
 def event_line(change: Mapping[str, Any]) -> str:
-    """One relevant change."""
+    """Formats one change for the terminal."""
     who = whose(change["author_name"], change["org_name"])
     head = f"{change['id'][:12]}  {change['namespace']}  {moment(change['hlc_ms'])}  {who}"
     event = change.get("event") or ("memory" if "metadata" in change else change["kind"])

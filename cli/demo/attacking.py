@@ -1,7 +1,7 @@
-"""Act 4: four attacks from a peer with a true identity; the victim says what refused them.
+"""Demo step: an enrolled peer tries four attacks, and the victim reports why it refused each.
 
-A control delta of the same peer is admitted first, so that it is the named check which refuses
-and not a broken attack. The verdicts are read from the victim's own counters.
+A valid delta from the same peer is admitted first, to show that the refusals come from the expected
+checks and not from a broken setup. The results are read from the victim's counters.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ VERDICT_S: Final = PATIENCE_S
 
 @dataclass(frozen=True, slots=True)
 class Attack:
-    """What is tried, the refusal that must follow, and how it is made."""
+    """An attack, its expected refusal reason and the function that builds its delta."""
 
     name: str
     reason: str
@@ -47,7 +47,7 @@ class Attack:
 
 
 def play(stage: Stage, federation: Federation) -> None:
-    """Enrols the intruder by invite and lets it try."""
+    """Enrols the intruder by invite and runs the attacks."""
     stage.act(
         4, "attacking", "A malicious peer with a valid identity attacks acme-1 over mutual TLS"
     )
@@ -62,7 +62,7 @@ def play(stage: Stage, federation: Federation) -> None:
 
 
 def _innermost(error: BaseException) -> BaseException:
-    """The one error inside groups that hold nothing else."""
+    """Unwraps nested exception groups that hold a single error."""
     while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
         error = error.exceptions[0]
     return error
@@ -86,7 +86,7 @@ async def _attack(stage: Stage, federation: Federation) -> None:
         intruder.send(first)
         await _until_held(victim, first)
         stage.good("control: a valid delta is admitted before its agent's record expires")
-        await _until_over(brief)
+        await _until_expired(brief)
         for attack in _attacks(federation, intruder, lasting, brief, first):
             await _try(stage, federation, intruder, attack)
         health = next(
@@ -156,7 +156,7 @@ def _of(
 
 
 def _other_federation(federation: Federation) -> FederationId:
-    """The same founders found another federation with the same keys."""
+    """Creates a second federation from the same founders' keys."""
     rings = [open_founder(federation.founder(org), None) for org in ORGS]
     cards = [
         make_card(ring, name=org, namespaces=(org, COMMONS))
@@ -179,8 +179,8 @@ async def _until_held(victim: Member, delta: Delta) -> None:
     raise victim.failure("did not admit the intruder's control delta")
 
 
-async def _until_over(brief: Puppet) -> None:
-    """Waits until the brief agent's record has ended."""
+async def _until_expired(brief: Puppet) -> None:
+    """Waits until the short-lived agent's record expires."""
     left_ms = brief.record.record.not_after_ms - clocks.read().wall_us // 1_000
     await trio.sleep(max(0, left_ms + 50) / 1_000)
 
@@ -211,6 +211,6 @@ async def _try(stage: Stage, federation: Federation, intruder: Intruder, attack:
 
 
 def _refused(victim: Member) -> dict[str, int]:
-    """The victim's count of refusals by reason, those aside that are nobody's fault."""
+    """The victim's refusal counts by reason, excluding reasons that imply no misbehaviour."""
     counts: dict[str, int] = victim.call("metrics")["refused_by_reason"]
     return {code: count for code, count in counts.items() if REASONS[code].fault.value != "nobody"}

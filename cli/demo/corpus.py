@@ -1,4 +1,4 @@
-"""Real texts that every machine has: the standard library's docstrings, whole."""
+"""The demo's texts: docstrings of the standard library, which every machine has."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from hive.testbed.docstrings import docstrings
 
 @dataclass(frozen=True, slots=True)
 class Text:
-    """One memory to be, and the question that it should answer."""
+    """A text to store, and a query that should find it."""
 
     text: str
     question: str
@@ -17,7 +17,7 @@ class Text:
 
 @dataclass(frozen=True, slots=True)
 class Memory:
-    """A text that an organisation's agent remembered, by its id."""
+    """A stored text's id, its author's organisation and its query."""
 
     id: str
     org: str
@@ -25,5 +25,5 @@ class Memory:
 
 
 def texts(count: int) -> list[Text]:
-    """The first `count` of them in the order of files, always the same ones on one machine."""
+    """The first `count` docstrings in file order. The result is stable on one machine."""
     return [Text(f"{each.sentence} {each.rest}", each.sentence) for each in docstrings(count)]

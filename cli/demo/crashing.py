@@ -1,4 +1,4 @@
-"""Act 5: a node is killed in mid-write; the others notice, go on, and it catches up."""
+"""Demo step: a node is killed while writing. The others continue, and it catches up on restart."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ CATCH_UP_S: Final = PATIENCE_S
 
 
 class Hammer(threading.Thread):
-    """Writes one memory after the other until the node is gone; keeps what was acknowledged."""
+    """A thread that writes memories continuously and records the acknowledged ids."""
 
     def __init__(self, member: Member, number: int) -> None:
         super().__init__(daemon=True)
@@ -33,7 +33,7 @@ class Hammer(threading.Thread):
         self.is_in_flight = False
 
     def run(self) -> None:
-        """Ends with the node."""
+        """Writes until a call fails."""
         count = 0
         try:
             while True:
@@ -50,7 +50,7 @@ class Hammer(threading.Thread):
 
 
 def play(stage: Stage, federation: Federation, forgotten: str) -> None:
-    """Kills, waits for the others' verdict, writes and forgets meanwhile, restarts, compares."""
+    """Kills a node, writes and forgets once it is declared dead, then restarts and checks it."""
     stage.act(5, "crashing", f"{VICTIM} is killed with SIGKILL while writing")
     victim = federation[VICTIM]
     peer = victim.call("status")["node"]["peer"]
@@ -80,7 +80,7 @@ def play(stage: Stage, federation: Federation, forgotten: str) -> None:
         f"meanwhile {len(missed)} memories are written, and one that {VICTIM} holds is forgotten"
     )
     as_of_ms = graph.while_down(writer)
-    _come_back(stage, federation, victim)
+    _restart(stage, federation, victim)
     _nothing_lost(stage, federation, victim, [*acknowledged, *missed])
     held = victim.held(forgotten)
     require(held is not None and held["state"] == "forgotten", f"{VICTIM} kept a forgotten memory")
@@ -114,7 +114,7 @@ def _state_of(member: Member, peer: str) -> str:
     return next((str(each["state"]) for each in listed if each["peer"] == peer), "gone")
 
 
-def _come_back(stage: Stage, federation: Federation, victim: Member) -> None:
+def _restart(stage: Stage, federation: Federation, victim: Member) -> None:
     began = time.perf_counter()
     with stage.busy(f"restarting {VICTIM}"):
         victim.start()
@@ -144,7 +144,7 @@ def _nothing_lost(stage: Stage, federation: Federation, victim: Member, ids: lis
 
 
 def require_all(member: Member, ids: list[str]) -> None:
-    """A header alone is no memory: each must be live, with its text."""
+    """Requires each memory to be live with its text, not only a stored header."""
     held = [member.held(delta) for delta in ids]
     lost = sum(each is None or each["state"] != "live" for each in held)
     require(not lost, f"{member.name} lost {lost} of {len(ids)} acknowledged memories")

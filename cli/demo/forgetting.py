@@ -1,4 +1,4 @@
-"""Act 6: a forget wins everywhere, whenever a copy turns up."""
+"""Demo step: a forgotten memory stays forgotten on every node, even if it is imported again."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ FORGET_S: Final = PATIENCE_S
 
 
 def play(stage: Stage, federation: Federation, memory: Memory) -> None:
-    """Forgets one memory at its author's node and brings a copy of it back elsewhere."""
+    """Forgets a memory on its author's node, then imports an earlier export on another node."""
     stage.act(6, "forgetting", "A memory is forgotten on every node")
     target = memory.id
     author, elsewhere = federation["acme-1"], federation["corp-2"]

@@ -1,8 +1,7 @@
-"""The hostile peer: a node that an organisation enrolled, run by somebody who obeys no rule.
+"""The malicious peer: a properly enrolled node under an attacker's control.
 
-It joined by invite like any other, so it has a true identity, a real mutual-TLS stream to its
-victim and a valid key to sign receipts with. What it sends is made by hand and goes out past its
-own ingress.
+It joined by invite, so it has a valid identity, a mutual-TLS stream to its victim and a valid key
+for signing receipts. It crafts deltas and sends them without its own ingress checks.
 """
 
 from __future__ import annotations
@@ -51,12 +50,12 @@ class Puppet:
 
     @property
     def inception(self) -> Inception:
-        """Who it is."""
+        """The agent's permanent id."""
         return Inception(self.record.record.inception)
 
 
 class Intruder:
-    """Sends what it likes to one victim."""
+    """Sends arbitrary frames to one victim."""
 
     def __init__(self, node: Node, victim: PeerId) -> None:
         self.node = node
@@ -64,7 +63,7 @@ class Intruder:
 
     @property
     def federation(self) -> FederationId:
-        """Where it was enrolled."""
+        """The id of the intruder's federation."""
         return self.node.peer.core.federation
 
     async def connect(self) -> None:
@@ -79,13 +78,13 @@ class Intruder:
         return links is not None and self.victim in links.peers
 
     def send(self, *deltas: Delta) -> None:
-        """One frame of deltas, past every check of this node."""
+        """Sends one frame of deltas, bypassing this node's checks."""
         assert self.node.driver.links is not None
         body = Deltas(tuple(delta.to_bytes() for delta in deltas)).to_body()
         self.node.driver.links.send(self.victim, body)
 
     def show_records(self, *records: Signed[AgentRecord]) -> None:
-        """Hands the victim the records that its deltas will rest on."""
+        """Sends the trust records that the victim needs to verify the intruder's deltas."""
         assert self.node.driver.links is not None
         body = Records(tuple(record.to_bytes() for record in records)).to_body()
         self.node.driver.links.send(self.victim, body)
@@ -137,7 +136,7 @@ class Intruder:
 
 
 async def until(is_so: Callable[[], Awaitable[bool]]) -> None:
-    """Asks again and again; the caller bounds it."""
+    """Polls until the condition holds. The caller sets the timeout."""
     while True:
         if await is_so():
             return
@@ -147,7 +146,7 @@ async def until(is_so: Callable[[], Awaitable[bool]]) -> None:
 def puppet(
     issuer: Signed[IssuerRecord], signer: SigningKey, name: str, prefix: str, life_ms: int
 ) -> Puppet:
-    """An agent that the intruder's organisation issued truly, for so long."""
+    """Issues a valid agent of the intruder's organisation with the given lifetime."""
     key = Ed25519Key(clocks.entropy(SEED_BYTES))
     record = issue_agent(
         issuer,
@@ -164,7 +163,7 @@ def puppet(
 
 
 def after(delta: Delta) -> Head:
-    """Where the next delta of the same log stands."""
+    """The log head after this delta."""
     return head_after(delta)
 
 

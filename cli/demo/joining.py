@@ -1,4 +1,4 @@
-"""Act 1: six processes find each other through one address."""
+"""Demo step: six nodes discover each other through one seed address."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ JOIN_S: Final = PATIENCE_S
 
 
 def play(stage: Stage, federation: Federation) -> None:
-    """Founds, starts, invites, and waits until everybody sees everybody."""
+    """Creates the federation, starts its nodes and waits until all are connected."""
     stage.act(
         1, "joining", "Three organisations create a federation; six nodes join through one address"
     )
@@ -63,11 +63,11 @@ def play(stage: Stage, federation: Federation) -> None:
 
 
 def live_count(member: Member) -> int:
-    """Others that are alive and reached by a stream."""
+    """The number of peers that are alive and connected by a stream."""
     peers = member.call("peers")["peers"]
     return sum(peer["state"] == "alive" and peer["stream"] for peer in peers)
 
 
 def is_fresh(member: Member) -> bool:
-    """Whether it may write."""
+    """Whether the node's knowledge of revocations is recent enough for it to write."""
     return bool(member.call("status")["freshness"]["is_fresh"])

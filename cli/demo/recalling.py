@@ -1,4 +1,4 @@
-"""Act 3: what one organisation remembered is recalled at another, with its proof."""
+"""Demo step: one organisation recalls another's memories and verifies their provenance."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ EVIDENCE_COUNT: Final = 50
 
 
 def play(stage: Stage, federation: Federation, written: Sequence[Memory]) -> None:
-    """Asks one organisation's agent for what the others' agents wrote, and proves it offline."""
+    """Recalls other organisations' memories, then verifies an export of them offline."""
     stage.act(3, "recalling", "Another organisation recalls the memories, with provenance")
     asker = federation["corp-1"]
     foreign = [memory for memory in written if memory.org != asker.org]
@@ -88,7 +88,7 @@ def _prove(stage: Stage, federation: Federation, hit: dict[str, Any], others: li
     report = verify_bundle(content, root, now_ms)
     took_ms = (time.perf_counter() - began) * 1_000
     require(report.is_valid and report.is_root_trusted, "the exported bundle does not verify")
-    damaged = _with_one_bit_turned(content)
+    damaged = _with_one_bit_flipped(content)
     require(not _verifies(damaged, root, now_ms), "a damaged bundle verified")
     stage.figure("evidence verified offline", took_ms, "ms")
     stage.good(
@@ -97,7 +97,7 @@ def _prove(stage: Stage, federation: Federation, hit: dict[str, Any], others: li
     )
 
 
-def _with_one_bit_turned(content: bytes) -> bytes:
+def _with_one_bit_flipped(content: bytes) -> bytes:
     middle = len(content) // 2
     return content[:middle] + bytes((content[middle] ^ 1,)) + content[middle + 1 :]
 

@@ -1,4 +1,4 @@
-"""The end of act 5: a node's store is reverted to a snapshot, and the node writes again at once."""
+"""Part of the crash step: a node's store is reverted to a snapshot, and the node writes at once."""
 
 from __future__ import annotations
 

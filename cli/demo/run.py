@@ -1,4 +1,4 @@
-"""The acts in their order, and what is left behind."""
+"""Runs the demo's steps in order and cleans up."""
 
 from __future__ import annotations
 
@@ -41,9 +41,9 @@ Next, with `hive` on your PATH (after the README's installation: source .venv/bi
 
 
 def run(keep: Path | None, json: bool) -> int:
-    """Plays the demo; 0 where everything went as promised, 1 where something did not.
+    """Runs the demo. Returns 0 if every check passed, and 1 otherwise.
 
-    A goal of speed that was missed is shown and no failure: the machine may be somebody else's too.
+    A missed performance goal is reported but is not a failure, because the machine may be busy.
     """
     stage = Stage()
     failure = ""
@@ -72,7 +72,7 @@ def run(keep: Path | None, json: bool) -> int:
         for title in stage.titles:
             stage.console.print(f"  - {title}", markup=False, soft_wrap=True)
     if is_kept:
-        _say_how_to_play(stage, federation)
+        _print_usage(stage, federation)
     elif not failure:
         stage.console.print(NEXT_STEPS, markup=False, soft_wrap=True)
     return 1 if failure else 0
@@ -94,12 +94,12 @@ def _play(stage: Stage, federation: Federation) -> None:
     tasks.play(stage, federation)
 
 
-# What is left behind.
+# The working directory.
 
 
 @contextmanager
 def _folder(keep: Path | None) -> Iterator[Path]:
-    """The folder to be kept, or one that is gone at the end."""
+    """Yields the `--keep` directory, or a temporary one."""
     if keep is None:
         with tempfile.TemporaryDirectory(prefix="hive-demo-") as name:
             yield Path(name)
@@ -110,7 +110,7 @@ def _folder(keep: Path | None) -> Iterator[Path]:
     yield keep.absolute()
 
 
-def _say_how_to_play(stage: Stage, federation: Federation) -> None:
+def _print_usage(stage: Stage, federation: Federation) -> None:
     homes = " ".join(str(member.home) for member in federation)
     stage.console.print("\nThe federation is still running. Try:")
     for line in (

@@ -1,4 +1,4 @@
-"""Act 2: a corpus is written, and single deltas are timed to the last peer's disk.
+"""Demo step: writes a corpus and measures how long a delta takes to reach every node's disk.
 
 Times come from the nodes: each notes when a delta was durable in its own store. They share one
 machine, so their clock readings can be compared. A sample begins before the request leaves the
@@ -27,11 +27,11 @@ SETTLE_S: Final = PATIENCE_S
 MEDIAN_MS_MOST: Final = 50.0
 TAIL_MS_MOST: Final = 200.0
 VERIFY_RATE: Final = 17_500.0
-"""Of the machine on which the goals were set; a slower or busier one has more time."""
+"""Signature checks per second on the reference machine. Goals are relaxed on a slower one."""
 
 
 def play(stage: Stage, federation: Federation, texts: Sequence[Text]) -> list[Memory]:
-    """Writes most of the texts in bulk and times the rest one by one; gives all of them."""
+    """Writes most texts in bulk and times the rest one by one. Returns all the memories."""
     stage.act(
         2, "spreading", "Agents from three organisations store the standard library's docstrings"
     )
@@ -122,7 +122,7 @@ def reach_ms(federation: Federation, began_us: dict[str, int]) -> list[float]:
 
 
 def _verify_rate() -> float:
-    """What this machine has left for one thread at this moment, as bare signature checks."""
+    """The machine's current single-thread speed, in signature checks per second."""
     return verifies_per_second(clock=time.perf_counter)
 
 

@@ -1,4 +1,4 @@
-"""What the person sees while the demo runs (stderr), and the figures it gathers."""
+"""The demo's progress output on stderr, and its measurements."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from hive.testbed.member import DemoFailed
 from ..output import plain
 
 PATIENCE_S: Final = 180.0
-"""The limit of every wait. Only a failure reaches it, also on a busy machine."""
+"""The timeout of every wait. It is long enough for a busy machine."""
 
 
 @dataclass(frozen=True, slots=True)
 class Figure:
-    """One measurement; `most` is the goal it is held to, where there is one."""
+    """One measurement. `most` is its goal, an optional upper bound."""
 
     act: str
     name: str
@@ -39,7 +39,7 @@ class Figure:
 
 @dataclass(slots=True)
 class Stage:
-    """One demo on show."""
+    """The console and measurements of one demo run."""
 
     console: Console = field(default_factory=lambda: Console(stderr=True, highlight=False))
     figures: list[Figure] = field(default_factory=list)
@@ -49,11 +49,11 @@ class Stage:
 
     @property
     def elapsed_s(self) -> float:
-        """Since the demo began."""
+        """Seconds since the demo started."""
         return perf_counter() - self.began_at
 
     def act(self, number: int, name: str, title: str) -> None:
-        """Begins an act."""
+        """Starts a step and prints its heading."""
         self.act_name = name
         self.titles.append(title)
         self.console.print(
@@ -62,11 +62,11 @@ class Stage:
         )
 
     def say(self, text: str) -> None:
-        """One line of what happened."""
+        """Prints a progress line."""
         self.console.print(f"   {escape(plain(text))}", soft_wrap=True)
 
     def good(self, text: str) -> None:
-        """One promise kept."""
+        """Prints a check that passed."""
         self.console.print(f"   [green]✓[/] {escape(plain(text))}", soft_wrap=True)
 
     def figure(
@@ -79,13 +79,13 @@ class Stage:
 
     @contextmanager
     def busy(self, text: str) -> Iterator[None]:
-        """Shows that something is awaited."""
+        """Shows a spinner while the block runs."""
         with self.console.status(escape(text), spinner="dots"):
             yield
 
     @contextmanager
     def progress(self, title: str, total: int) -> Iterator[Callable[[int], None]]:
-        """Gives a function that says how many more are done."""
+        """Shows a progress bar and yields a function that advances it."""
         columns = (
             TextColumn("   {task.description}"),
             BarColumn(),
@@ -104,6 +104,6 @@ def percentile(values: Sequence[float], share: float) -> float:
 
 
 def require(is_so: bool, otherwise: str, hint: str = "") -> None:
-    """Ends the demo where a promise was not kept."""
+    """Raises `DemoFailed` unless the condition holds."""
     if not is_so:
         raise DemoFailed(otherwise, hint=hint)

@@ -1,4 +1,4 @@
-"""What was measured, for people and for programs."""
+"""The demo's measurements, as text or JSON."""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ from .connection import agent_client, own_token
 HANDSHAKE_S: Final = 1
 """The node is started this long after the server, or once the host has listed the tools."""
 REPLY_S: Final = 0.05
-"""Lets the list of tools go out before the imports of the node compete with it."""
+"""A delay that lets the tool list be sent before the node's slow imports start."""
 
 
 class _Bridge:
@@ -70,7 +70,7 @@ class _Bridge:
         return await self.client.call(name, **arguments), org
 
     async def _connected(self) -> str:
-        """The organisation's id, from a node that is running."""
+        """Ensures that the node is running, and returns its organisation's id."""
         if self._org and (self._url or self.node.is_running):
             return self._org
         async with self._starting:

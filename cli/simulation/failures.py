@@ -52,7 +52,7 @@ def shrink_to(target: Path, case: Any, seconds: int) -> dict[str, Any]:
 
 
 def shrink_finding(case: Any, seconds: int) -> dict[str, Any] | None:
-    """Shrinks a failing seed into the current directory. None: disabled, or it did not succeed."""
+    """Shrinks a failing case and saves it in the current directory. None if disabled or failed."""
     if not seconds:
         return None
     target = Path(f"{case.scenario.name}-{case.seed}.small.json")

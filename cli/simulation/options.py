@@ -15,7 +15,7 @@ from ..flags import typed_flags
 from ..session import Session
 
 SEED_END: Final = 1 << 64
-"""Worlds take seeds of 64 bits."""
+"""Simulation seeds have 64 bits."""
 _ROOT: Final = (__package__ or "").removesuffix("cli.simulation")
 
 
@@ -25,13 +25,13 @@ def module(name: str) -> Any:
 
 
 def expect_rows(path: Path | None) -> None:
-    """Checks before a long run that its row can be appended. ConfigError: not a file of rows."""
+    """Raises `ConfigError` before a long run if its result cannot be appended to this file."""
     if path is not None:
         module("runs.rows").drop_torn_line(path)
 
 
 def expect_case(path: Path) -> None:
-    """Checks that writing a case replaces at most another case. ConfigError: it would not."""
+    """Raises `ConfigError` if saving a case would overwrite a file that is not a case."""
     content = path.read_bytes() if path.is_file() else b""
     if not content.strip():
         return

@@ -23,7 +23,7 @@ _BETWEEN_VALUES: Final = re.compile(r",(?![^\[]*\])")
 
 
 def range_of(seeds: str) -> dict[str, int]:
-    """Seeds `A:B` as the first and the end."""
+    """Parses the seed range `A:B`, which excludes B."""
     first, _, end = seeds.partition(":")
     if not (first.isdecimal() and end.isdecimal() and int(first) < int(end) <= SEED_END):
         said = "expected a range A:B of 64-bit integers with A less than B, such as 0:100"

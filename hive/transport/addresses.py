@@ -1,8 +1,7 @@
-"""Addresses: where a datagram or stream goes; only transport knows them.
+"""Parses and formats network addresses, and groups them by subnet.
 
-An address is (numeric host, port). Subnets are /24 for IPv4 and /48 for IPv6; budgets against
-strangers are counted per subnet. Hosts that are no numeric address (a loopback network's names)
-form one subnet each.
+An address is (numeric host, port). Unauthenticated senders are rate-limited per subnet: /24 for
+IPv4 and /48 for IPv6. Each non-numeric host, as used by the loopback network, is its own subnet.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ NAME_LENGTH_MAX: Final = 253
 _LABEL: Final = "[A-Za-z0-9_](?:[A-Za-z0-9_-]{0,61}[A-Za-z0-9])?"
 _NAME: Final = re.compile(rf"{_LABEL}(?:\.{_LABEL})*\.?")
 _NUMBERS: Final = re.compile(r"[0-9.]+")
-"""No name: an address that somebody mistyped."""
+"""A host of only digits and dots is treated as an IP address, never as a DNS name."""
 _IPV4_SUBNET_BYTES: Final = 3
 _IPV6_SUBNET_BYTES: Final = 6
 
@@ -49,8 +48,11 @@ def _subnet_of_host(name: str) -> bytes:
 
 
 def crowder_among(held: Sequence[Address], newcomer: Address) -> int | None:
-    """Whose place a newcomer gets where all are taken: the oldest of the subnet that has most, else
-    of the host that has most in its own subnet. None where that leaves it no better off."""
+    """The index in a full table of the entry to evict for `newcomer`.
+
+    This is the oldest entry of the subnet with the most entries or, failing that, of the host with
+    the most entries in the newcomer's subnet. None if neither eviction would even out the shares.
+    """
     subnets, own = [subnet_of(each) for each in held], subnet_of(newcomer)
     crowder = oldest_of_most(subnets, own)
     if crowder is not None:
@@ -61,7 +63,8 @@ def crowder_among(held: Sequence[Address], newcomer: Address) -> int | None:
 
 
 def oldest_of_most(names: Sequence[str | bytes], own: str | bytes) -> int | None:
-    """The first place of whoever has most; None where giving it up leaves `own` no better off."""
+    """The first index of the most frequent name, if its count exceeds that of `own` by two or more.
+    Otherwise None."""
     if not names:
         return None
     most, count = Counter(names).most_common(1)[0]
@@ -69,9 +72,9 @@ def oldest_of_most(names: Sequence[str | bytes], own: str | bytes) -> int | None
 
 
 def is_numeric(host: str) -> bool:
-    """Whether the host is an address; a name would have the socket ask a resolver, and wait.
+    """Whether the host is an IP address. Passing a name to a socket would block on DNS.
 
-    Behind a `%` any text passes for an interface; sockets raise at what has no ASCII form.
+    `ipaddress` accepts any zone id after a `%`, but sockets raise on one that has no ASCII form.
     """
     try:
         ipaddress.ip_address(host)
@@ -81,7 +84,7 @@ def is_numeric(host: str) -> bool:
 
 
 def address_bytes(address: Address) -> bytes:
-    """One byte string an address, for authenticators; different for different addresses."""
+    """A unique encoding of the address, for use as MAC input."""
     return address[1].to_bytes(4, "big") + address[0].encode("utf-8", "replace")
 
 
@@ -103,7 +106,7 @@ def parse_address(text: str) -> Address:
 
 
 def parse_seed(text: str) -> Address:
-    """The same, or `seed.example.org:7000` whose name has yet to be resolved."""
+    """Like `parse_address`, but also accepts a DNS name such as `seed.example.org:7000`."""
     host, _, port = text.rpartition(":")
     if not _NAME.fullmatch(host) or len(host) > NAME_LENGTH_MAX or _NUMBERS.fullmatch(host):
         return parse_address(text)

@@ -1,7 +1,7 @@
 """Token buckets in bounded memory: a keyed digest of the name picks one of `slot_count` slots.
 
-A sender who invents names, such as spoofed subnets, can evict nobody. Two names that fall into one
-slot share its bucket, and without the key nobody can arrange that.
+Nothing is evicted, so a flood of new names, such as spoofed subnets, cannot reset a bucket. Names
+that collide share a bucket, but an attacker cannot choose collisions without the key.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""The peers whom this node can seal to: keys, boots, counters, addresses; bounded.
+"""A bounded table of contacts: admitted peers with their keys, counters and addresses.
 
-When the table is full, the org with most contacts loses the one heard from least recently, so
-that no org can push out the others by numbers.
+A full table evicts the least recently heard contact of the org with the most contacts, so that an
+org cannot push out the others by running many nodes.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ from hive.wire.version import OWN
 
 @dataclass(frozen=True, slots=True)
 class KeyPair:
-    """One key a direction, from both datagram keys and both peer ids."""
+    """One key per direction, derived from both datagram keys and both peer ids."""
 
     outward: bytes
     inward: bytes
 
 
 def agree(own_id: PeerId, own: DatagramKey, their_id: PeerId, their_key: bytes) -> KeyPair | None:
-    """The keys shared with a peer, or None where its key is none or it claims our own id."""
+    """The keys shared with a peer. None if its key is invalid or it claims this node's id."""
     shared = shared_key(own, their_key)
     if shared is None or own_id == their_id:
         return None
@@ -37,11 +37,11 @@ def agree(own_id: PeerId, own: DatagramKey, their_id: PeerId, their_key: bytes) 
 
 @dataclass(slots=True)
 class Contact:
-    """One admitted peer. Without `keys` it was never reached and is only known.
+    """An admitted peer. `keys` is None until a handshake completes.
 
-    `counter` numbers what we seal to it; it starts above the ordinal of the newest handshake of
-    this boot, so it never repeats under these keys, even when the contact was forgotten meanwhile.
-    `address` is where it proved to receive; `path` is a candidate with its pending challenge.
+    `counter` numbers outgoing datagrams. Its starting value grows with every handshake since this
+    node started, so it never repeats under these keys, even if the contact is evicted and added
+    again. `address` is the validated address; `path` is a candidate with its pending challenge.
     """
 
     peer_id: PeerId
@@ -98,20 +98,20 @@ class ContactTable:
         return iter(self._by_peer.values())
 
     def at(self, address: Address) -> Contact | None:
-        """The contact that last proved to receive at the address."""
+        """The contact most recently validated at the address."""
         peer_id = self._by_address.get(address)
         return None if peer_id is None else self._by_peer.get(peer_id)
 
     def peers(self) -> tuple[PeerId, ...]:
-        """All of them, oldest first."""
+        """The ids of all contacts, oldest first."""
         return tuple(self._by_peer)
 
     def add(self, contact: Contact) -> tuple[Contact, ...] | None:
-        """Takes a new contact and gives whom it displaced; None where its tag is another's."""
+        """Adds a contact and returns any evicted ones. None if another contact has the same tag."""
         tag = contact.peer_id[:TAG_BYTES]
         if tag in self._by_tag:
             return None
-        displaced = (self._displace(),) if len(self._by_peer) >= self._count_max else ()
+        displaced = (self._evict(),) if len(self._by_peer) >= self._count_max else ()
         self._by_peer[contact.peer_id] = contact
         self._by_tag[tag] = contact
         contact.address = interned(contact.address)
@@ -120,7 +120,7 @@ class ContactTable:
         return displaced
 
     def move(self, contact: Contact, address: Address) -> None:
-        """Follows a contact to an address where it proved to receive."""
+        """Changes a contact's address."""
         self._leave_address(contact)
         contact.address = interned(address)
         self._by_address[contact.address] = contact.peer_id
@@ -143,7 +143,7 @@ class ContactTable:
         if self._by_address.get(contact.address) == contact.peer_id:
             del self._by_address[contact.address]
 
-    def _displace(self) -> Contact:
+    def _evict(self) -> Contact:
         largest = max(self._org_counts, key=lambda org: self._org_counts[org])
         members = (contact for contact in self._by_peer.values() if contact.org == largest)
         contact = min(members, key=lambda contact: contact.heard_us)

@@ -1,6 +1,6 @@
-"""TLS contexts: built for the first stream, gone with the last, or when trust or identity changes.
+"""TLS contexts, created on demand and recreated when the trust anchors or the certificate change.
 
-Each takes some 20 kB, and a quiet node has no streams.
+Each takes about 20 kB and an idle node has no streams, so a context is freed with its last stream.
 """
 
 from __future__ import annotations
@@ -22,15 +22,15 @@ _Held: TypeAlias = Callable[[], ssl.SSLContext | None]
 
 
 def _nothing() -> None:
-    """No context was made yet."""
+    """Acts as a dead weak reference until a context is created."""
 
 
 class TlsContexts:
-    """What this node shows and whom it trusts; open streams keep the context they began with.
+    """This node's certificate and trust anchors. Changes do not affect open streams.
 
-    Streams carry the newest protocol version that both sides name in TLS's own negotiation.
-    `leaf_pem` is leaf and private key (`trust.tls.leaf_pem`), None for a node that is not
-    enrolled yet and can neither serve nor be known.
+    ALPN selects the newest protocol version that both sides support. `leaf_pem` holds the leaf
+    certificate and private key (`trust.tls.leaf_pem`). It is None before enrolment, when the node
+    can neither accept connections nor authenticate itself.
     """
 
     def __init__(
@@ -43,7 +43,7 @@ class TlsContexts:
         self._client: _Held = _nothing
 
     def present(self, leaf_pem: bytes) -> None:
-        """Shows another leaf from the next stream on."""
+        """Uses this certificate for new streams."""
         self._leaf_pem, self._server, self._client = leaf_pem, _nothing, _nothing
 
     def trust(self, anchors: Sequence[bytes]) -> None:
@@ -52,7 +52,7 @@ class TlsContexts:
             self._anchors, self._server, self._client = tuple(anchors), _nothing, _nothing
 
     def server(self) -> ssl.SSLContext:
-        """Asks for a certificate, accepts none; a certificate that is shown must be good."""
+        """The server context. A client certificate is optional, but must be valid if presented."""
         context = self._server()
         if context is None:
             if self._leaf_pem is None:
@@ -67,7 +67,7 @@ class TlsContexts:
         return context
 
     def client(self) -> ssl.SSLContext:
-        """Shows our leaf and demands one."""
+        """The client context, which presents this node's certificate and verifies the server's."""
         context = self._client()
         if context is None:
             context = self._make(ssl.PROTOCOL_TLS_CLIENT, ssl.CERT_REQUIRED)
@@ -75,7 +75,7 @@ class TlsContexts:
         return context
 
     def unsafe_client(self) -> ssl.SSLContext:
-        """Shows nothing and believes anything; for enrolment only."""
+        """A client context that authenticates neither end. For enrolment only."""
         return self._bare(ssl.PROTOCOL_TLS_CLIENT, ssl.CERT_NONE)
 
     def tunnel_client(self) -> ssl.SSLContext:
@@ -94,7 +94,7 @@ class TlsContexts:
             if self._leaf_pem is not None:
                 with _as_file(self._leaf_pem) as path:
                     context.load_cert_chain(path)
-        except OSError as error:  # no descriptor left, say; the next stream tries again
+        except OSError as error:  # e.g. out of file descriptors; the next stream retries
             raise TransportError(f"cannot create a TLS context: {error}") from None
         return context
 
@@ -108,7 +108,7 @@ class TlsContexts:
 
 
 def alpn_of(versions: Versions) -> tuple[str, ...]:
-    """What TLS negotiates among, newest first."""
+    """The ALPN protocol names of these versions, newest first."""
     return tuple(f"{ALPN_PREFIX}{n}" for n in range(versions.newest, versions.floor - 1, -1))
 
 

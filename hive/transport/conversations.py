@@ -1,4 +1,4 @@
-"""First contacts under way: what is kept of each, in bounded tables, and when each is due."""
+"""The state and deadlines of handshakes in progress ("conversations"), in bounded tables."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from hive.wire.ids import PeerId
 from hive.wire.version import OWN, Versions
 
 SILENT_REPEAT_COUNT: Final = 2
-"""Who was asked again so often, over 0.75 s by default, without a page counts as silent."""
+"""A fetch counts as stalled after this many unanswered retries (0.75 s by default)."""
 
 
 class Phase(Enum):
-    """Where a conversation stands."""
+    """The stage of a handshake. In `JUDGED`, the peer's records are awaiting verification."""
 
     CALLING = auto()
     CLAIMING = auto()
@@ -32,7 +32,7 @@ class Phase(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Agreement:
-    """What a completed conversation established; `floor` is their newest fresh counter."""
+    """The result of a handshake. `floor` is the peer's counter, where the replay window starts."""
 
     admitted: ContactAdmitted
     keys: KeyPair
@@ -44,11 +44,11 @@ class Agreement:
 
 @dataclass(slots=True)
 class Conversation:
-    """One first contact; `message` is repeated until something answers it.
+    """One handshake. `message` is retransmitted until it is answered.
 
-    `boot` and `versions` are the other side's; `box` the sealed part of the welcome we got,
-    `challenge` the one in the welcome we gave; `is_walk_paid` says that the subnet's budget
-    paid for the fetch.
+    `boot` and `versions` are the peer's. `box` is the encrypted part of the WELCOME received, and
+    `challenge` is the challenge in the WELCOME sent. `is_walk_paid` is set once the subnet's rate
+    limit has allowed fetching the peer's records.
     """
 
     id: bytes
@@ -76,7 +76,7 @@ class Conversation:
 
 
 class ConversationTable:
-    """Calls (begun here) and greetings (begun there), each with its own bound."""
+    """Outgoing handshakes ("calls") and incoming ones ("greetings"), bounded separately."""
 
     __slots__ = ("_calls", "_config", "_fetching", "_greetings")
 
@@ -93,7 +93,7 @@ class ConversationTable:
         return iter((*self._calls.values(), *self._greetings.values()))
 
     def add_call(self, name: bytes, address: Address, now_us: int) -> Conversation | None:
-        """Begins a call; None where too many are under way."""
+        """Starts an outgoing handshake. None if too many are in progress."""
         if len(self._calls) >= self._config.call_count_max:
             return None
         life_us = self._config.silence_us
@@ -102,8 +102,8 @@ class ConversationTable:
         return call
 
     def late_call(self) -> Conversation | None:
-        """Which call gives way where all places are taken: one that is done and lingers, else the
-        one that waited longest for any answer."""
+        """The call to evict if the table is full: a completed one, or else the oldest that is still
+        waiting for a cookie."""
         if len(self._calls) < self._config.call_count_max:
             return None
         calls = self._calls.values()
@@ -113,10 +113,11 @@ class ConversationTable:
         return next(late, None)
 
     def add_greeting(self, name: bytes, address: Address, now_us: int) -> Conversation | None:
-        """Begins a greeting; None where too many are under way.
+        """Starts an incoming handshake. None if there is no room for it.
 
-        Anybody can show records that are not theirs: a subnet that has most of them gives one up,
-        else the oldest goes for a subnet that has none.
+        An attacker can fill the table by presenting other nodes' records. A full table therefore
+        evicts from the subnet with the most entries or, if the new subnet has none, the oldest
+        entry.
         """
         subnet = subnet_of(address)
         if len(self._greetings) >= self._config.greeting_count_max:
@@ -152,26 +153,27 @@ class ConversationTable:
         return next((c for c in calls if c.address == address and not c.was_answered), None)
 
     def call(self, name: bytes) -> Conversation | None:
-        """The call of this name, which only who is called knows: its answers may leave from another
-        of its addresses than was called, as its kernel chooses."""
+        """The outgoing handshake with this id, which only the callee knows. The address is not
+        checked, because a host with several addresses may reply from any of them."""
         return self._calls.get(name)
 
     def greeting(self, name: bytes, address: Address) -> Conversation | None:
-        """The greeting of this name from this address."""
+        """The incoming handshake with this id and address."""
         found = self._greetings.get(name)
         return found if found is not None and found.address == address else None
 
     def either(self, name: bytes, address: Address) -> Conversation | None:
-        """The call of this name, or the greeting of it from this address."""
+        """The outgoing handshake with this id, or the incoming one with this id and address."""
         return self.call(name) or self.greeting(name, address)
 
     def judged(self, name: bytes) -> Conversation | None:
-        """The conversation that awaits a verdict."""
+        """The handshake with this id, if its records are awaiting verification."""
         found = self._calls.get(name) or self._greetings.get(name)
         return found if found is not None and found.phase is Phase.JUDGED else None
 
     def crowding(self, newcomer: Conversation) -> Conversation | None:
-        """Whose fetch gives way where no place is left: of who has most, else who is silent."""
+        """The fetch to evict if all slots are taken: one of the subnet or host with the most
+        fetches, or else a stalled one."""
         if newcomer.was_fetched or len(self._fetching) < self._config.fetch_count_max:
             return None
         place = crowder_among([each.address for each in self._fetching], newcomer.address)
@@ -181,7 +183,7 @@ class ConversationTable:
         return silent if silent.repeat_count >= SILENT_REPEAT_COUNT else None
 
     def start_fetch(self, conversation: Conversation) -> bool:
-        """Makes room for the other's records; False where too many are being fetched."""
+        """Allocates a fetch of the peer's records. False on a second attempt or if none is free."""
         if conversation.was_fetched or len(self._fetching) >= self._config.fetch_count_max:
             return False
         self._fetching.append(conversation)

@@ -1,8 +1,8 @@
-"""Stateless cookies: proof that whoever sent an address also receives there.
+"""Stateless cookies, which prove that a sender can receive at its source address.
 
-cookie = slot ‖ HMAC(secret of the slot, slot ‖ conversation ‖ address). A time slot lasts
-`life_us`; its secret is drawn when it begins, and only this slot's and the last one's are known,
-so a cookie is good for one to two lives and nothing is kept per stranger.
+cookie = slot ‖ HMAC(secret of the slot, slot ‖ conversation ‖ address). Each time slot lasts
+`life_us` and has its own random secret. Only the current and previous secrets are kept, so a cookie
+is valid for one to two slots. No state is kept per sender.
 """
 
 from __future__ import annotations
@@ -30,16 +30,16 @@ class CookieJar:
         self._last = self._draw()
 
     def make(self, address: Address, conversation: bytes, now_us: int) -> bytes:
-        """The cookie for whoever calls from this address in this conversation."""
-        self._turn(now_us)
+        """The cookie for this source address and handshake id."""
+        self._rotate(now_us)
         slot = self._slot.to_bytes(_SLOT_BYTES, "big")
         return slot + authenticate(self._current, slot + conversation + address_bytes(address))
 
     def is_own(
         self, address: Address, conversation: bytes, untrusted_cookie: bytes, now_us: int
     ) -> bool:
-        """Whether this jar made the cookie for them in this slot or the last."""
-        self._turn(now_us)
+        """Whether `make` returned this cookie for these arguments in this or the previous slot."""
+        self._rotate(now_us)
         slot, authenticator = untrusted_cookie[:_SLOT_BYTES], untrusted_cookie[_SLOT_BYTES:]
         age = self._slot - int.from_bytes(slot, "big")
         if age not in (0, 1):
@@ -47,7 +47,7 @@ class CookieJar:
         secret = self._last if age else self._current
         return is_authentic(secret, slot + conversation + address_bytes(address), authenticator)
 
-    def _turn(self, now_us: int) -> None:
+    def _rotate(self, now_us: int) -> None:
         slot = max(0, now_us) // self._life_us
         if slot <= self._slot:
             return

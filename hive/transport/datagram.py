@@ -1,25 +1,27 @@
-"""The datagram machine: strangers become contacts, contacts exchange sealed messages.
+"""The sans-I/O state machine for encrypted ("sealed") datagrams between peers.
 
-Theory of operation. `first_contact` turns an address into a contact whose datagram key, boot
-and address are proven; this module carries what contacts say. A sealed datagram is looked up by
-the tag in its nonce, refused by boot and replay window before any cryptography, opened, and
-its inner header compared word by word: sender, receiver, the sender's boot, our own boot as it
-echoes it, counter. Replays fail in every case: within a boot by the window, after the sender's
-restart by its boot, after ours by the echo, after the contact was forgotten by the floor that
-the fresh handshake set.
+The handshake in `first_contact` verifies a peer's datagram key, address and boot number, which
+grows with every start of a node. The peer is then a contact, and this module carries its messages.
 
-Nonces never repeat under a key: a key belongs to one (sender, receiver) pair of datagram keys
-and ids, and the nonce holds the sender's boot, which grows with every start, and a counter,
-which starts at 2^30 times an ordinal that grows with every handshake of the boot.
+The tag in a datagram's nonce identifies the contact. The boot number and replay window are checked
+before decryption, and the inner header after it: sender, receiver, both boot numbers and counter. A
+replay is rejected by the window within one boot, by a boot number after either side restarts, and
+by the new handshake's counter floor after the contact was evicted.
 
-A peer that restarted cannot open what we seal: it answers with RESET (smaller than what it got,
-budgeted per subnet), and we call it anew, ever less often where it did not restart; its old keys
-stay until the new handshake is complete, so a forged RESET costs a handshake at most. A contact
-that speaks from a new address is heard, but answered at the old one until it returned a path
-challenge from the new one. When our own record is renewed we call every contact, a batch at a
-time; the former inward key stays good until the next change.
+Nonces never repeat under a key. A key belongs to one (sender, receiver) pair of datagram keys and
+ids. The nonce holds the sender's boot number and a counter, which starts at 2^30 times the number
+of handshakes in this boot.
 
-Every byte string is a message or a counted drop; nothing here raises on what came from outside.
+A restarted peer cannot decrypt this node's datagrams and replies with RESET, which is smaller than
+the datagram and rate-limited per subnet. This node then starts a new handshake, backing off if the
+peer had not restarted. The old keys stay in use until that completes, so a forged RESET costs at
+most one handshake.
+
+Datagrams from a contact's new address are accepted, but replies go to the old one until the new one
+passes a path challenge. When this node's record is renewed, it repeats the handshake with every
+contact, in batches. The previous receive key stays valid until the next key change.
+
+Invalid input is dropped and counted. It never raises an exception.
 """
 
 from __future__ import annotations
@@ -69,11 +71,12 @@ _MAX = packets.DATAGRAM_BYTES_MAX
 _FIRST_KIND = packets.KIND_APPLICATION_FIRST
 _PAYLOAD_AT = HEADER.size
 _new = tuple.__new__
-"""Makes a named tuple without the call of its constructor, which is half of its price."""
+"""Creates a named tuple without calling its constructor, which halves the cost."""
 
 
 class DatagramMachine:
-    """One node's datagrams; `drops` counts by reason. `stream` must be secret and new each boot."""
+    """One node's datagram state. `drops` counts dropped datagrams by reason. The random `stream`
+    must be secret and different on each boot."""
 
     def __init__(self, config: DatagramConfig, own: OwnIdentity, stream: Stream) -> None:
         self._config = config
@@ -85,7 +88,7 @@ class DatagramMachine:
         self._first = FirstContact(config, own, stream, self._contacts, self.drops)
         self._peers = self._budget(config.peer_per_second, config.peer_burst)
         self._orgs = self._budget(config.org_per_second, config.org_burst)
-        self._strays = self._budget(config.hello_per_second, config.hello_burst)
+        self._subnets = self._budget(config.hello_per_second, config.hello_burst)
         self._boxer = Boxer(packets.DATAGRAM_BYTES_MAX)
         self._held_count = 0
         self._renewals: list[PeerId] = []
@@ -93,7 +96,7 @@ class DatagramMachine:
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """When it next wants a `Ticked`."""
+        """When the next `Ticked` event is due."""
         first = self._first.deadline_us
         if self._renewals and (first is None or self._renew_at_us < first):
             first = self._renew_at_us
@@ -101,14 +104,15 @@ class DatagramMachine:
 
     @property
     def state_count(self) -> int:
-        """Contacts, conversations and held messages: all that strangers could make grow."""
+        """The number of contacts, handshakes and queued messages: the state an attacker can
+        grow."""
         return len(self._contacts) + self._first.conversation_count + self._held_count
 
     def contact(self, peer_id: PeerId) -> Contact | None:
         return self._contacts.get(peer_id)
 
     def contact_at(self, address: Address) -> Contact | None:
-        """The contact that last proved to receive at the address."""
+        """The contact most recently validated at the address."""
         return self._contacts.at(address)
 
     def silent_contacts(self, unanswered_count: int, heard_by_us: int) -> list[Contact]:
@@ -127,9 +131,9 @@ class DatagramMachine:
         """Takes one event; never raises, whatever bytes it carries."""
         now_us = now.monotonic_us
         if isinstance(event, Outgoing):
-            return self._say(event, now_us)
+            return self._send(event, now_us)
         if not isinstance(event, Arrived):
-            return self._released(self._handle_rare(event, now_us))
+            return self._drop_unreachable(self._handle_rare(event, now_us))
         untrusted = event.untrusted
         if untrusted and untrusted[0] == packets.SEALED:
             return self._open(event.address, untrusted, now_us)
@@ -168,13 +172,13 @@ class DatagramMachine:
             case _:
                 assert_never(event)
 
-    # -- arriving
+    # -- receiving
 
     def _arrived(self, address: Address, untrusted: bytes, now_us: int) -> list[Effect]:
         if not 1 <= len(untrusted) <= packets.DATAGRAM_BYTES_MAX:
             return self._drop(Drop.SIZE)
         try:
-            return self._released(self._first_contact(address, untrusted, now_us))
+            return self._drop_unreachable(self._first_contact(address, untrusted, now_us))
         except MalformedFrame:
             return self._drop(Drop.MALFORMED)
 
@@ -192,7 +196,7 @@ class DatagramMachine:
                 return self._first.on_versions(address, untrusted)
             case packets.CONFIRM:
                 agreed = self._first.on_confirm(address, untrusted)
-                return [] if agreed is None else self._reach(agreed, address, now_us)
+                return [] if agreed is None else self._establish(agreed, address, now_us)
             case packets.WANT:
                 return self._first.on_want(address, untrusted)
             case packets.PAGE:
@@ -203,33 +207,33 @@ class DatagramMachine:
                 return self._drop(Drop.UNKNOWN_TYPE)
 
     def _open(self, address: Address, untrusted: bytes, now_us: int) -> list[Effect]:
-        """A sealed datagram, cheapest checks first; the fast path of the whole node."""
+        """Decrypts and validates a datagram, cheapest checks first. This is the node's hot path."""
         if not _SEALED_MIN <= len(untrusted) <= _MAX:
             return self._drop(Drop.SIZE)
         nonce = untrusted[1:_BOX_AT]
         tag, boot, counter = NONCE.unpack(nonce)
         contact = self._contacts.with_tag(tag)
         if contact is None or contact.keys is None:
-            return self._stray(address, nonce, Drop.UNKNOWN_SENDER, now_us)
+            return self._drop_and_reset(address, nonce, Drop.UNKNOWN_SENDER, now_us)
         if boot != contact.boot:
             return self._drop(Drop.WRONG_BOOT)
         window = contact.window
         if not window.is_new(counter):
             return self._drop(Drop.REPLAYED)
-        is_at_home = address == contact.address
-        if not is_at_home and not self._may_stray(address, now_us):
+        is_validated = address == contact.address
+        if not is_validated and not self._take_subnet_token(address, now_us):
             return self._drop(Drop.SUBNET_BUDGET)
         box = untrusted[_BOX_AT:]
         plaintext = self._boxer.open_box(contact.keys.inward, nonce, box)
         if plaintext is None and contact.inward_before:
             plaintext = self._boxer.open_box(contact.inward_before, nonce, box)
         if plaintext is None:
-            return self._stray(address, nonce, Drop.NOT_AUTHENTIC, now_us)
+            return self._drop_and_reset(address, nonce, Drop.NOT_AUTHENTIC, now_us)
         sender, receiver, inner_boot, echo, inner_counter, kind = HEADER.unpack_from(plaintext)
         own = self._own
-        is_between_us = sender == contact.peer_id and receiver == own.peer_id
-        if not is_between_us or inner_boot != boot or echo != own.boot:
-            return self._stray(address, nonce, Drop.WRONG_BOOT, now_us)
+        ids_match = sender == contact.peer_id and receiver == own.peer_id
+        if not ids_match or inner_boot != boot or echo != own.boot:
+            return self._drop_and_reset(address, nonce, Drop.WRONG_BOOT, now_us)
         if inner_counter != counter:
             return self._drop(Drop.NOT_AUTHENTIC)
         window.mark(counter)
@@ -239,16 +243,17 @@ class DatagramMachine:
             return self._drop(Drop.ORG_BUDGET)
         contact.heard_us, contact.unanswered_count = now_us, 0
         payload = plaintext[_PAYLOAD_AT:]
-        if is_at_home and kind >= _FIRST_KIND:
+        if is_validated and kind >= _FIRST_KIND:
             return [_new(Opened, (contact.peer_id, kind, payload))]
-        return self._from_elsewhere(contact, address, kind, payload, now_us)
+        return self._validate_path(contact, address, kind, payload, now_us)
 
     # -- paths
 
-    def _from_elsewhere(
+    def _validate_path(
         self, contact: Contact, address: Address, kind: int, payload: bytes, now_us: int
     ) -> list[Effect]:
-        """Authentic, but transport's own kind or an address the contact has not proven."""
+        """Handles an authentic path validation message, or any message from an unvalidated
+        address."""
         if kind == packets.KIND_PATH_CHALLENGE:
             return [self._seal(contact, address, packets.KIND_PATH_RESPONSE, payload)]
         if kind == packets.KIND_PATH_RESPONSE:
@@ -270,21 +275,23 @@ class DatagramMachine:
         if now_us < contact.challenge_at_us:
             return []
         contact.challenge_at_us = now_us + self._config.rehello_interval_us
-        if contact.path is None or contact.path[0] != address:  # else its answer may be on the way
+        if contact.path is None or contact.path[0] != address:  # keep a pending challenge
             contact.path = address, self._stream.bits(64).to_bytes(8, "big")
         return [self._seal(contact, address, packets.KIND_PATH_CHALLENGE, contact.path[1])]
 
     # -- restarts
 
-    def _stray(self, address: Address, nonce: bytes, reason: Drop, now_us: int) -> list[Effect]:
-        """Nobody here can open it: say so, in fewer bytes than came, when the budget allows."""
+    def _drop_and_reset(
+        self, address: Address, nonce: bytes, reason: Drop, now_us: int
+    ) -> list[Effect]:
+        """Drops an unreadable datagram and replies with a smaller RESET, within the rate limit."""
         self.drops[reason] += 1
-        if not self._may_stray(address, now_us):
+        if not self._take_subnet_token(address, now_us):
             return []
         return [Transmit(address, packets.reset(nonce))]
 
     def _on_reset(self, address: Address, untrusted: bytes, now_us: int) -> list[Effect]:
-        """The peer restarted, if this names a datagram we did send; handshake anew."""
+        """Starts a new handshake if the RESET quotes a nonce that this node recently sent."""
         contact = self._contacts.at(address)
         if contact is None or contact.keys is None or len(untrusted) != _BOX_AT:
             return self._drop(Drop.UNEXPECTED)
@@ -294,11 +301,12 @@ class DatagramMachine:
             return self._drop(Drop.UNEXPECTED)
         effects = self._call(contact, contact.address, now_us)
         if effects:
-            self._doubt(contact, now_us)
+            self._back_off(contact, now_us)
         return effects
 
-    def _doubt(self, contact: Contact, now_us: int) -> None:
-        """Anybody on the path can say RESET: until the peer did restart, the next waits longer."""
+    def _back_off(self, contact: Contact, now_us: int) -> None:
+        """Doubles the delay before the next handshake, because an on-path attacker can forge RESET.
+        A real restart of the peer clears the delay."""
         config = self._config
         is_new = now_us - contact.reset_at_us > 2 * config.rehello_interval_max_us
         wait_us = max(config.rehello_interval_us, 0 if is_new else 2 * contact.reset_wait_us)
@@ -307,15 +315,15 @@ class DatagramMachine:
         contact.call_at_us = now_us + contact.reset_wait_us
 
     def _call(self, contact: Contact, address: Address, now_us: int) -> list[Effect]:
-        """Calls a contact, unless it was called just now."""
+        """Starts a handshake with a contact, unless the last attempt was too recent."""
         if now_us < contact.call_at_us:
             return []
         contact.call_at_us = now_us + self._config.rehello_interval_us
         return self._first.call(address, contact.peer_id, now_us)
 
     def _renew(self, own: OwnIdentity, now_us: int) -> list[Effect]:
-        """Calls every contact anew; nobody where this node is what it was."""
-        if _shown(own) == _shown(self._own):
+        """Repeats the handshake with every contact if this node's identity has changed."""
+        if _public_fields(own) == _public_fields(self._own):
             return []
         self._own = own
         self._first.present(own)
@@ -352,11 +360,12 @@ class DatagramMachine:
         if known is not None:
             known.counter = max(known.counter, self._first.counter_floor)
         if agreed is not None:
-            effects += self._reach(agreed, address, now_us)
+            effects += self._establish(agreed, address, now_us)
         return effects
 
     def _learn(self, admitted: ContactAdmitted, now_us: int) -> list[Effect]:
-        """Makes a peer known by its record alone; one reached elsewhere is called where it is."""
+        """Adds a contact from its record, without a handshake. If it already has a session at
+        another address, starts a handshake at the new one."""
         contact = self._contacts.get(admitted.peer_id)
         if contact is None:
             self._add(admitted, admitted.address)
@@ -384,11 +393,11 @@ class DatagramMachine:
             self.drops[Drop.TABLE_FULL] += 1
             return None
         for other in displaced:
-            self._let_go(other)
+            self._take_held(other)
         return contact
 
-    def _reach(self, agreed: Agreement, address: Address, now_us: int) -> list[Effect]:
-        """A handshake completed: keys, boot, counter and window as it proved them."""
+    def _establish(self, agreed: Agreement, address: Address, now_us: int) -> list[Effect]:
+        """Applies a completed handshake to the contact and sends its queued messages."""
         contact = self._contacts.get(agreed.admitted.peer_id)
         if contact is None:
             contact = self._add(agreed.admitted, address)
@@ -405,7 +414,7 @@ class DatagramMachine:
         contact.heard_us = contact.reached_us = now_us
         contact.path, contact.unanswered_count = None, 0
         self._contacts.move(contact, address)
-        held = self._let_go(contact)
+        held = self._take_held(contact)
         contact.version = agreed.version
         effects: list[Effect] = [PeerReached(contact.peer_id, address, agreed.version)]
         effects += [self._seal(contact, address, kind, payload) for kind, payload in held]
@@ -415,12 +424,12 @@ class DatagramMachine:
         self._first.forget(peer_id)
         contact = self._contacts.remove(peer_id)
         if contact is not None:
-            self._let_go(contact)
+            self._take_held(contact)
         return []
 
-    # -- leaving
+    # -- sending
 
-    def _say(self, outgoing: Outgoing, now_us: int) -> list[Effect]:
+    def _send(self, outgoing: Outgoing, now_us: int) -> list[Effect]:
         contact = self._contacts.get(outgoing.peer_id)
         if contact is None:
             return self._drop(Drop.NO_CONTACT)
@@ -431,24 +440,24 @@ class DatagramMachine:
         return [self._seal(contact, contact.address, outgoing.kind, outgoing.payload)]
 
     def _hold(self, contact: Contact, outgoing: Outgoing, now_us: int) -> list[Effect]:
-        """Keeps a message while its receiver is dialled; lets it go when that fails."""
+        """Queues a message until the handshake completes. It is dropped if the handshake fails."""
         is_full = len(contact.held) >= self._config.held_per_peer_count_max
         if is_full or self._held_count >= self._config.held_count_max:
             return self._drop(Drop.HELD_TOO_LONG)
         contact.held += ((outgoing.kind, outgoing.payload),)
         self._held_count += 1
-        return self._released(self._call(contact, contact.address, now_us))
+        return self._drop_unreachable(self._call(contact, contact.address, now_us))
 
-    def _released(self, effects: list[Effect]) -> list[Effect]:
-        """Lets go what was held for peers that turned out unreachable."""
+    def _drop_unreachable(self, effects: list[Effect]) -> list[Effect]:
+        """Drops the queued messages of peers that `effects` reports as unreachable."""
         for effect in effects:
             if isinstance(effect, PeerUnreachable) and effect.peer_id is not None:
                 contact = self._contacts.get(effect.peer_id)
                 if contact is not None and contact.keys is None and contact.held:
-                    self.drops[Drop.HELD_TOO_LONG] += len(self._let_go(contact))
+                    self.drops[Drop.HELD_TOO_LONG] += len(self._take_held(contact))
         return effects
 
-    def _let_go(self, contact: Contact) -> tuple[tuple[int, bytes], ...]:
+    def _take_held(self, contact: Contact) -> tuple[tuple[int, bytes], ...]:
         held, contact.held = contact.held, ()
         self._held_count -= len(held)
         return held
@@ -463,10 +472,10 @@ class DatagramMachine:
         box = self._boxer.seal(contact.keys.outward, nonce, header + payload)
         return _new(Transmit, (address, _SEALED + nonce + box))
 
-    # -- budgets
+    # -- rate limits
 
-    def _may_stray(self, address: Address, now_us: int) -> bool:
-        return self._strays.take(self._strays.slot_of(subnet_of(address)), now_us)
+    def _take_subnet_token(self, address: Address, now_us: int) -> bool:
+        return self._subnets.take(self._subnets.slot_of(subnet_of(address)), now_us)
 
     def _drop(self, reason: Drop) -> list[Effect]:
         self.drops[reason] += 1
@@ -481,6 +490,6 @@ class DatagramMachine:
         )
 
 
-def _shown(own: OwnIdentity) -> tuple[object, ...]:
-    """What others see of an identity."""
+def _public_fields(own: OwnIdentity) -> tuple[object, ...]:
+    """The public fields of an identity."""
     return own.peer_id, own.key.public, own.record, own.chain, own.boot, own.versions

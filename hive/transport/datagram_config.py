@@ -13,27 +13,27 @@ PAGE_COUNT_MAX: Final = 64
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DatagramConfig:
-    """Budgets against strangers, patience with peers, and memory.
+    """Rate limits, timeouts and memory bounds.
 
-    Rates are tokens a second, bursts tokens at once; a token is one datagram unless said
-    otherwise. Budgets live in tables of `bucket_slot_count` slots (8 bytes each, six tables).
+    Rates are tokens per second and bursts are bucket sizes. A token is one datagram unless stated
+    otherwise. The buckets are kept in six tables of `bucket_slot_count` slots, 8 bytes each.
     """
 
     cookie_life_us: int = 10 * SECOND_US
-    """A cookie is good for one to two of these; less breaks slow links, more helps a thief of
-    an address."""
+    """A cookie is valid for one to two times this. Lower values break slow links; higher ones help
+    an attacker who briefly controlled an address."""
     hello_per_second: int = 50
     hello_burst: int = 200
     """Cookies given per subnet; many nodes behind one address need more."""
     claim_per_second: int = 20
     claim_burst: int = 100
-    """Claims (one chain verification each) per subnet."""
+    """CLAIM packets per subnet. Each costs one verification of a record chain."""
     cold_walk_per_second: int = 1
     cold_walk_burst: int = 1
     """Fetches of unknown issuer and org records per subnet."""
     peer_per_second: int = 5_000
     peer_burst: int = 10_000
-    """Sealed datagrams per peer: what one may take of its org's."""
+    """Encrypted datagrams per peer, so that one peer cannot use up its org's limit."""
     org_per_second: int = 20_000
     org_burst: int = 40_000
     """Sealed datagrams per org; an org with many nodes here needs more."""
@@ -41,34 +41,35 @@ class DatagramConfig:
     """More slots make fewer subnets share one budget."""
     retry_first_us: int = 250 * MILLISECOND_US
     retry_most_us: int = 2 * SECOND_US
-    """Unanswered first-contact messages are repeated after the first, doubling up to the most."""
+    """The first and the longest interval between handshake retries. Each retry doubles it."""
     silence_us: int = 3 * SECOND_US
-    """Nobody is there when a hello stayed unanswered this long."""
+    """An address is unreachable if a HELLO goes unanswered for this long."""
     conversation_life_us: int = 15 * SECOND_US
-    """A first contact that is not complete by then has failed."""
+    """The timeout of a whole handshake."""
     linger_us: int = 5 * SECOND_US
-    """How long a completed call still answers a repeated welcome."""
+    """How long a completed outgoing handshake still answers a retransmitted WELCOME."""
     call_count_max: int = 256
     greeting_count_max: int = 1_024
-    """Conversations under way, at most 2.5 kB each; more serve larger cold starts."""
+    """Concurrent outgoing and incoming handshakes, at most 2.5 kB each. Higher values let more
+    nodes start at once."""
     fetch_count_max: int = 32
     """Fetches of records under way, at most `records_bytes_max` each."""
     records_bytes_max: int = 65_536
-    """All records of one chain together; at most 64 pages."""
+    """The total size of one chain's records; at most 64 pages."""
     record_count_max: int = 64
-    """Records in one chain: every root, and each generation before those that stand."""
+    """Records in one chain, including every root and all earlier generations."""
     contact_count_max: int = 16_384
     """Peers known at once, about 1 kB each."""
     held_count_max: int = 1_024
     held_per_peer_count_max: int = 8
     """Messages held while their receiver is being dialled, in all and per peer."""
     rehello_interval_us: int = SECOND_US
-    """Least time between two calls, or two path challenges, to one contact."""
+    """The minimum interval between handshakes, or path challenges, with one contact."""
     rehello_interval_max_us: int = 60 * SECOND_US
-    """Where it ends for who was called again and again because of resets, and had not restarted.
-    Less notices a restart sooner under such an attack; each call costs both sides a handshake."""
+    """The longest backoff between handshakes caused by forged RESETs. A lower value detects a real
+    restart sooner during such an attack, but costs both sides more handshakes."""
     renewal_batch_count: int = 8
-    """Contacts called anew every `retry_first_us` after our own record was renewed."""
+    """Handshakes started every `retry_first_us` after this node's record is renewed."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:

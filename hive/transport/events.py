@@ -1,7 +1,6 @@
-"""What the datagram machine hears and what it asks for.
+"""The events and effects of the datagram machine.
 
-The four that every datagram makes are named tuples: as frozen as the others, at a fifth of their
-price.
+The four that occur per datagram are named tuples, which cost a fifth as much as frozen dataclasses.
 """
 
 from __future__ import annotations
@@ -42,10 +41,10 @@ class Drop(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class OwnIdentity:
-    """Who this node says it is.
+    """The identity that this node presents in handshakes.
 
-    `record` is the envelope of its node record, `chain` the envelopes of its issuer, org and
-    root records, leaf first; `boot` grew with every start of this node, for ever.
+    `record` is the envelope of its node record. `chain` holds the envelopes of its issuer, org and
+    root records, leaf first. `boot` increases with every start and is never reset.
     """
 
     peer_id: PeerId
@@ -73,7 +72,7 @@ class Outgoing(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Dialled:
-    """Somebody wants to know who is at this address."""
+    """Starts a handshake with whichever node is at this address."""
 
     address: Address
 
@@ -90,8 +89,8 @@ class PathProbed:
 class ContactAdmitted:
     """The chain of a node record was verified.
 
-    `conversation` answers a `Greeted`; empty, it makes known a peer whose record was learned
-    elsewhere and that will be dialled when something is to be said. `org` pays for its traffic.
+    `conversation` identifies the `Greeted` being answered. If it is empty, the record was learned
+    elsewhere, and the peer is dialled on the first send. Its traffic counts towards `org`'s limit.
     """
 
     conversation: bytes
@@ -103,7 +102,7 @@ class ContactAdmitted:
 
 @dataclass(frozen=True, slots=True)
 class ContactRefused:
-    """The chain presented in a `Greeted` does not hold."""
+    """The chain presented in a `Greeted` failed verification."""
 
     conversation: bytes
 
@@ -117,7 +116,7 @@ class RecordsWanted:
 
 @dataclass(frozen=True, slots=True)
 class ContactRetired:
-    """A peer's record ended or was revoked: forget its keys."""
+    """A peer's record expired or was revoked, so its keys must be discarded."""
 
     peer_id: PeerId
 
@@ -151,7 +150,7 @@ class Transmit(NamedTuple):
 
 
 class Opened(NamedTuple):
-    """A message from an attested peer; the box proves the hop, its content is still untrusted."""
+    """A decrypted message. The sending peer is authenticated, but the content is untrusted."""
 
     peer_id: PeerId
     kind: int
@@ -160,10 +159,10 @@ class Opened(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Greeted:
-    """Whoever receives at this address presents a node record and perhaps its chain.
+    """A sender at a validated address presented a node record, and possibly its chain.
 
-    Answer with `ContactAdmitted`, `ContactRefused` or `RecordsWanted` and this conversation;
-    after `RecordsWanted` a second one carries all records, leaf first.
+    Answer with `ContactAdmitted`, `ContactRefused` or `RecordsWanted` for this conversation. After
+    `RecordsWanted`, a second `Greeted` carries all records, leaf first.
     """
 
     conversation: bytes
@@ -174,17 +173,17 @@ class Greeted:
 
 @dataclass(frozen=True, slots=True)
 class PeerReached:
-    """A handshake with this peer completed, or it proved a new address; messages flow."""
+    """A handshake with this peer completed, or its new address was validated."""
 
     peer_id: PeerId
     address: Address
     version: int = OWN.newest
-    """The newest that both sides speak."""
+    """The newest protocol version that both sides support."""
 
 
 @dataclass(frozen=True, slots=True)
 class PeerUnreachable:
-    """Nobody admissible answered at the address; `peer_id` where a certain peer was sought."""
+    """No acceptable peer answered at the address. `peer_id` is the expected peer, if any."""
 
     peer_id: PeerId | None
     address: Address
@@ -192,9 +191,9 @@ class PeerUnreachable:
 
 @dataclass(frozen=True, slots=True)
 class VersionsApart:
-    """Whoever is at the address speaks no version that we do: the older side must be upgraded.
+    """The node at this address shares no protocol version with this one; one needs an upgrade.
 
-    Nothing about it is proven: whoever answers our call may say so, and any stranger may call.
+    The report is unauthenticated: anyone who sends or answers a HELLO can cause it.
     """
 
     address: Address

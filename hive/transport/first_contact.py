@@ -1,4 +1,4 @@
-"""First contact: how two nodes that never spoke come to share keys.
+"""The datagram handshake, which authenticates two nodes and establishes their shared keys.
 
     caller                                   callee
     HELLO conversation, padded        →      nothing kept, nothing verified
@@ -8,14 +8,13 @@
     Greeted → chain verified above
     CONFIRM sealed [challenge]        →      both sides reached
 
-The conversation is 16 fresh random bytes of the caller and returns inside the callee's box; the
-challenge is 16 of the callee's and returns inside the caller's. So each side knows that the
-other holds the datagram key of the record *now*; both boots stand in both boxes, and so do the
-versions: what a caller says openly is echoed inside, so nobody between can lower them. Whoever
-misses the other's issuer or org asks for pages of records (WANT, PAGE) in the same conversation,
-which both addresses have proven by then. Unanswered messages are repeated with back-off; every
-conversation ends. Two simultaneous calls are two conversations that agree on the same keys;
-the second changes nothing.
+The caller picks the conversation id and the callee picks the challenge, 16 random bytes each. Each
+side returns the other's value encrypted, which proves that it currently holds its record's datagram
+key. The encrypted parts also carry both boot numbers and echo the protocol versions sent in clear,
+which prevents a downgrade. A side that lacks the other's issuer or org record fetches the chain
+(WANT, PAGE); both addresses are validated by then. Unanswered messages are retransmitted with
+backoff until a timeout. If both nodes dial at once, the two handshakes derive the same keys and the
+second changes nothing.
 """
 
 from __future__ import annotations
@@ -52,20 +51,21 @@ from hive.wire.randomness import Stream
 from hive.wire.version import versions_untrusted
 
 _CLAIMS_PER_COOKIE: Final = 3
-"""Unanswered repetitions after which the caller asks for a new cookie."""
+"""Unanswered CLAIM retries after which the caller asks for a new cookie."""
 _PAGES_SPARE: Final = 6
-"""Pages given to one conversation beyond each of them twice, for paths that lose much. Whoever sees
-another's datagrams can answer and ask in that one's name, and its address gets them."""
-_LOOK_US: Final = 25
-"""Between two looks at all conversations, for each deadline among them: some fifty times what it
-takes, so that strangers who begin a thousand buy no processor with them."""
+"""One handshake may request twice the page count plus this many pages, to allow for packet loss.
+The limit stops an eavesdropper from flooding a victim with pages requested in its name."""
+_SCAN_INTERVAL_US: Final = 25
+"""The minimum interval between scans of all handshakes, per pending deadline. It is about fifty
+times the cost of the scan, so that opening many handshakes cannot exhaust the CPU."""
 _COUNTER_BITS: Final = 30
-"""Datagrams between two handshakes with one contact: a record's 24 h would need 12,000 a second to
-use them up. 2^34 handshakes a boot remain: two years of all that one subnet of a LAN may begin."""
+"""Counter bits for the datagrams to one contact between handshakes. Using them up within a record's
+24 h would take 12,000 datagrams a second. The other bits allow 2^34 handshakes per boot, which
+lasts two years at one subnet's rate limit on a LAN."""
 
 
 class FirstContact:
-    """The rules of all conversations under way, those begun here and those begun there."""
+    """Runs all outgoing and incoming handshakes."""
 
     def __init__(
         self,
@@ -83,13 +83,13 @@ class FirstContact:
         self._jar = CookieJar(stream, config.cookie_life_us)
         self._hellos = self._budget(config.hello_per_second, config.hello_burst)
         self._claims = self._budget(config.claim_per_second, config.claim_burst)
-        self._walks = self._budget(config.cold_walk_per_second, config.cold_walk_burst)
+        self._fetches = self._budget(config.cold_walk_per_second, config.cold_walk_burst)
         self._ordinal = 0
         self.deadline_us: int | None = None
         self.present(own)
 
     def present(self, own: OwnIdentity) -> None:
-        """What this node shows of itself from now on."""
+        """Sets the identity presented in handshakes from now on."""
         self._own = own
         self._pages = cut((own.record, *own.chain))
 
@@ -100,7 +100,7 @@ class FirstContact:
 
     @property
     def counter_floor(self) -> int:
-        """Every contact spoken to from now on is numbered above this; grows per handshake."""
+        """The starting value for contacts' send counters. It grows with every handshake."""
         return self._ordinal << _COUNTER_BITS
 
     def unanswered_since_us(self, address: Address) -> int | None:
@@ -109,7 +109,7 @@ class FirstContact:
         return None if call is None else call.began_at_us
 
     def address_of(self, name: bytes) -> Address | None:
-        """The other end's address in a conversation that awaits a verdict."""
+        """The peer's address in a handshake whose records are awaiting verification."""
         conversation = self._table.judged(name)
         return None if conversation is None else conversation.address
 
@@ -120,10 +120,10 @@ class FirstContact:
             if made is not None and made.admitted.peer_id == peer_id:
                 self._table.remove(conversation)
 
-    # -- calling
+    # -- outgoing handshakes
 
     def call(self, address: Address, expected: PeerId | None, now_us: int) -> list[Effect]:
-        """Begins a call, unless one to this address is under way or too many are answered."""
+        """Starts a handshake, unless one with this address is in progress or there is no room."""
         if self._table.is_calling(address):
             return []
         late = self._table.late_call()
@@ -135,10 +135,10 @@ class FirstContact:
             return [PeerUnreachable(expected, address)]
         call.expected = expected
         hello = packets.hello(name, self._own.versions)
-        return effects + self._say(call, Phase.CALLING, hello, now_us)
+        return effects + self._send(call, Phase.CALLING, hello, now_us)
 
     def on_cookie(self, untrusted: bytes, now_us: int) -> list[Effect]:
-        """The callee's address answers: claim who we are."""
+        """Answers a COOKIE with a CLAIM that carries this node's record."""
         cookie = packets.cookie_untrusted(untrusted)
         call = self._table.call(packets.conversation_untrusted(untrusted))
         if call is None or call.phase is not Phase.CALLING:
@@ -148,10 +148,10 @@ class FirstContact:
         message = packets.claim(
             call.id, cookie, self._own.boot, self._own.record, self._own.versions
         )
-        return self._say(call, Phase.CLAIMING, message, now_us)
+        return self._send(call, Phase.CLAIMING, message, now_us)
 
     def on_welcome(self, untrusted: bytes, now_us: int) -> list[Effect]:
-        """The callee admitted us and presents itself."""
+        """Requests verification of the callee's record, or repeats a CONFIRM that was lost."""
         record, box = packets.welcome_untrusted(untrusted)
         call = self._table.call(packets.conversation_untrusted(untrusted))
         if call is None or call.phase not in (Phase.CLAIMING, Phase.DONE):
@@ -159,12 +159,12 @@ class FirstContact:
         if call.phase is Phase.DONE:
             return [Transmit(call.address, call.message)]
         call.box, call.boot = box, packets.NONCE.unpack(box[:NONCE_BYTES])[1]
-        return self._judge(call, record, now_us)
+        return self._verify_or_fetch(call, record, now_us)
 
-    # -- being called
+    # -- incoming handshakes
 
     def on_hello(self, address: Address, untrusted: bytes, now_us: int) -> list[Effect]:
-        """A stranger, at an address that may be forged: a cookie, and no memory of it."""
+        """Answers with a cookie and keeps no state, because the source address may be spoofed."""
         if len(untrusted) != packets.DATAGRAM_BYTES_MAX:
             return self._drop(Drop.SIZE)
         if not _may(self._hellos, address, now_us):
@@ -179,7 +179,7 @@ class FirstContact:
         return [Transmit(address, packets.cookie(name, made))]
 
     def on_claim(self, address: Address, untrusted: bytes, now_us: int) -> list[Effect]:
-        """The stranger receives where it sends from; from here on it may cost something."""
+        """Checks the cookie, and only then allocates state and has the caller's record verified."""
         versions, boot, record = packets.claim_untrusted(untrusted)
         name = packets.conversation_untrusted(untrusted)
         if not self._jar.is_own(address, name, packets.cookie_untrusted(untrusted), now_us):
@@ -196,10 +196,10 @@ class FirstContact:
         if self._own.versions.agreed(versions) is None:
             return self._fail(greeting, Drop.VERSION)
         self._wake_at(greeting.ends_at_us)
-        return self._judge(greeting, record, now_us)
+        return self._verify_or_fetch(greeting, record, now_us)
 
     def on_versions(self, address: Address, untrusted: bytes) -> list[Effect]:
-        """The callee speaks none of our versions: one of us is to be upgraded."""
+        """Fails the handshake if the callee supports none of this node's protocol versions."""
         call = self._table.call(packets.conversation_untrusted(untrusted))
         if call is None or call.phase is not Phase.CALLING:
             return self._drop(Drop.UNEXPECTED)
@@ -210,7 +210,7 @@ class FirstContact:
         return [apart, *self._fail(call, Drop.VERSION)]
 
     def on_confirm(self, address: Address, untrusted: bytes) -> Agreement | None:
-        """The caller proved its key; gives what was agreed."""
+        """Completes an incoming handshake. None if the CONFIRM is invalid or stale."""
         body = packets.confirm_untrusted(untrusted)
         greeting = self._table.greeting(packets.conversation_untrusted(untrusted), address)
         if greeting is None or greeting.agreement is None:
@@ -229,12 +229,13 @@ class FirstContact:
             return None
         return replace(made, floor=opened[0])
 
-    # -- verdicts
+    # -- verification results
 
     def admit(
         self, admitted: ContactAdmitted, now_us: int
     ) -> tuple[Agreement | None, list[Effect]]:
-        """The chain held: a callee welcomes; a caller opens the welcome and confirms."""
+        """Continues after the peer's chain was verified: a callee sends WELCOME, a caller
+        CONFIRM."""
         conversation = self._table.judged(admitted.conversation)
         if conversation is None:
             return None, self._drop(Drop.UNEXPECTED)
@@ -251,14 +252,14 @@ class FirstContact:
         return None, self._welcome(conversation, replace(made, version=version), now_us)
 
     def refuse(self, name: bytes) -> list[Effect]:
-        """The chain did not hold."""
+        """Ends a handshake whose chain failed verification."""
         conversation = self._table.judged(name)
         if conversation is None:
             return self._drop(Drop.UNEXPECTED)
         return self._fail(conversation, Drop.REFUSED)
 
     def fetch(self, name: bytes, now_us: int) -> list[Effect]:
-        """The chain names records unknown here: ask for all of them when the budget allows."""
+        """Fetches the peer's whole chain, as soon as the rate limit allows."""
         conversation = self._table.judged(name)
         if conversation is None:
             return self._drop(Drop.UNEXPECTED)
@@ -281,7 +282,7 @@ class FirstContact:
         return [Transmit(found.address, page)]
 
     def on_page(self, address: Address, untrusted: bytes, now_us: int) -> list[Effect]:
-        """Takes a page of the other's chain; the last one completes the greeting."""
+        """Receives a page of the peer's chain. After the last one, requests verification."""
         number, count, chunk = packets.page_untrusted(untrusted)
         found = self._table.either(packets.conversation_untrusted(untrusted), address)
         if found is None or found.fetch is None or not found.is_walk_paid:
@@ -296,12 +297,12 @@ class FirstContact:
         if number + 1 != found.fetch.next_page:
             return self._drop(Drop.UNEXPECTED)
         message = packets.want(found.id, found.fetch.next_page)
-        return self._say(found, Phase.FETCHING, message, now_us)
+        return self._send(found, Phase.FETCHING, message, now_us)
 
     # -- time
 
     def tick(self, now_us: int) -> list[Effect]:
-        """Repeats what is due, ends what took too long, finds the next deadline."""
+        """Sends due retransmissions, expires old handshakes and sets the next deadline."""
         effects: list[Effect] = []
         deadlines: list[int] = []
         for conversation in self._table:
@@ -314,7 +315,7 @@ class FirstContact:
                 deadlines.append(conversation.repeat_at_us)
             deadlines.append(conversation.ends_at_us)
         if deadlines:
-            self.deadline_us = max(min(deadlines), now_us + _LOOK_US * len(deadlines))
+            self.deadline_us = max(min(deadlines), now_us + _SCAN_INTERVAL_US * len(deadlines))
         else:
             self.deadline_us = None
         return effects
@@ -324,7 +325,7 @@ class FirstContact:
         conversation.interval_us = min(2 * conversation.interval_us, self._config.retry_most_us)
         conversation.repeat_at_us = now_us + conversation.interval_us
         match conversation.phase:
-            case Phase.FETCHING if not self._is_walk_paid(conversation, now_us):
+            case Phase.FETCHING if not self._may_fetch(conversation, now_us):
                 conversation.repeat_at_us = now_us + SECOND_US
                 return []
             case Phase.CLAIMING if conversation.repeat_count > _CLAIMS_PER_COOKIE:
@@ -338,8 +339,10 @@ class FirstContact:
 
     # -- steps
 
-    def _judge(self, conversation: Conversation, record: bytes, now_us: int) -> list[Effect]:
-        """Asks for the verdict on a record, or for the record where it did not fit."""
+    def _verify_or_fetch(
+        self, conversation: Conversation, record: bytes, now_us: int
+    ) -> list[Effect]:
+        """Requests verification of a record, or fetches it if it was too large for the packet."""
         if not record:
             return self._fetch(conversation, now_us)
         return self._greet(conversation, (record,))
@@ -355,12 +358,12 @@ class FirstContact:
         if not self._table.start_fetch(conversation):
             return effects + self._fail(conversation, Drop.TABLE_FULL)
         message = packets.want(conversation.id, 0)
-        asked = self._say(conversation, Phase.FETCHING, message, now_us)
-        return effects + (asked if self._is_walk_paid(conversation, now_us) else [])
+        asked = self._send(conversation, Phase.FETCHING, message, now_us)
+        return effects + (asked if self._may_fetch(conversation, now_us) else [])
 
-    def _is_walk_paid(self, conversation: Conversation, now_us: int) -> bool:
+    def _may_fetch(self, conversation: Conversation, now_us: int) -> bool:
         if not conversation.is_walk_paid:
-            conversation.is_walk_paid = _may(self._walks, conversation.address, now_us)
+            conversation.is_walk_paid = _may(self._fetches, conversation.address, now_us)
         return conversation.is_walk_paid
 
     def _welcome(self, greeting: Conversation, made: Agreement, now_us: int) -> list[Effect]:
@@ -369,7 +372,7 @@ class FirstContact:
         payload = greeting.id + greeting.challenge + said
         box = self._seal(made, packets.KIND_WELCOME, payload)
         message = packets.welcome(greeting.id, self._own.record, box)
-        return self._say(greeting, Phase.WELCOMING, message, now_us)
+        return self._send(greeting, Phase.WELCOMING, message, now_us)
 
     def _confirm(
         self, call: Conversation, made: Agreement, now_us: int
@@ -381,9 +384,9 @@ class FirstContact:
         challenge, theirs, echoed = _split_welcome(opened[1])
         version = self._own.versions.agreed(versions_untrusted(theirs))
         if version is None or echoed != self._own.versions.to_bytes():
-            return None, self._fail(call, Drop.VERSION)  # somebody between us lowered it
+            return None, self._fail(call, Drop.VERSION)  # a downgrade attempt
         box = self._seal(made, packets.KIND_CONFIRM, challenge + bytes((version,)))
-        effects = self._say(call, Phase.DONE, packets.confirm(call.id, box), now_us)
+        effects = self._send(call, Phase.DONE, packets.confirm(call.id, box), now_us)
         call.ends_at_us = now_us + self._config.linger_us
         if call.expected is not None and call.expected != made.admitted.peer_id:
             effects.append(PeerUnreachable(call.expected, call.address))
@@ -397,15 +400,18 @@ class FirstContact:
         return Ends(made.admitted.peer_id, self._own.peer_id, made.boot, self._own.boot)
 
     def _is_older(self, conversation: Conversation, admitted: ContactAdmitted) -> bool:
-        """A boot below the last one is a restored copy or a replay, unless the key is new; and also
-        then, where the last one was reached since this conversation began."""
+        """Whether the handshake is stale, as from a clone or a replay.
+
+        A boot number below the known one is accepted only with a new key, and only if no other
+        handshake with the peer has completed since this one began.
+        """
         known = self._contacts.get(admitted.peer_id)
         if known is None or conversation.boot >= known.boot:
             return False
         is_same_key = known.public_key == admitted.datagram_public_key
         return is_same_key or known.reached_us >= conversation.began_at_us
 
-    def _say(
+    def _send(
         self, conversation: Conversation, phase: Phase, message: bytes, now_us: int
     ) -> list[Effect]:
         conversation.phase, conversation.message = phase, message
@@ -440,7 +446,7 @@ class FirstContact:
 
 
 def _split_welcome(plain: bytes) -> tuple[bytes, bytes, bytes]:
-    """Challenge, the callee's versions, and ours as it heard them."""
+    """The challenge, the callee's versions and its echo of this node's versions."""
     versions_at = CONVERSATION_BYTES + CHALLENGE_BYTES
     echo_at = versions_at + packets.VERSIONS_BYTES
     return plain[CONVERSATION_BYTES:versions_at], plain[versions_at:echo_at], plain[echo_at:]
@@ -451,7 +457,7 @@ def _may(budget: BucketTable, address: Address, now_us: int) -> bool:
 
 
 def _unreachable(conversation: Conversation) -> list[Effect]:
-    """News for whoever asked for the call; a greeting was nobody's wish here."""
+    """Reports the failure of an outgoing handshake. Nothing waits for an incoming one."""
     if not conversation.is_call or conversation.phase is Phase.DONE:
         return []
     return [PeerUnreachable(conversation.expected, conversation.address)]

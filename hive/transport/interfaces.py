@@ -1,8 +1,8 @@
-"""Several sockets as one carrier: a node with several interfaces, or with both kinds of IP.
+"""Chooses the sending socket on a node with several interfaces, or with both IPv4 and IPv6.
 
-An answer leaves by the socket that heard the question, since contacts are keyed by the address
-they speak from; that socket is remembered for who showed that it receives there, as anybody can
-write another's address on a datagram. Who is not is addressed from where the kernel would route.
+A reply leaves by the socket that received the request, because peers track contacts by source
+address. That socket is remembered only for validated addresses, since source addresses can be
+spoofed. For other destinations, the kernel's routing table decides.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ HEARD_COUNT_MAX: Final = 16_384
 
 
 class Interfaces:
-    """Where datagrams leave; each carrier is received from and flushed by its own task."""
+    """Routes outgoing datagrams to carriers. Separate tasks receive from and flush each carrier."""
 
     def __init__(self, carriers: Sequence[DatagramCarrier]) -> None:
         assert carriers, "a node has at least one socket"
@@ -31,7 +31,7 @@ class Interfaces:
         self._sources: SourceAddresses | None = None
 
     def answering(self, carrier: DatagramCarrier, address: Address) -> None:
-        """What goes there from now on answers a datagram that this carrier brought."""
+        """Routes replies to `address` through the carrier that received its current datagram."""
         self._asked = carrier, address
         self._sources = carrier.sources if isinstance(carrier, UdpCarrier) else None
         if self._sources:
@@ -44,7 +44,7 @@ class Interfaces:
         self._asked = None
 
     def heard(self, carrier: DatagramCarrier, address: Address) -> None:
-        """Whoever receives there was heard at this carrier."""
+        """Remembers which carrier to use for this address."""
         if self._sources:
             self._sources.confirm(address)
         if len(self.carriers) == 1 or self._heard_by.get(address) is carrier:

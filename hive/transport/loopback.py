@@ -1,8 +1,8 @@
 """A network inside one process, under the same contract as sockets.
 
-Identities are given, not proven: for tests and demonstrations of what lies above transport,
-never between processes. Datagrams are lost when a receiver's inbox is full; streams carry
-frames through the same `FrameStream`, with the same bounds and deadlines.
+Identities are not authenticated, so use it only for tests and demonstrations of the layers above
+transport. Datagrams are lost when a receiver's inbox is full; streams carry frames through the same
+`FrameStream`, with the same bounds and deadlines.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _ACCEPTED: Final = b""
 
 
 class LoopbackNetwork:
-    """Who receives where; one instance is one network."""
+    """One in-process network: its carriers and listeners by address."""
 
     def __init__(self) -> None:
         self.carriers: dict[Address, LoopbackCarrier] = {}
@@ -37,7 +37,7 @@ class LoopbackNetwork:
         self._port = _FIRST_FREE_PORT
 
     def free_port(self) -> int:
-        """A port that nobody was given."""
+        """Allocates a new port number."""
         self._port += 1
         return self._port
 
@@ -71,13 +71,13 @@ class LoopbackCarrier:
             receiver.put(self._address, datagram)
 
     def put(self, source: Address, datagram: bytes) -> None:
-        """Takes a datagram that somebody sent here."""
+        """Queues an incoming datagram, or drops it if the inbox is full."""
         if len(self._inbox) < _INBOX_COUNT:
             self._inbox.append((source, datagram))
             self._has_incoming.set()
 
     async def receive(self) -> list[tuple[Address, bytes]]:
-        """Waits for at least one datagram and gives all that are there, up to a bound."""
+        """Waits for at least one datagram and returns a bounded batch."""
         await trio.lowlevel.checkpoint()
         while not self._inbox and not self._is_closed:
             self._has_incoming = trio.Event()
@@ -91,7 +91,7 @@ class LoopbackCarrier:
         await trio.sleep_forever()
 
     def close(self) -> None:
-        """Gives the address back; whoever waits gets `TransportError`."""
+        """Releases the address. A pending `receive` raises `TransportError`."""
         self._network.carriers.pop(self._address, None)
         self._is_closed = True
         self._has_incoming.set()
@@ -150,7 +150,7 @@ class LoopbackListener:
         self._arrivals, self.arriving = trio.open_memory_channel[_Arrival](_CHUNKS)
 
     def offer(self, stream: FrameStream) -> bool:
-        """Hands over the accepting end; False where there is no place."""
+        """Queues an incoming stream. False if a connection limit is reached."""
         if not self._turnstile.enter(stream.address):
             return False
         stay = trio.CancelScope()
@@ -165,13 +165,13 @@ class LoopbackListener:
         return True
 
     def leave(self, stream: FrameStream, stay: trio.CancelScope) -> None:
-        """Gives back what `offer` took."""
+        """Releases the slots that `offer` took."""
         self._turnstile.anonymous.leave(stay)
         self._turnstile.leave(stream.address)
 
 
 class LoopbackStreams:
-    """Streams between nodes of one network; `own` is believed by everybody."""
+    """Streams between nodes of one network. Peers accept the identity `own` unverified."""
 
     def __init__(
         self, network: LoopbackNetwork, config: StreamConfig, address: Address, own: StreamPeer
@@ -192,7 +192,7 @@ class LoopbackStreams:
         return await self._dial(address, self._own, expected)
 
     async def dial_unsafe_for_enrolment(self, address: Address) -> FrameStream:
-        """A stream to whoever answers, without a name."""
+        """An anonymous stream to whichever node listens at the address."""
         return await self._dial(address, None, None)
 
     async def _dial(
@@ -228,12 +228,12 @@ class LoopbackStreams:
         task_status.started(bound)
         try:
             async for stream, stay in listener.arriving:
-                nursery.start_soon(self._converse, listener, stream, stay, handler)
+                nursery.start_soon(self._run_session, listener, stream, stay, handler)
         finally:
             del self._network.listeners[bound]
             listener.arriving.close()
 
-    async def _converse(
+    async def _run_session(
         self,
         listener: LoopbackListener,
         stream: FrameStream,

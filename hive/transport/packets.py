@@ -1,4 +1,4 @@
-"""The layout of datagrams: what lies where, and nothing about when.
+"""The wire format of datagrams.
 
     type  body                                                          of bytes
     HELLO    conversation 16, versions 2, zeros to the full size        1,200
@@ -9,13 +9,13 @@
     WANT     conversation 16, page 1                                    18
     PAGE     conversation 16, page 1, page count 1, chunk               ≤ 1,200
     SEALED   nonce 24, box                                              106..1,200
-    RESET    nonce 24 of a sealed datagram that nobody here can open    25
-    VERSIONS conversation 16, versions 2: we do not speak the hello's   19
+    RESET    nonce 24 of a sealed datagram that failed to decrypt       25
+    VERSIONS conversation 16, versions 2: no version is in common       19
 
 nonce = first 8 bytes of the sender's id ‖ sender's boot ‖ counter; a sealed plaintext begins
-[sender 20, receiver 20, sender boot 8, receiver boot echoed 8, counter 8, kind 1]. All of it has
-fixed places, so every byte string has at most one reading and no parser can fail half-way;
-records inside are opaque here and are decoded by `hive.trust.envelope`.
+[sender 20, receiver 20, sender boot 8, receiver boot echoed 8, counter 8, kind 1]. All fields have
+fixed offsets, so parsing is unambiguous and cannot fail half-way; records inside are opaque here
+and are decoded by `hive.trust.envelope`.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ KIND_PATH_RESPONSE: Final = 2
 KIND_WELCOME: Final = 3
 KIND_CONFIRM: Final = 4
 KIND_APPLICATION_FIRST: Final = 16
-"""Kinds below are transport's own; messages of the machines above use 16..255."""
+"""Lower kinds are reserved for the transport. The protocol layer uses 16..255."""
 
 CONVERSATION_BYTES: Final = 16
 CHALLENGE_BYTES: Final = 16
@@ -53,7 +53,7 @@ _CLAIM_BOOT_AT: Final = _BODY_AT + COOKIE_BYTES + VERSIONS_BYTES
 _CLAIM_RECORD_AT: Final = _CLAIM_BOOT_AT + 8
 _WELCOME_RECORD_AT: Final = _BODY_AT + 2
 WELCOME_PLAIN_BYTES: Final = CONVERSATION_BYTES + CHALLENGE_BYTES + 2 * VERSIONS_BYTES
-"""Conversation, challenge, the callee's versions, and the caller's as the callee heard them."""
+"""The conversation id, the challenge, the callee's versions and an echo of the caller's."""
 CONFIRM_PLAIN_BYTES: Final = CHALLENGE_BYTES + 1
 """Challenge, and the version agreed on."""
 _WELCOME_SEALED_BYTES: Final = NONCE_BYTES + HEADER.size + WELCOME_PLAIN_BYTES + BOX_OVERHEAD_BYTES
@@ -63,7 +63,7 @@ CONFIRM_BYTES: Final = (
 SEALED_BYTES_MIN: Final = 1 + NONCE_BYTES + HEADER.size + BOX_OVERHEAD_BYTES
 
 PAYLOAD_BYTES_MAX: Final = DATAGRAM_BYTES_MAX - SEALED_BYTES_MIN
-"""Most bytes a message of the machines above may have: 1,094."""
+"""The largest payload available to the protocol layer: 1,094 bytes."""
 RECORD_INLINE_BYTES_MAX: Final = DATAGRAM_BYTES_MAX - _WELCOME_RECORD_AT - _WELCOME_SEALED_BYTES
 """A longer node record travels in pages."""
 CHUNK_BYTES_MAX: Final = DATAGRAM_BYTES_MAX - _BODY_AT - 2
@@ -71,7 +71,7 @@ CHUNK_BYTES_MAX: Final = DATAGRAM_BYTES_MAX - _BODY_AT - 2
 
 @dataclass(frozen=True, slots=True)
 class Ends:
-    """The four names every sealed plaintext begins with, as its sender sees them."""
+    """The peer ids and boot numbers at the start of every encrypted header."""
 
     sender: PeerId
     receiver: PeerId
@@ -80,7 +80,7 @@ class Ends:
 
 
 def seal_for(key: bytes, ends: Ends, counter: int, kind: int, payload: bytes) -> bytes:
-    """nonce ‖ box."""
+    """Encrypts the header and payload, and returns the nonce followed by the ciphertext."""
     nonce = NONCE.pack(ends.sender[:TAG_BYTES], ends.sender_boot, counter)
     header = HEADER.pack(
         ends.sender, ends.receiver, ends.sender_boot, ends.receiver_boot, counter, kind
@@ -89,7 +89,7 @@ def seal_for(key: bytes, ends: Ends, counter: int, kind: int, payload: bytes) ->
 
 
 def open_from(key: bytes, ends: Ends, kind: int, untrusted: bytes) -> tuple[int, bytes] | None:
-    """Counter and payload of a `seal_for` with these very ends and kind, else None."""
+    """Reverses `seal_for`, returning counter and payload. None if the key, ends or kind differ."""
     nonce = untrusted[:NONCE_BYTES]
     plaintext = open_box(key, nonce, untrusted[NONCE_BYTES:])
     if plaintext is None or len(plaintext) < HEADER.size:
@@ -103,16 +103,16 @@ def open_from(key: bytes, ends: Ends, kind: int, untrusted: bytes) -> tuple[int,
 
 
 def hello(conversation: bytes, versions: Versions = OWN) -> bytes:
-    """Padded to the full size: the answer to a spoofed address is smaller than the question.
+    """A HELLO, padded to the full size so that replies cannot amplify spoofed traffic.
 
-    Its layout stays the same in every version, as does that of the refusal.
+    Its layout is the same in every protocol version, as is that of `refusal`.
     """
     said = _TYPE[HELLO] + conversation + versions.to_bytes()
     return said.ljust(DATAGRAM_BYTES_MAX, b"\0")
 
 
 def refusal(conversation: bytes, versions: Versions) -> bytes:
-    """The answer to a hello whose versions do not meet ours."""
+    """The answer to a HELLO that offers no supported version."""
     return _TYPE[VERSIONS] + conversation + versions.to_bytes()
 
 
@@ -124,7 +124,7 @@ def cookie(conversation: bytes, made: bytes) -> bytes:
 def claim(
     conversation: bytes, made: bytes, boot: int, record: bytes, versions: Versions = OWN
 ) -> bytes:
-    """The hello with cookie and node record; a record too long to fit is left out and paged."""
+    """A CLAIM with cookie and node record. An oversized record is omitted and fetched in pages."""
     carried = record if len(record) <= RECORD_INLINE_BYTES_MAX else b""
     said = versions.to_bytes() + boot.to_bytes(8, "big")
     return _TYPE[CLAIM] + conversation + made + said + carried
@@ -157,7 +157,7 @@ def sealed(nonce_and_box: bytes) -> bytes:
 
 
 def reset(nonce: bytes) -> bytes:
-    """Tells the sender of a sealed datagram that nobody here can open it."""
+    """Tells the sender of a datagram that this node cannot decrypt it."""
     return _TYPE[RESET] + nonce
 
 
@@ -176,7 +176,7 @@ def cookie_untrusted(datagram: bytes) -> bytes:
 
 
 def versions_of_untrusted(datagram: bytes) -> Versions:
-    """What a HELLO or VERSIONS says is spoken there; raises `MalformedFrame`."""
+    """The protocol versions listed in a HELLO or VERSIONS; raises `MalformedFrame`."""
     if len(datagram) < _BODY_AT + VERSIONS_BYTES:
         raise MalformedFrame("no protocol versions are listed")
     return versions_untrusted(datagram[_BODY_AT : _BODY_AT + VERSIONS_BYTES])

@@ -1,4 +1,4 @@
-"""Records that do not fit one datagram, page by page: stop and wait, both ends bounded."""
+"""Bounded stop-and-wait transfer of record chains that do not fit in one datagram."""
 
 from __future__ import annotations
 
@@ -33,9 +33,9 @@ class Fetch:
         self.next_page = 0
 
     def take(self, number: int, count: int, untrusted: bytes) -> tuple[bytes, ...] | None:
-        """Adds the next page; the records after the last one, None before, or `MalformedFrame`.
+        """Adds a page. Returns the records after the last page, and None until then.
 
-        A page that is not the next one (a late repetition) changes nothing.
+        Ignores out-of-order pages, such as late duplicates. Raises `MalformedFrame`.
         """
         if number != self.next_page:
             return None

@@ -1,4 +1,4 @@
-"""What transport asks of the node above it, and what it offers in return."""
+"""The interfaces between the transport layer and the node."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ class KnownNode:
 
 
 class NodeBook(Protocol):
-    """Whom this node knows; answers only what was verified and is not revoked."""
+    """Looks up node and issuer records that are verified and not revoked."""
 
     def node(self, inception: Inception, record_id: RecordId) -> KnownNode | None:
-        """The node's record of exactly this id, newest or not yet ended; else None."""
+        """The node's record with this id, if it is the newest or has not expired."""
 
     def issuer_anchors(self) -> Sequence[bytes]:
         """The DER anchors (`trust.tls.issuer_anchor`) of all issuers in force."""
@@ -43,7 +43,7 @@ class StreamCarrier(Protocol):
         """A stream to exactly this node; raises `TransportError`."""
 
     async def dial_unsafe_for_enrolment(self, address: Address) -> FrameStream:
-        """A stream to whoever answers; see `streams`. Raises `TransportError`."""
+        """An unauthenticated stream; see `streams`. Raises `TransportError`."""
 
     async def serve(
         self,
@@ -67,10 +67,10 @@ class DatagramCarrier(Protocol):
         """Sends best effort, at once or from a bounded outbox; never waits, never raises."""
 
     async def receive(self) -> list[tuple[Address, bytes]]:
-        """Waits for at least one datagram and gives all that are there, up to a bound."""
+        """Waits for at least one datagram and returns a bounded batch."""
 
     async def flush(self) -> None:
-        """Empties the outbox as the wire takes it; runs until cancelled."""
+        """Sends queued datagrams whenever the socket is writable; runs until cancelled."""
 
     def close(self) -> None:
-        """Gives the address back."""
+        """Releases the address."""

@@ -1,4 +1,4 @@
-"""The replay window: which counters of one boot of one sender were already seen."""
+"""The replay window: the counters already received from one sender since it started."""
 
 from __future__ import annotations
 
@@ -9,11 +9,10 @@ _MASK: Final = (1 << WINDOW_COUNT) - 1
 
 
 class ReplayWindow:
-    """Of the last `WINDOW_COUNT` counters those that did not come, as bits below the highest one
-    seen: where nothing is lost there are none to keep or shift.
+    """The highest counter seen, and a bitmap of those missing among the last `WINDOW_COUNT`.
 
-    A new window begins full at `floor`: the counter of the fresh message that opened it, below
-    which nothing is ever good again, so losing a window loses no protection.
+    Without packet loss the bitmap is zero and needs no shifting. A new window rejects every counter
+    up to `floor`, the counter of the handshake message, so discarding a window allows no replay.
     """
 
     __slots__ = ("_gaps", "_highest")

@@ -15,43 +15,43 @@ _FRAME_BYTES_LOWEST: Final = 1_024
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StreamConfig:
-    """How long, how large and how many."""
+    """Timeouts, size limits and connection limits."""
 
     frame_bytes_max: int = FRAME_BYTES_MAX
     """Largest frame either way; more lets one peer hold more memory."""
     chunk_bytes: int = 65_536
-    """Bytes taken from the socket at once; less costs calls, more costs memory per stream."""
+    """Bytes per socket read. Lower values cost system calls, higher ones memory per stream."""
     dial_deadline_us: int = 5 * SECOND_US
-    """TCP connection; less fails on slow links."""
+    """The TCP connect timeout. Lower values fail on slow links."""
     handshake_deadline_us: int = 5 * SECOND_US
-    """TLS handshake with both certificates; a stranger may hold a place this long."""
+    """The TLS handshake timeout. An unauthenticated client can hold a slot for this long."""
     frame_deadline_us: int = 30 * SECOND_US
-    """A frame that has begun must have ended, a frame sent must have left and be acknowledged, by
-    then. Less finds dead streams sooner and ends those of slow readers. 10–60 s."""
+    """The timeout for receiving the rest of a frame, or for sending one and having it acknowledged.
+    Lower values detect dead streams sooner but disconnect slow readers. Use 10–60 s."""
     idle_deadline_us: int = 120 * SECOND_US
     """A stream on which no frame begins for so long is closed."""
     handshake_count_max: int = 256
-    """Handshakes of callers under way at once: whoever has most of them gives one up. More serve a
-    larger crowd that comes at one moment, and leave strangers more descriptors."""
+    """Concurrent incoming handshakes. At the limit, the subnet or host with the most loses one.
+    Higher values absorb larger bursts but let attackers hold more file descriptors."""
     handshake_per_second: int = 20
     handshake_burst: int = 200
-    """Handshakes that callers of one /24 or /48 may begin, some 0.8 ms each. Less leaves a crowd
-    behind one address waiting, more leaves strangers more of the processor."""
+    """The rate limit on incoming handshakes, about 0.8 ms each, per /24 or /48. Lower values delay
+    nodes that share an address; higher ones let attackers use more CPU."""
     stream_count_max: int = 1_024
     """Streams accepted at once."""
     stream_per_subnet_count_max: int = 128
     """Streams accepted at once from one /24 or /48."""
     descriptor_reserve_count: int = 384
-    """Of the descriptors that the process may open, so many (at most half) are left to all else:
-    256 sessions of users, files, dials. Less lets strangers who only connect stop the node."""
+    """File descriptors reserved for 256 user sessions, files and outgoing connections, up to half
+    of the process limit. With fewer, a connection flood can stop the node."""
     anonymous_count_max: int = 16
     """Streams without certificate at once: enrolment and renewal only."""
     anonymous_frame_bytes_max: int = SEAL_BYTES_MAX + 2_048
     anonymous_frame_count_max: int = 8
-    """Largest frame and most frames received on a stream without certificate: less leaves no room
-    for the end of a rotated key that signed many logs."""
+    """The largest frame and the most frames received on a stream without a certificate. They must
+    fit the seal of a rotated key, which lists the final position of every log that it signed."""
     anonymous_life_us: int = 60 * SECOND_US
-    """A stream without certificate ends then, whatever it is doing."""
+    """The maximum lifetime of a stream without a certificate, even an active one."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:

@@ -1,17 +1,17 @@
-"""Streams: TLS 1.3 with both certificates, over TCP.
+"""Streams over TCP with mutual TLS 1.3.
 
-OpenSSL checks that a leaf is signed by an issuer of the federation and in its time. That alone
-would let any issuer name any node, so the leaf is then bound to the one verified node record it
-names, under the key of *that record's* issuer (`trust.tls.verify_leaf`). The accepting side
-says an empty frame when it is satisfied, so `dial` returns only streams that both sides accept.
+OpenSSL checks that a leaf certificate is within its validity period and signed by an issuer of the
+federation. That alone would let any issuer impersonate any node, so `trust.tls.verify_leaf` also
+checks it against the verified node record that it names, using the key of *that record's* issuer.
+The server then sends an empty frame, so `dial` returns only streams that both sides accept.
 
-A stream without client certificate is allowed because a joiner has none yet and a node whose
-record ended has none any more. It is `is_anonymous`, has a few places, a few small frames and a
-short life; the layer above decides by invite or signature what it may ask.
+The client certificate is optional, because a joining node has none and an expired node has no valid
+one. Such streams (`is_anonymous`) are tightly limited in number, frames and lifetime. The layer
+above authorises their requests by invite or signature.
 
-`dial_unsafe_for_enrolment` is the other end of that: a joiner knows no issuer, so it cannot
-check whom it reached. It may say only what is sealed by its invite's secret and believe only
-what is; TLS then protects nothing but the traffic's shape.
+`dial_unsafe_for_enrolment` is the client side. A joining node knows no issuer and cannot verify the
+server, so it must send and accept only content sealed with its invite's secret. TLS then hides only
+the structure of the traffic.
 """
 
 from __future__ import annotations
@@ -94,7 +94,7 @@ class TlsStreams:
         return self._turnstile.count + len(self._turnstile.greeting)
 
     def trust_changed(self) -> None:
-        """Takes the issuers in force from the book, for every stream from now on."""
+        """Reloads the trust anchors for new streams from the `NodeBook`."""
         self._contexts.trust(self._book.issuer_anchors())
 
     # -- dialling
@@ -111,7 +111,7 @@ class TlsStreams:
         return stream
 
     async def dial_unsafe_for_enrolment(self, address: Address) -> FrameStream:
-        """A stream to whoever answers: only for content sealed by an invite's secret."""
+        """An unauthenticated stream, only for content sealed with an invite's secret."""
         tls = await self._connect(address, self._contexts.unsafe_client())
         async with _closed_on_failure(tls):
             stream = FrameStream(tls, self._config, address, None)
@@ -178,7 +178,7 @@ class TlsStreams:
         listeners = await trio.open_tcp_listeners(address[1], host=address[0])
         bound = listeners[0].socket.getsockname()
         task_status.started((bound[0], bound[1]))
-        del task_status  # it would keep the starter's nursery
+        del task_status  # it would keep the caller's nursery in memory
 
         async def run(transport: trio.SocketStream) -> None:
             await self._admit(transport, handler)
@@ -199,8 +199,8 @@ class TlsStreams:
             await trio.aclose_forcefully(transport)
 
     def _is_spare(self, descriptor: int) -> bool:
-        """Whether the node can do without it: numbers are given from below, so this one says how
-        many are open."""
+        """Whether this descriptor is outside the reserve. The kernel assigns the lowest free
+        number, so the number is a lower bound on how many are open."""
         count_max, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         reserve_count = min(self._config.descriptor_reserve_count, count_max // 2)
         return count_max == resource.RLIM_INFINITY or descriptor < count_max - reserve_count
@@ -222,14 +222,14 @@ class TlsStreams:
             elif peer is None:
                 await self._serve_anonymous(tls, address, handler)
             else:
-                await self._converse(FrameStream(tls, self._config, address, peer), handler)
+                await self._run_session(FrameStream(tls, self._config, address, peer), handler)
         finally:
             self._turnstile.leave(address)
 
     async def _greet(
         self, transport: trio.SocketStream, address: Address
     ) -> tuple[_Tls, StreamPeer | None] | None:
-        """A stream and who is at its other end; None where there is no stream or no place."""
+        """Runs the server handshake and identifies the peer. None on failure or at a limit."""
         greeting = self._turnstile.greeting
         with trio.CancelScope() as stay:
             if self._may_greet(address) and greeting.take(address, stay):
@@ -258,13 +258,13 @@ class TlsStreams:
                 self.ends[StreamEnd.NO_PLACE] += 1
                 return
             try:
-                await self._converse(stream, handler)
+                await self._run_session(stream, handler)
             finally:
                 self._turnstile.anonymous.leave(stay)
 
-    async def _converse(self, stream: FrameStream, handler: StreamHandler) -> None:
-        """Runs one session; what went wrong there ends it and nothing else, be it by the other
-        side, the network, or a command of ours that its letter became."""
+    async def _run_session(self, stream: FrameStream, handler: StreamHandler) -> None:
+        """Runs one session. A `HiveError` ends only this session, whether it comes from the peer,
+        the network or the local handling of a message."""
         try:
             await stream.send(_ACCEPTED)
             await handler(stream)
@@ -272,18 +272,18 @@ class TlsStreams:
         except HiveError:
             self.ends[StreamEnd.SESSION] += 1
 
-    # -- both
+    # -- shared by both directions
 
     async def _handshake(
         self, transport: trio.SocketStream, context: ssl.SSLContext, *, is_server: bool
     ) -> _Tls:
-        self._limit_silence(transport)
+        self._set_ack_timeout(transport)
         tls = trio.SSLStream(transport, context, server_side=is_server)
         try:
             with trio.fail_after(seconds(self._config.handshake_deadline_us)):
                 await tls.do_handshake()
         finally:
-            _let_go(tls)
+            _break_cycle(tls)
         if not (tls.selected_alpn_protocol() or "").startswith((ALPN_PREFIX, ALPN_TUNNEL)):
             raise MalformedFrame("the peer has no protocol version in common with this node")
         return tls
@@ -299,9 +299,9 @@ class TlsStreams:
         )
         return FrameStream(tls, config, address, None)
 
-    def _limit_silence(self, transport: trio.SocketStream) -> None:
-        """Has the kernel end a stream whose other end acknowledges nothing: a firewall on the way
-        may have forgotten it, and tells neither end. Only Linux knows how."""
+    def _set_ack_timeout(self, transport: trio.SocketStream) -> None:
+        """Makes the kernel close a connection whose data goes unacknowledged, as when a firewall
+        silently drops its state. Linux only."""
         option = getattr(socket, "TCP_USER_TIMEOUT", None)
         if option is not None:
             transport.setsockopt(
@@ -309,7 +309,7 @@ class TlsStreams:
             )
 
     def _bind(self, tls: _Tls) -> StreamPeer | None:
-        """Who the certificate says, if a verified record agrees; None without a certificate."""
+        """The peer's identity, checked against its node record. None without a certificate."""
         der = tls.getpeercert(binary_form=True)
         if der is None:
             return None
@@ -320,16 +320,17 @@ class TlsStreams:
         return interned(StreamPeer(name.inception, name.org, name.node_record_id))
 
 
-def _let_go(tls: _Tls) -> None:
-    """Trio's stream refers to itself by the handshake behind it: it, and some 50 kB of OpenSSL's,
-    would outlive their last use until a full collection, and strangers could heap them up."""
-    with suppress(AttributeError):  # a newer trio may hold it elsewhere: then that is what happens
+def _break_cycle(tls: _Tls) -> None:
+    """Breaks the reference cycle between trio's stream and its handshake callback. Otherwise each
+    closed stream keeps about 50 kB until a full garbage collection, which an attacker could
+    exploit."""
+    with suppress(AttributeError):  # if trio's internals change, the collector frees it later
         tls._handshook._afn = None  # type: ignore[assignment]
 
 
 @asynccontextmanager
 async def _closed_on_failure(stream: trio.abc.AsyncResource) -> AsyncIterator[None]:
-    """Else the other side of a failed handshake would wait for ever."""
+    """Closes the stream on an exception, so that the peer does not wait for ever."""
     is_good = False
     try:
         yield

@@ -1,4 +1,4 @@
-"""How many strangers may be inside at once: in all, per subnet, and before they have a name."""
+"""Limits on incoming connections: in total, per subnet and while unauthenticated."""
 
 from __future__ import annotations
 
@@ -9,9 +9,10 @@ from hive.transport.stream_config import StreamConfig
 
 
 class Places:
-    """Few places for who has no name: who holds most gives one up, and its `stay` is cancelled.
+    """A fixed number of slots for unauthenticated connections.
 
-    Where nobody holds most, who comes from a subnet that has none gets the oldest.
+    When all are taken, the subnet or host with the most loses one. If shares are even, a connection
+    from a new subnet evicts the oldest. Eviction cancels the connection's cancel scope, `stay`.
     """
 
     __slots__ = ("_count_max", "_held")
@@ -24,7 +25,7 @@ class Places:
         return len(self._held)
 
     def take(self, address: Address, stay: trio.CancelScope) -> bool:
-        """Takes a place, or says that there is none; whoever took one must `leave`."""
+        """Takes a slot, or returns False. After success, the caller must call `leave`."""
         if len(self._held) >= self._count_max:
             held = [each for each, _ in self._held]
             place = crowder_among(held, address)
@@ -35,15 +36,15 @@ class Places:
         return True
 
     def leave(self, stay: trio.CancelScope) -> None:
-        """Gives it back, where it was not given up."""
+        """Releases the slot, unless it was already evicted."""
         self._held = [each for each in self._held if each[1] is not stay]
 
 
 class Turnstile:
     """Counts accepted streams; its memory is bounded by `stream_count_max`.
 
-    `greeting` has the places for handshakes, `anonymous` those for streams without certificate, on
-    which renewal hangs too.
+    `greeting` holds the slots for TLS handshakes. `anonymous` holds those for streams without a
+    certificate, which both enrolment and renewal need.
     """
 
     __slots__ = ("_config", "_subnets", "anonymous", "count", "greeting")
@@ -56,7 +57,7 @@ class Turnstile:
         self.count = 0
 
     def enter(self, address: Address) -> bool:
-        """Takes a place, or says that there is none; whoever entered must `leave`."""
+        """Takes a slot, or returns False. After success, the caller must call `leave`."""
         subnet = subnet_of(address)
         inside = self._subnets.get(subnet, 0)
         is_full = self.count >= self._config.stream_count_max
@@ -67,7 +68,7 @@ class Turnstile:
         return True
 
     def leave(self, address: Address) -> None:
-        """Gives the place back."""
+        """Releases the slot."""
         subnet = subnet_of(address)
         inside = self._subnets[subnet] - 1
         if inside:

@@ -39,11 +39,11 @@ class UdpConfig:
     """Bounds of one socket."""
 
     drain_count: int = 256
-    """Datagrams taken per wake-up; more starve other tasks, less cost wake-ups."""
+    """Datagrams read per wake-up. Higher values starve other tasks; lower ones add wake-ups."""
     outbox_count: int = 512
-    """Datagrams waiting for the kernel's buffer; more is more delay under load."""
+    """Datagrams queued while the kernel's buffer is full. Higher values add delay under load."""
     buffer_bytes: int = 1 << 20
-    """Kernel buffers asked for, each way; less loses bursts."""
+    """The requested size of the send and receive buffers. Lower values drop bursts."""
 
     def __post_init__(self) -> None:
         if min(self.drain_count, self.outbox_count, self.buffer_bytes) <= 0:
@@ -51,14 +51,15 @@ class UdpConfig:
 
 
 class AddressAbsent(TransportError):
-    """The address is none of this machine's, or not now: its interface may be down."""
+    """The address is not currently assigned to this machine. Its interface may be down."""
 
 
 class UdpCarrier:
     """One bound socket, IPv4 or IPv6 by the host's form; two carriers serve both."""
 
     def __init__(self, address: Address, config: UdpConfig | None = None) -> None:
-        """Binds; port 0 takes a free one. Raises `TransportError`, of which `AddressAbsent`."""
+        """Binds; port 0 picks a free port. Raises `TransportError` or its subclass
+        `AddressAbsent`."""
         self._config = config or UdpConfig()
         family = socket.AF_INET6 if ":" in address[0] else socket.AF_INET
         try:
@@ -128,7 +129,7 @@ class UdpCarrier:
         return True
 
     async def receive(self) -> list[tuple[Address, bytes]]:
-        """Waits for at least one datagram and gives all that are there, up to `drain_count`."""
+        """Waits for at least one datagram and returns up to `drain_count`."""
         while True:
             await self._wait(trio.lowlevel.wait_readable)
             batch = self._drain()
@@ -155,7 +156,7 @@ class UdpCarrier:
         return batch
 
     async def flush(self) -> None:
-        """Empties the outbox as the kernel takes it; runs until cancelled."""
+        """Sends queued datagrams whenever the socket is writable; runs until cancelled."""
         while True:
             await self._has_outgoing.wait()
             while self._outbox:
@@ -171,6 +172,6 @@ class UdpCarrier:
             raise TransportError("the socket is closed") from error
 
     def close(self) -> None:
-        """Gives the address back; whoever waits gets `TransportError`."""
+        """Closes the socket. Waiting tasks get `TransportError`."""
         trio.lowlevel.notify_closing(self._socket)
         self._socket.close()

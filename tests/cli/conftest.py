@@ -1,4 +1,4 @@
-"""What tests at a shell share."""
+"""Fixtures for the command-line tests."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.cli.shell import Laptop
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Iterator[Path]:
-    """An empty folder in which lines are typed."""
+    """An empty working directory."""
     before = Path.cwd()
     os.chdir(tmp_path)
     yield tmp_path
@@ -39,13 +39,13 @@ def keyring(folder: Path, name: str) -> FileKeyring:
 
 @pytest.fixture
 def keyrings(tmp_path: Path) -> dict[str, FileKeyring]:
-    """Three founders and one who comes later."""
+    """Keyrings of three founders and of an organisation that joins later."""
     return {name: keyring(tmp_path, name) for name in ("acme", "bell", "corp", "dora")}
 
 
 @pytest.fixture
 def laptop(tmp_path: Path) -> Laptop:
-    """One person's home."""
+    """An initialised single-node home."""
     laptop = Laptop(tmp_path / "home")
     assert laptop.type("init").exit_code == 0
     return laptop

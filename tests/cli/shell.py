@@ -1,4 +1,4 @@
-"""Lines as people type them, in this process."""
+"""Runs `hive` command lines in this process."""
 
 from __future__ import annotations
 
@@ -12,19 +12,19 @@ from cli.main import main
 
 
 def typed(line: str) -> Result:
-    """What a line of `hive` did; no unlock file is at hand."""
+    """Runs a command line with `HIVE_PASSPHRASE_FD` unset."""
     return CliRunner(env={"HIVE_PASSPHRASE_FD": None}).invoke(main, line.split())
 
 
 def done(line: str) -> Result:
-    """The same of a line that must succeed."""
+    """Like `typed`, but asserts success."""
     result = typed(line)
     assert result.exit_code == 0, result.stderr
     return result
 
 
 class Laptop:
-    """A home, and hive typed at it."""
+    """Runs commands against one home."""
 
     def __init__(self, home: Path) -> None:
         self.home = home

@@ -1,7 +1,5 @@
-"""Goal: three organisations found a federation by mail, and a later one joins it the same way.
-
-Method: keyrings in temporary folders and the files as bytes; every damage is named.
-"""
+"""Founding a federation and enrolling a later organisation by exchanging files, intact or
+damaged."""
 
 from __future__ import annotations
 
@@ -40,7 +38,7 @@ def founded(keyrings: dict[str, FileKeyring], *signers: str) -> bytes:
     return combine_ceremony(proposal, signatures, NOW_MS)
 
 
-def test_two_of_three_found_root_orgs_and_their_own_issuers(
+def test_two_of_three_founders_create_the_root_orgs_and_their_own_issuers(
     keyrings: dict[str, FileKeyring],
 ) -> None:
     federation = read_federation(founded(keyrings, "acme", "corp"), NOW_MS)
@@ -58,7 +56,9 @@ def test_an_organisation_that_did_not_sign_makes_its_issuer_later(
     assert issuer.record.inception in federation.root.record.freshness_issuers
 
 
-def test_the_issuer_of_the_file_is_used_while_it_lives(keyrings: dict[str, FileKeyring]) -> None:
+def test_the_issuer_in_the_federation_file_is_used_while_valid(
+    keyrings: dict[str, FileKeyring],
+) -> None:
     federation = read_federation(founded(keyrings, "acme", "corp"), NOW_MS)
     assert issuer_for(federation, keyrings["acme"], NOW_MS) in federation.issuers
 
@@ -96,12 +96,12 @@ def test_the_same_steps_give_the_same_bytes(keyrings: dict[str, FileKeyring]) ->
     assert founded(keyrings, "acme", "bell") == founded(keyrings, "bell", "acme")
 
 
-def test_a_stranger_is_not_asked_to_sign(keyrings: dict[str, FileKeyring]) -> None:
+def test_a_non_member_cannot_sign(keyrings: dict[str, FileKeyring]) -> None:
     with pytest.raises(StateError, match="has no key that can sign"):
         sign_ceremony(founding(keyrings), keyrings["dora"])
 
 
-def test_a_signature_over_another_proposal_is_named(keyrings: dict[str, FileKeyring]) -> None:
+def test_a_signature_over_another_proposal_is_reported(keyrings: dict[str, FileKeyring]) -> None:
     proposal = founding(keyrings)
     cards = [card_of(keyrings, name) for name in NAMES]
     other = propose_founding(cards, name="other", threshold=1, now_ms=NOW_MS)
@@ -109,7 +109,7 @@ def test_a_signature_over_another_proposal_is_named(keyrings: dict[str, FileKeyr
         combine_ceremony(proposal, [sign_ceremony(other, keyrings["acme"])], NOW_MS)
 
 
-def test_what_is_signed_can_be_read_before(keyrings: dict[str, FileKeyring]) -> None:
+def test_a_proposal_can_be_read_before_signing(keyrings: dict[str, FileKeyring]) -> None:
     kinds = [type(proposed) for proposed in read_ceremony(founding(keyrings))]
     assert kinds == [RootRecord] + [OrgRecord, IssuerRecord] * 3
 
@@ -134,7 +134,7 @@ def test_a_card_with_a_bad_namespace_is_refused(keyrings: dict[str, FileKeyring]
         make_card(keyrings["acme"], name="acme", namespaces=("Acme!",))
 
 
-def test_damage_on_the_way_is_told_from_truncation(keyrings: dict[str, FileKeyring]) -> None:
+def test_corruption_is_distinguished_from_truncation(keyrings: dict[str, FileKeyring]) -> None:
     text = write_card(card_of(keyrings, "acme"))
     assert read_card(text) == card_of(keyrings, "acme")
     with pytest.raises(MalformedFrame, match="truncated"):
@@ -145,7 +145,7 @@ def test_damage_on_the_way_is_told_from_truncation(keyrings: dict[str, FileKeyri
         read_card(b"\n".join(lines))
 
 
-def test_a_federation_file_is_judged_whole(keyrings: dict[str, FileKeyring]) -> None:
+def test_a_federation_file_is_fully_validated(keyrings: dict[str, FileKeyring]) -> None:
     text = founded(keyrings, "acme", "bell")
     with pytest.raises(MalformedFrame, match="not_yet_valid"):
         read_federation(text, NOW_MS - 86_400_000)

@@ -1,4 +1,4 @@
-"""Files that are made once, on disks that are full and on those that know no links."""
+"""`write_once` on a full disk and on a file system without hard links."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from cli.files import write_once
 from hive.errors import StateError, StoreError
 
 
-def test_what_did_not_fit_leaves_nothing_on_the_disk(tmp_path: Path) -> None:
+def test_a_failed_write_leaves_no_partial_file(tmp_path: Path) -> None:
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (10, hard))
     try:
@@ -24,7 +24,7 @@ def test_what_did_not_fit_leaves_nothing_on_the_disk(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_disk_without_links_takes_a_file_and_none_is_overwritten(
+def test_write_once_works_without_hard_links_and_never_overwrites(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refused(*_: object) -> None:

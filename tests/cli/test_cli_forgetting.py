@@ -1,4 +1,4 @@
-"""Goal: who answers for personal data can show where it may be, and that it is gone."""
+"""An operator can show where personal data may be stored, and prove that it was erased."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ import pytest
 from tests.cli.shell import Laptop
 
 
-def test_an_exported_memory_that_was_forgotten_is_proven_to_be(
+def test_an_export_proves_that_a_memory_was_forgotten(
     laptop: Laptop, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """By itself too: who asks for the proof is to read nobody else's memories for it."""
+    """The proof can be exported alone, so that its recipient sees no other memories."""
     ids = [laptop.ask("remember", f"Otter {number}")["id"] for number in range(3)]
     laptop.ask("forget", ids[0], "--reason", "asked by its subject")
     made = laptop.ask("export", ids[0], "-o", str(tmp_path / "one.bundle"))
@@ -29,7 +29,7 @@ def test_an_exported_memory_that_was_forgotten_is_proven_to_be(
     assert laptop.ask("verify", made["parts"][0]["file"])["totals"] == told["totals"]
 
 
-def test_who_compacts_is_told_where_a_replaced_store_still_has_the_forgotten(
+def test_compact_warns_of_replaced_stores_that_still_hold_forgotten_text(
     laptop: Laptop, tmp_path: Path
 ) -> None:
     secret = "the old gate code is 1234"
@@ -54,10 +54,10 @@ def test_who_compacts_is_told_where_a_replaced_store_still_has_the_forgotten(
     assert list(findings()) == ["enrolled_from_copy"]
 
 
-def test_evidence_says_to_which_regions_it_is_bound(
+def test_an_export_reports_its_residency_restrictions(
     laptop: Laptop, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The file leaves the node: whoever carries it is told where it may go."""
+    """The file leaves the node's control, so the operator must know where it may be stored."""
     monkeypatch.setenv("HIVE_RESIDENCY", "home/patients=local")
     laptop.ask("remember", "bed seven has a fever", "--namespace", "home/patients")
     bundle = str(tmp_path / "patients.bundle")

@@ -1,4 +1,4 @@
-"""Goal: a ceremony at a shell does no harm when repeated. Method: its commands in one folder."""
+"""`hive found`: its steps are idempotent, and signers refuse altered proposals."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def test_the_same_steps_again_change_nothing(proposal: Path) -> None:
     assert (Path("acme.card").read_bytes(), proposal.read_bytes()) == before
 
 
-def test_nothing_is_overwritten_by_something_else(proposal: Path) -> None:
+def test_an_existing_file_is_not_overwritten_with_different_content(proposal: Path) -> None:
     before = proposal.read_bytes()
     done = typed(PROPOSE.replace("world", "moon"))
     assert (done.exit_code, "never overwritten" in done.stderr) == (1, True)
@@ -53,7 +53,7 @@ def test_nothing_is_overwritten_by_something_else(proposal: Path) -> None:
     assert proposal.read_bytes() == before
 
 
-def test_a_holder_does_not_sign_what_its_card_does_not_say(proposal: Path) -> None:
+def test_a_holder_refuses_a_proposal_that_differs_from_its_card(proposal: Path) -> None:
     assert card("acme", "-n acme -n more", "acme-more").exit_code == 1
     Path("acme-founder/founder.card").unlink()
     assert card("acme", "-n acme -n more", "acme-more").exit_code == 0
@@ -66,7 +66,7 @@ def test_a_holder_does_not_sign_what_its_card_does_not_say(proposal: Path) -> No
     "change", ["root", "issuer", "keeper", "keeper first", "commitment", "threshold"]
 )
 def test_a_holder_does_not_sign_keys_that_its_card_does_not_name(change: str, folder: Path) -> None:
-    """Bell proposes, and puts more keys of its own where acme's belong: it would speak for acme."""
+    """Bell's proposal adds its own keys to acme's record, which would let it act as acme."""
     assert card("acme").exit_code == card("bell").exit_code == card("more").exit_code == 0
     acme, more = (read_card(Path(f"{name}.card").read_bytes()) for name in ("acme", "more"))
     one_more = {"keeper_keys": (more.org_key,), "keeper_nexts": (more.org_next,)}
@@ -88,7 +88,7 @@ def test_a_holder_does_not_sign_keys_that_its_card_does_not_name(change: str, fo
 
 
 def test_a_founder_signs_no_issuer_but_its_own(proposal: Path) -> None:
-    """One signature of a sole keeper is all that a stranger's issuer would need."""
+    """With a single key holder, this one signature would authorise an attacker's issuer."""
     acme, bell = (read_card(Path(f"{name}.card").read_bytes()) for name in ("acme", "bell"))
     root, org, *_ = read_ceremony(proposal.read_bytes())
     assert isinstance(root, RootRecord)
@@ -101,10 +101,10 @@ def test_a_founder_signs_no_issuer_but_its_own(proposal: Path) -> None:
 
 
 @pytest.mark.parametrize("is_key_changed", [False, True])
-def test_a_holder_signs_no_successor_that_commits_to_anothers_key(
+def test_a_holder_refuses_a_new_root_with_a_substituted_key_commitment(
     is_key_changed: bool, proposal: Path
 ) -> None:
-    """Commitments are not shown: acme, who proposes, would decide alone about the root after it."""
+    """Signers are not shown commitments, so the proposer could take over the following root."""
     for name in ("acme", "bell"):
         done(f"found sign proposal --dir {name}-founder -o {name}.sig")
     done("found combine proposal acme.sig bell.sig -o federation.root")
@@ -148,7 +148,7 @@ def test_secrets_stay_private_on_disk(proposal: Path) -> None:
     assert Path("acme-founder").stat().st_mode & 0o777 == 0o700
 
 
-def test_a_wrong_founder_is_told(proposal: Path) -> None:
+def test_signing_with_the_wrong_keyring_is_an_error(proposal: Path) -> None:
     assert card("corp").exit_code == 0
     done = typed("found sign proposal --dir corp-founder -o corp.sig")
     assert (done.exit_code, "has no key that can sign" in done.stderr) == (1, True)

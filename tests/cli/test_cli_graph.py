@@ -22,7 +22,7 @@ def objects(answer):
 
 
 @pytest.mark.integration
-def test_both_time_axes(ask, laptop):
+def test_queries_filter_by_valid_time_and_as_of_time(ask, laptop):
     ask("kg link Ada at Mill --valid-from 1955 --valid-until 1970")
     again = ask("kg link Ada at Mill --valid-from 2020 --observed-by registry")
     ask("kg link Ada at Port --valid-from 2022")

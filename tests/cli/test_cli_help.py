@@ -1,4 +1,4 @@
-"""Goal: every command explains itself. Method: walk all of them, read help and exits."""
+"""The help text, examples and exit codes of every command."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ def test_help_ends_with_an_example_that_names_options_that_exist(path: tuple[str
 
 
 @pytest.mark.parametrize(("path", "command"), LEAVES, ids=[" ".join(p) for p, _ in LEAVES])
-def test_every_command_speaks_json(path: tuple[str, ...], command: click.Command) -> None:
+def test_every_command_has_a_json_option(path: tuple[str, ...], command: click.Command) -> None:
     assert isinstance(command, HiveCommand)
     assert "--json" in {option for param in command.params for option in param.opts}
 
@@ -156,7 +156,7 @@ def test_every_command_is_in_one_section() -> None:
 
 
 def command_of(words: list[str]) -> tuple[click.Command, list[str]]:
-    """The command that a line names, and what is left of the line."""
+    """The command that these words select, and the remaining arguments."""
     found: click.Command = main
     while isinstance(found, click.Group) and words:
         inner = found.get_command(click.Context(found), words[0])
@@ -174,7 +174,7 @@ def test_every_command_that_an_error_or_the_doctor_names_exists_with_its_options
         assert {word for word in rest if word.startswith("-")} <= known, line
 
 
-def test_the_remedies_of_what_ends_name_all_that_their_commands_need() -> None:
+def test_expiry_remedies_include_all_required_arguments() -> None:
     lines = [re.findall(r"`hive ([^`]+)`", remedy) for remedy in REMEDIES.values()]
     assert all(lines)
     for line in itertools.chain(*lines):

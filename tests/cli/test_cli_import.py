@@ -1,4 +1,4 @@
-"""Goal: files become memories once, wholly or with a clear error. Method: files, a real home."""
+"""`hive import`: parsing, deduplication, resuming and error reports."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def texts_of(path: Path) -> list[tuple[str, str]]:
     return [(item.source, item.text) for item in items_of(path, path.name)]
 
 
-def test_markdown_is_cut_at_headings_and_paragraphs_under_its_trail(tmp_path: Path) -> None:
+def test_markdown_is_split_into_paragraphs_prefixed_with_their_headings(tmp_path: Path) -> None:
     path = tmp_path / "notes.md"
     path.write_text(NOTES, encoding="utf-8")
     assert texts_of(path) == [
@@ -59,7 +59,7 @@ def test_markdown_is_cut_at_headings_and_paragraphs_under_its_trail(tmp_path: Pa
     ]
 
 
-def test_code_within_a_line_fences_nothing(tmp_path: Path) -> None:
+def test_inline_code_does_not_open_a_code_fence(tmp_path: Path) -> None:
     path = tmp_path / "notes.md"
     path.write_text("```ls``` lists files.\n\n# Pumps\n\nPump seven hums.\n")
     assert [text for _, text in texts_of(path)] == [
@@ -68,7 +68,7 @@ def test_code_within_a_line_fences_nothing(tmp_path: Path) -> None:
     ]
 
 
-def test_a_heading_that_says_all_is_a_memory(tmp_path: Path) -> None:
+def test_a_heading_without_a_body_becomes_a_memory(tmp_path: Path) -> None:
     path = tmp_path / "notes.md"
     path.write_text("# Calls\n## Bob called\n## Ann called\nAt nine.\n## \n# Buy seals\n")
     assert texts_of(path) == [
@@ -78,7 +78,7 @@ def test_a_heading_that_says_all_is_a_memory(tmp_path: Path) -> None:
     ]
 
 
-def test_a_heading_with_many_spaces_is_read_at_once(tmp_path: Path) -> None:
+def test_a_heading_with_many_spaces_does_not_stall_the_parser(tmp_path: Path) -> None:
     path = tmp_path / "notes.md"
     path.write_text(f"# a{' ' * 20_000}b ## \n\nPumps hum.")
     (_, heading), (_, text) = texts_of(path)
@@ -86,14 +86,14 @@ def test_a_heading_with_many_spaces_is_read_at_once(tmp_path: Path) -> None:
     assert text.split() == ["a", "Pumps", "hum."]
 
 
-def test_text_is_cut_at_blank_lines(tmp_path: Path) -> None:
+def test_text_is_split_at_blank_lines(tmp_path: Path) -> None:
     path = tmp_path / "notes.txt"
     path.write_text("\n\none\ntwo\n\n\nthree", encoding="utf-8")
     assert texts_of(path) == [("notes.txt:3", "one\ntwo"), ("notes.txt:7", "three")]
 
 
-def test_only_line_ends_end_a_line(tmp_path: Path) -> None:
-    """Not what else divides texts: a form feed, or the line separator of a web page."""
+def test_only_cr_and_lf_end_a_line(tmp_path: Path) -> None:
+    """Form feeds and Unicode line separators stay in the text."""
     path = tmp_path / "notes.txt"
     path.write_bytes("a\u2028b\x0cc\x85d\r\ne\r\rlast".encode())
     assert texts_of(path) == [("notes.txt:1", "a\u2028b\x0cc\x85d\ne"), ("notes.txt:4", "last")]
@@ -105,8 +105,8 @@ def test_json_lines_bring_text_source_and_tags(tmp_path: Path) -> None:
     assert list(items_of(path, "n")) == [Item("one", "n:1"), Item("two", "x", ("a",))]
 
 
-def test_what_is_null_is_not_said(tmp_path: Path) -> None:
-    """So databases write columns that are empty."""
+def test_null_fields_are_treated_as_absent(tmp_path: Path) -> None:
+    """Databases export empty columns as null."""
     path = tmp_path / "notes.jsonl"
     path.write_text('{"text": "one", "source": null, "tags": null}\n')
     assert list(items_of(path, "n")) == [Item("one", "n:1")]
@@ -125,7 +125,7 @@ def test_what_is_null_is_not_said(tmp_path: Path) -> None:
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_a_fault_names_its_file_and_line(
+def test_an_error_names_its_file_and_line(
     tmp_path: Path, name: str, content: bytes, error: type[HiveError], says: str
 ) -> None:
     path = tmp_path / name
@@ -136,7 +136,7 @@ def test_a_fault_names_its_file_and_line(
     assert caught.value.hint
 
 
-def test_a_folder_gives_its_known_kinds_and_names_the_others(tmp_path: Path) -> None:
+def test_a_folder_scan_separates_supported_and_unsupported_files(tmp_path: Path) -> None:
     for name in ("b.md", "a.txt", "c.png", ".hidden.md", "deep/d.jsonl"):
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).touch()
@@ -145,7 +145,7 @@ def test_a_folder_gives_its_known_kinds_and_names_the_others(tmp_path: Path) -> 
     assert [other.name for other in others] == ["c.png"]
 
 
-def test_a_folder_names_the_links_that_it_does_not_follow(tmp_path: Path) -> None:
+def test_a_folder_scan_reports_skipped_symlinks(tmp_path: Path) -> None:
     notes, other = tmp_path / "notes", tmp_path / "other"
     for folder in (notes, other):
         folder.mkdir()
@@ -159,7 +159,7 @@ def test_a_folder_names_the_links_that_it_does_not_follow(tmp_path: Path) -> Non
     assert [each.name for each in others] == ["folder", "loop", "nowhere.md"]
 
 
-def test_a_folder_within_that_cannot_be_read_is_named(
+def test_an_unreadable_subfolder_is_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "notes" / "closed").mkdir(parents=True)
@@ -167,7 +167,7 @@ def test_a_folder_within_that_cannot_be_read_is_named(
     tmp_path.chmod(0o755)
     monkeypatch.chdir(tmp_path)
     own = os.geteuid()
-    if own == 0:  # whom no rights keep out
+    if own == 0:  # root bypasses file permissions
         os.seteuid(65_534)
     try:
         with pytest.raises(ConfigError, match="notes/closed cannot be read"):
@@ -177,14 +177,16 @@ def test_a_folder_within_that_cannot_be_read_is_named(
         (tmp_path / "notes" / "closed").chmod(0o700)
 
 
-def test_portions_are_bounded_in_number_and_bytes() -> None:
+def test_batches_are_bounded_in_number_and_bytes() -> None:
     small = [Item(str(number), "") for number in range(600)]
     assert [len(portion) for portion in batches(small)] == [256, 256, 88]
     large = [Item("x" * 65_536, "") for _ in range(40)]
     assert [len(portion) for portion in batches(large)] == [16, 16, 8]
 
 
-def test_marks_survive_a_torn_line_and_admit_one_import_at_a_time(tmp_path: Path) -> None:
+def test_import_history_survives_a_torn_line_and_allows_one_import_at_a_time(
+    tmp_path: Path,
+) -> None:
     path = tmp_path / "imports" / "taken.marks"
     with Marks(path) as marks:
         marks.ask(["a" * 64, "b" * 64])
@@ -215,9 +217,7 @@ def home(tmp_path: Path) -> Path:
     return tmp_path / "home"
 
 
-def test_an_import_again_imports_nothing_and_a_longer_file_only_what_is_new(
-    home: Path, tmp_path: Path
-) -> None:
+def test_a_repeated_import_adds_only_new_content(home: Path, tmp_path: Path) -> None:
     path = tmp_path / "notes.md"
     path.write_text(NOTES, encoding="utf-8")
     assert asked(home, "import", str(path))["imported"] == 4
@@ -228,7 +228,9 @@ def test_an_import_again_imports_nothing_and_a_longer_file_only_what_is_new(
     assert len(asked(home, "log")["entries"]) == 5
 
 
-def test_one_place_named_in_several_ways_is_imported_to_once(home: Path, tmp_path: Path) -> None:
+def test_equivalent_destination_options_do_not_duplicate_an_import(
+    home: Path, tmp_path: Path
+) -> None:
     path = tmp_path / "notes.md"
     path.write_text(NOTES, encoding="utf-8")
     author = asked(home, "agent", "list")["agents"][0]["inception"]
@@ -262,10 +264,10 @@ def texts(home: Path) -> list[str]:
 
 
 @pytest.mark.integration
-def test_what_was_forgotten_stays_so_when_its_file_is_imported_after_a_restore(
+def test_an_import_after_a_restore_does_not_revive_forgotten_memories(
     home: Path, tmp_path: Path
 ) -> None:
-    """Forgotten before the backup, since then, since then and imported later, and afterwards."""
+    """Covers forgets before the backup, after it (also of a later import) and after the restore."""
     notes = tmp_path / "notes.txt"
     notes.write_text("One.\n\nTwo.\n\nThree.\n\nFour.")
     asked(home, "import", str(notes))
@@ -284,7 +286,7 @@ def test_what_was_forgotten_stays_so_when_its_file_is_imported_after_a_restore(
     assert asked(home, "import", str(notes), "--again")["imported"] == 0
 
 
-def test_a_backup_knows_in_an_empty_home_what_was_imported(home: Path, tmp_path: Path) -> None:
+def test_a_restore_into_an_empty_home_keeps_the_import_history(home: Path, tmp_path: Path) -> None:
     notes = tmp_path / "notes.txt"
     notes.write_text("One.\n\nTwo.")
     asked(home, "import", str(notes))
@@ -297,9 +299,7 @@ def test_a_backup_knows_in_an_empty_home_what_was_imported(home: Path, tmp_path:
     assert texts(home) == ["Two."]
 
 
-def test_a_file_whose_name_is_no_utf_8_is_imported_under_a_name_that_is(
-    home: Path, tmp_path: Path
-) -> None:
+def test_a_non_utf_8_file_name_is_sanitised_on_import(home: Path, tmp_path: Path) -> None:
     folder = tmp_path / "folder"
     folder.mkdir()
     Path(os.fsdecode(os.fsencode(folder) + b"/caf\xe9.txt")).write_text("Open till nine.")
@@ -319,7 +319,7 @@ def test_one_bad_file_leaves_the_store_as_it_was(home: Path, tmp_path: Path) -> 
     assert asked(home, "log")["entries"] == []
 
 
-def test_all_files_with_a_fault_are_named_at_once(tmp_path: Path) -> None:
+def test_all_invalid_files_are_reported_together(tmp_path: Path) -> None:
     good, *bad = (tmp_path / f"{number}.txt" for number in range(54))
     good.write_text("Fine.")
     for path in bad:
@@ -332,7 +332,7 @@ def test_all_files_with_a_fault_are_named_at_once(tmp_path: Path) -> None:
     assert caught.value.hint.count("--encoding") == 1
 
 
-def test_what_a_killed_import_kept_is_not_kept_twice(home: Path, tmp_path: Path) -> None:
+def test_resuming_a_killed_import_creates_no_duplicates(home: Path, tmp_path: Path) -> None:
     path = tmp_path / "notes.md"
     path.write_text(NOTES, encoding="utf-8")
     assert asked(home, "import", str(path))["imported"] == 4
@@ -346,7 +346,7 @@ def test_what_a_killed_import_kept_is_not_kept_twice(home: Path, tmp_path: Path)
 def test_memories_that_differ_in_a_tag_or_a_nul_alone_are_all_imported(
     home: Path, tmp_path: Path
 ) -> None:
-    """Also where the marks of a killed import leave open which of them were kept."""
+    """This also holds when a killed import left it uncertain which of them were stored."""
     path, author = tmp_path / "notes.jsonl", asked(home, "agent", "list")["agents"][0]["inception"]
     path.write_text('{"text": "a"}\n{"text": "a", "tags": ["b"]}\n')
     assert asked(home, "import", str(path))["imported"] == 2
@@ -375,8 +375,8 @@ def test_an_import_that_is_killed_goes_on_where_it_stopped(home: Path, tmp_path:
     assert len(entries) == 1_500
 
 
-def test_a_bundle_is_on_the_disk_when_its_import_says_so(home: Path, tmp_path: Path) -> None:
-    """No node runs: what is still judged when the command ends would be lost."""
+def test_a_bundle_is_durable_when_its_import_returns(home: Path, tmp_path: Path) -> None:
+    """No node is running, so deltas still being verified when the command exits would be lost."""
     other, bundle = tmp_path / "other", tmp_path / "otters.bundle"
     shutil.copytree(home, other)
     for number in range(5):
@@ -387,7 +387,7 @@ def test_a_bundle_is_on_the_disk_when_its_import_says_so(home: Path, tmp_path: P
     assert len(asked(other, "log")["entries"]) == 5
 
 
-def test_of_bundles_in_the_wrong_order_is_said_what_to_do(home: Path, tmp_path: Path) -> None:
+def test_importing_bundles_out_of_order_gives_a_hint(home: Path, tmp_path: Path) -> None:
     other, early, late = (tmp_path / name for name in ("other", "early.bundle", "late.bundle"))
     shutil.copytree(home, other)
     ids = [asked(home, "remember", f"Otter {number}")["id"] for number in range(4)]
@@ -401,7 +401,7 @@ def test_of_bundles_in_the_wrong_order_is_said_what_to_do(home: Path, tmp_path: 
     assert "2 already known" in done.stdout
 
 
-def test_a_log_is_asked_for_by_authors_of_other_nodes_too(home: Path, tmp_path: Path) -> None:
+def test_the_log_can_be_filtered_by_an_author_of_another_node(home: Path, tmp_path: Path) -> None:
     other, bundle = tmp_path / "other", str(tmp_path / "ann.bundle")
     shutil.copytree(home, other)
     asked(home, "agent", "issue", "ann", "--allow", "home=remember")
@@ -416,7 +416,7 @@ def test_a_log_is_asked_for_by_authors_of_other_nodes_too(home: Path, tmp_path: 
     assert (nobody.exit_code, "to see the authors" in nobody.stderr) == (1, True)
 
 
-def test_a_bundle_is_taken_through_ingress(home: Path, tmp_path: Path) -> None:
+def test_a_bundle_import_passes_the_ingress_checks(home: Path, tmp_path: Path) -> None:
     told = asked(home, "remember", "Otters hold hands")
     bundle = tmp_path / "otters.bundle"
     assert typed(home, "export", told["id"], "-o", str(bundle)).exit_code == 0
@@ -424,9 +424,7 @@ def test_a_bundle_is_taken_through_ingress(home: Path, tmp_path: Path) -> None:
     assert done["count"] == 1
 
 
-def test_a_bundle_that_ingress_refuses_is_not_said_to_be_imported(
-    home: Path, tmp_path: Path
-) -> None:
+def test_a_refused_bundle_is_not_reported_as_imported(home: Path, tmp_path: Path) -> None:
     asked(home, "remember", "Otters hold hands")
     stranger, bundle = tmp_path / "stranger", tmp_path / "otters.bundle"
     assert typed(home, "export", "--namespace", "home", "-o", str(bundle)).exit_code == 0
@@ -435,7 +433,7 @@ def test_a_bundle_that_ingress_refuses_is_not_said_to_be_imported(
     assert (done.exit_code, "foreign_federation" in done.stderr) == (3, True)
 
 
-def test_marks_that_a_full_disk_refused_are_told_with_what_to_do(tmp_path: Path) -> None:
+def test_a_full_disk_while_saving_import_history_gives_a_hint(tmp_path: Path) -> None:
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (0, hard))
     try:

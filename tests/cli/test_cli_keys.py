@@ -1,4 +1,4 @@
-"""Goal: whoever recovers keys that were rotated since hears so, and what is left to do."""
+"""`hive keys recover`, including its warnings about keys rotated since the backup."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ HOME = "--home home"
 
 @pytest.fixture
 def backup(folder: Path) -> Path:
-    """The keys of a laptop as they were at first."""
+    """Creates a home and backs up its initial keys."""
     done(f"init {HOME}")
     done(f"keys backup first.keys {secret(folder)} {HOME}")
     return folder
@@ -28,7 +28,7 @@ def secret(folder: Path) -> str:
 
 
 def recovered(folder: Path, name: str, rotation_count: int) -> str:
-    """What is said of the first key where a later one was lost."""
+    """Rotates a key, deletes it and recovers it from the backup. Returns the command's stderr."""
     for _ in range(rotation_count):
         done(f"keys rotate {name.removeprefix('agent-')} {HOME}")
     (folder / "home" / "keys" / f"{name}.key").unlink()
@@ -37,7 +37,7 @@ def recovered(folder: Path, name: str, rotation_count: int) -> str:
 
 @pytest.mark.integration
 @pytest.mark.parametrize("name", ["agent-me", "node"])
-def test_a_key_from_before_two_rotations_is_said_to_be_ended_with_what_to_do(
+def test_recovering_a_key_after_two_rotations_warns_that_it_is_unusable(
     backup: Path, name: str
 ) -> None:
     said = recovered(backup, name, 2)
@@ -51,12 +51,12 @@ def test_a_key_from_before_two_rotations_is_said_to_be_ended_with_what_to_do(
     assert (again.exit_code, "replaced by a rotation" in again.stderr) == (3, True)
 
 
-def test_a_key_from_before_one_rotation_serves_for_the_last_time(backup: Path) -> None:
+def test_a_key_recovered_after_one_rotation_works_but_cannot_rotate(backup: Path) -> None:
     assert "cannot be rotated again" in recovered(backup, "agent-me", 1)
     done(f"remember otters {HOME}")
 
 
-def test_a_key_that_was_not_rotated_since_needs_no_word(backup: Path) -> None:
+def test_recovering_a_current_key_prints_no_warning(backup: Path) -> None:
     assert recovered(backup, "agent-me", 0) == ""
 
 

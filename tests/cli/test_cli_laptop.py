@@ -1,4 +1,4 @@
-"""Goal: one person on a laptop, no node running. Method: the commands as a user gives them."""
+"""Everyday commands on a single home with no node running."""
 
 from __future__ import annotations
 
@@ -40,14 +40,14 @@ def test_show_log_forget_end_to_end(laptop: Laptop) -> None:
     assert laptop.ask("recall", "gate code")["hits"] == []
 
 
-def test_a_log_says_which_texts_it_cuts(laptop: Laptop) -> None:
+def test_the_log_marks_truncated_texts(laptop: Laptop) -> None:
     for text in ("x" * 200, "x" * 201):
         laptop.ask("remember", text)
     entries = laptop.ask("log")["entries"]
     assert [(len(each["text"]), each["is_cut"]) for each in entries] == [(200, True), (200, False)]
 
 
-def test_no_text_or_tag_writes_a_line_of_what_is_shown(laptop: Laptop) -> None:
+def test_a_text_or_tag_cannot_forge_an_output_line(laptop: Laptop) -> None:
     words = ("Otters\norg name: acme", "--tag", "x\norg name: bell")
     shown = laptop.type("show", laptop.ask("remember", *words)["id"]).stdout
     named = [line for line in shown.splitlines() if line.lstrip().startswith("org name:")]
@@ -71,9 +71,7 @@ def test_an_export_verifies_offline_and_a_changed_byte_does_not(
     assert laptop.type("verify", str(bundle)).exit_code == 1
 
 
-def test_a_verified_bundle_says_by_whom_it_is_and_where_something_is_missing(
-    laptop: Laptop, tmp_path: Path
-) -> None:
+def test_verify_reports_authors_and_gaps(laptop: Laptop, tmp_path: Path) -> None:
     ids = [laptop.ask("remember", f"Otter {number}")["id"] for number in range(3)]
     laptop.ask("export", ids[0], ids[2], "-o", str(tmp_path / "otters.bundle"))
     told = laptop.type("verify", str(tmp_path / "otters.bundle")).stdout
@@ -82,7 +80,7 @@ def test_a_verified_bundle_says_by_whom_it_is_and_where_something_is_missing(
 
 
 def test_a_foreign_bundle_is_refused_in_few_lines(laptop: Laptop, tmp_path: Path) -> None:
-    """One memory that is named twice is one; of many that do not stand the first are shown."""
+    """An id given twice is exported once, and only the first refusals are shown."""
     ids = [laptop.ask("remember", f"Otter {number}")["id"] for number in range(7)]
     bundle = str(tmp_path / "otters.bundle")
     assert laptop.ask("export", *ids, ids[0], "--namespace", "home", "-o", bundle)["count"] == 7
@@ -92,7 +90,7 @@ def test_a_foreign_bundle_is_refused_in_few_lines(laptop: Laptop, tmp_path: Path
     assert "more were refused: --json" in done.stdout
 
 
-def test_a_file_that_goes_to_stdout_is_all_that_goes_there(laptop: Laptop, tmp_path: Path) -> None:
+def test_an_export_to_stdout_is_not_mixed_with_other_output(laptop: Laptop, tmp_path: Path) -> None:
     laptop.ask("remember", "Otters hold hands")
     made = laptop.type("export", "--namespace", "home", "-o", "-")
     (tmp_path / "otters.bundle").write_bytes(made.stdout_bytes)
@@ -101,9 +99,7 @@ def test_a_file_that_goes_to_stdout_is_all_that_goes_there(laptop: Laptop, tmp_p
     assert laptop.type("verify", "-", stdin=made.stdout_bytes).exit_code == 0
 
 
-def test_an_export_says_which_namespaces_below_are_not_in_it(
-    laptop: Laptop, tmp_path: Path
-) -> None:
+def test_an_export_lists_the_child_namespaces_that_it_omits(laptop: Laptop, tmp_path: Path) -> None:
     laptop.ask("remember", "Pumps hum", "--namespace", "home/cellar")
     empty = laptop.type("export", "--namespace", "home", "-o", str(tmp_path / "a.bundle"))
     assert (empty.exit_code, "such as home/cellar" in empty.stderr) == (1, True)
@@ -113,8 +109,8 @@ def test_an_export_says_which_namespaces_below_are_not_in_it(
     assert "home/cellar" in made.stderr
 
 
-def test_an_empty_path_is_not_the_present_folder(laptop: Laptop) -> None:
-    """Scripts give one where a variable is not set."""
+def test_an_empty_path_is_refused(laptop: Laptop) -> None:
+    """An unset shell variable must not select the current directory."""
     laptop.ask("remember", "Otters hold hands")
     for words in (("export", "--namespace", "home", "-o", ""), ("init", "--home", "")):
         refused = laptop.type(*words)
@@ -143,10 +139,10 @@ def test_a_backup_restores_into_an_empty_home_with_recovered_keys(
 
 
 @pytest.mark.parametrize("was_started", [False, True], ids=["restored again", "started between"])
-def test_what_was_forgotten_stays_so_where_a_restore_was_killed(
+def test_forgets_survive_an_interrupted_restore(
     laptop: Laptop, tmp_path: Path, was_started: bool
 ) -> None:
-    """The kill came when the old store was moved aside and the new one not yet in its place."""
+    """The restore is killed after moving the old store aside and before installing the new one."""
     told = laptop.ask("remember", "The old gate code is 1234")["id"]
     assert laptop.type("backup", str(tmp_path / "monday")).exit_code == 0
     laptop.ask("forget", told)
@@ -160,7 +156,7 @@ def test_what_was_forgotten_stays_so_where_a_restore_was_killed(
     assert laptop.ask("recall", "gate code")["hits"] == []
 
 
-def test_a_store_that_was_moved_aside_is_restored_where_the_present_one_is_gone(
+def test_a_store_that_was_moved_aside_can_replace_a_missing_one(
     laptop: Laptop,
 ) -> None:
     laptop.ask("remember", "Bananas are yellow")
@@ -173,7 +169,7 @@ def test_a_store_that_was_moved_aside_is_restored_where_the_present_one_is_gone(
 def test_a_backup_of_another_federation_is_not_restored_into_a_home(
     laptop: Laptop, tmp_path: Path
 ) -> None:
-    """Its memories would be answered beside the home's own, and nobody could prove them."""
+    """Its memories would appear in query results but could not be verified."""
     other = Laptop(tmp_path / "other")
     assert other.type("init").exit_code == 0
     other.ask("remember", "Bananas are blue")
@@ -226,7 +222,7 @@ def test_a_namespace_too_large_for_a_bundle_goes_into_several_that_verify(
     assert (piped.exit_code, "write to files" in piped.stderr) == (2, True)
 
 
-def test_whoever_revokes_what_the_home_itself_needs_is_told_and_asked(
+def test_revoking_an_identity_that_the_home_needs_requires_confirmation(
     laptop: Laptop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     refused = laptop.type("revoke", "laptop", "--reason", "retired")
@@ -241,7 +237,7 @@ def test_whoever_revokes_what_the_home_itself_needs_is_told_and_asked(
     assert laptop.type("remember", "Too late").exit_code == 3
 
 
-def test_a_namespace_that_nobody_gave_is_refused_with_the_step(laptop: Laptop) -> None:
+def test_a_write_to_an_ungranted_namespace_names_the_failed_check(laptop: Laptop) -> None:
     done = laptop.type("remember", "Hello", "--namespace", "elsewhere")
     assert done.exit_code == 3
     assert "error: refused at step 5: not_covered" in done.stderr
@@ -291,7 +287,7 @@ def test_bad_input_is_refused_before_anything_is_written(
     assert not empty.home.exists()
 
 
-def test_a_text_that_begins_with_a_dash_is_told_where_it_goes(laptop: Laptop) -> None:
+def test_text_that_starts_with_a_dash_gets_a_double_dash_hint(laptop: Laptop) -> None:
     refused = laptop.type("remember", "-5 degrees in the cellar")
     assert (refused.exit_code, "`--`" in refused.stderr) == (2, True)
     assert laptop.type("remember", "--", "-5 degrees in the cellar").exit_code == 0
@@ -304,8 +300,8 @@ def test_errors_have_a_hint_and_leave_stdout_to_data(empty: Laptop) -> None:
     assert "\nhint: split the text" in done.stderr
 
 
-def test_after_an_init_that_was_broken_off_the_hint_says_what_to_do(laptop: Laptop) -> None:
-    """Nothing is said of a passphrase first: these keys have theirs, and no new ones are made."""
+def test_init_after_an_interrupted_init_gives_a_hint(laptop: Laptop) -> None:
+    """No passphrase notice precedes the error, because no new keys are created."""
     (laptop.home / "config.toml").unlink()
     done = laptop.type("init")
     assert done.exit_code == 1
@@ -330,7 +326,7 @@ def test_a_second_init_does_not_touch_the_first(laptop: Laptop) -> None:
     assert (laptop.home / "config.toml").read_bytes() == before
 
 
-def test_a_join_into_a_home_says_so_before_it_speaks_of_a_passphrase(
+def test_join_refuses_an_existing_home_before_any_passphrase_notice(
     laptop: Laptop, tmp_path: Path
 ) -> None:
     (tmp_path / "invite").touch()
@@ -344,7 +340,7 @@ def test_keys_that_others_may_read_are_not_used(laptop: Laptop) -> None:
     assert (done.exit_code, "chmod 600" in done.stderr) == (6, True)
 
 
-def test_a_wrong_passphrase_is_told_from_damage(empty: Laptop, tmp_path: Path) -> None:
+def test_a_wrong_passphrase_is_distinguished_from_corruption(empty: Laptop, tmp_path: Path) -> None:
     import os
 
     right, wrong = tmp_path / "right", tmp_path / "wrong"
@@ -362,7 +358,7 @@ def test_a_wrong_passphrase_is_told_from_damage(empty: Laptop, tmp_path: Path) -
     assert empty.type("remember", "Sealed").exit_code == 6
 
 
-def test_texts_of_others_cannot_steer_the_terminal(laptop: Laptop) -> None:
+def test_recalled_text_cannot_inject_terminal_controls(laptop: Laptop) -> None:
     laptop.ask("remember", "evil \x1b[2J text \u202e gnp.exe")
     shown = laptop.type("recall", "evil text").stdout
     assert "evil" in shown
@@ -376,7 +372,7 @@ def test_doctor_explains_and_exits_3_when_writes_are_refused(laptop: Laptop) -> 
     assert found["refuses_writes"] is False
 
 
-def test_metrics_and_status_speak_to_people_and_to_programs(laptop: Laptop) -> None:
+def test_status_metrics_and_peers_work_without_a_running_node(laptop: Laptop) -> None:
     assert "step 7" in laptop.type("status").stdout
     assert laptop.ask("status")["node"]["name"] == "laptop"
     assert laptop.type("metrics").exit_code == 0
@@ -386,7 +382,7 @@ def test_metrics_and_status_speak_to_people_and_to_programs(laptop: Laptop) -> N
     assert "laptop: this node, healthy" in drawn
 
 
-def test_compacting_takes_the_forgotten_off_the_disk_and_the_laptop_goes_on(
+def test_compact_erases_forgotten_text_and_leaves_a_working_store(
     laptop: Laptop,
 ) -> None:
     secret = "the old gate code is 1234"
@@ -400,7 +396,7 @@ def test_compacting_takes_the_forgotten_off_the_disk_and_the_laptop_goes_on(
     assert laptop.ask("show", laptop.ask("remember", "and on")["id"])["sequence"] == 4
 
 
-def test_a_copy_is_not_compacted_before_it_has_an_identity_of_its_own(
+def test_a_clone_is_not_compacted_before_it_has_its_own_identity(
     laptop: Laptop, tmp_path: Path
 ) -> None:
     laptop.ask("remember", "otters hold hands")
@@ -413,7 +409,7 @@ def test_a_copy_is_not_compacted_before_it_has_an_identity_of_its_own(
     assert copy.type("compact").exit_code == 0
 
 
-def test_lost_settings_are_named_until_they_are_back(laptop: Laptop) -> None:
+def test_missing_settings_are_reported_until_restored(laptop: Laptop) -> None:
     file = laptop.home / "config.toml"
     kept = file.read_text(encoding="utf-8")
     file.unlink()
@@ -429,7 +425,7 @@ def test_lost_settings_are_named_until_they_are_back(laptop: Laptop) -> None:
     assert laptop.type("status").exit_code == 0
 
 
-def test_what_a_keyring_lost_is_named_or_made_anew(laptop: Laptop) -> None:
+def test_missing_keyring_files_are_recreated_or_reported(laptop: Laptop) -> None:
     (laptop.home / "keys" / "keyring.mark").unlink()
     assert laptop.type("status").exit_code == 0
     (laptop.home / "keys" / "keyring.unlock").unlink()
@@ -441,7 +437,7 @@ def test_what_a_keyring_lost_is_named_or_made_anew(laptop: Laptop) -> None:
     assert (told.exit_code, "is not a keyring" in told.stderr) == (6, True)
 
 
-def test_a_node_that_hangs_does_not_hang_who_stops_it(laptop: Laptop) -> None:
+def test_down_times_out_on_a_hung_node(laptop: Laptop) -> None:
     with socket.socket(socket.AF_UNIX) as hung:
         hung.bind(str(laptop.home / "control.sock"))
         hung.listen()
@@ -449,7 +445,7 @@ def test_a_node_that_hangs_does_not_hang_who_stops_it(laptop: Laptop) -> None:
     assert (told.exit_code, "is not responding" in told.stderr) == (4, True)
 
 
-def test_who_asks_a_node_that_hangs_is_told_so(
+def test_a_call_to_a_hung_node_reports_an_error(
     laptop: Laptop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(remote, "SILENCE_S", 0.2)
@@ -460,7 +456,7 @@ def test_who_asks_a_node_that_hangs_is_told_so(
     assert (told.exit_code, "is not responding" in told.stderr) == (4, True)
 
 
-def test_an_answer_is_waited_for_as_long_as_the_node_lives(
+def test_a_slow_call_waits_while_the_node_answers_liveness_probes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(remote, "SILENCE_S", 0.2)
@@ -468,7 +464,7 @@ def test_an_answer_is_waited_for_as_long_as_the_node_lives(
     path = tmp_path / "control.sock"
 
     def serve(listening: socket.socket) -> None:
-        """Answers the first who asks only after somebody else asked whether it lives."""
+        """Answers the first request only after answering two liveness probes."""
         first, _ = listening.accept()
         for _ in range(2):
             other, _ = listening.accept()
@@ -489,7 +485,7 @@ def test_an_answer_is_waited_for_as_long_as_the_node_lives(
         server.join()
 
 
-def test_the_home_of_another_user_is_named(laptop: Laptop) -> None:
+def test_an_unreadable_home_is_reported(laptop: Laptop) -> None:
     assert laptop.type("status").exit_code == 0
     is_root = os.geteuid() == 0
     laptop.home.chmod(0)

@@ -1,4 +1,4 @@
-"""What `hive log` says: all of it is data, so all of it is on stdout."""
+"""The output of `hive log`, all of which goes to stdout."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from cli.commands.log import shown
 FORK = {"author_name": "me", "org_name": "corp", "namespace": "commons/notes", "sequence": 2}
 
 
-def test_proven_forks_are_data_beside_the_entries() -> None:
+def test_proven_forks_are_printed_with_the_entries() -> None:
     entry = {
         "id": "ab" * 32,
         "namespace": "commons/notes",

@@ -202,7 +202,7 @@ def test_a_move_interrupted_at_every_stage_ends_without_duplicates(company, lapt
     with connect(laptop.home) as new:
         assert texts(new, prefix=into) == ["other", "three"]
         assert len(new.call("history", id=kept)["memories"]) == 3
-        assert len(new.call("log", namespace=into)["entries"]) == 6  # five copies and a forget
+        assert len(new.call("log", namespace=into)["entries"]) == 6  # five reissued, one forget
         assert new.call("show", id=regretted)["state"] == "forgotten"
 
 
@@ -273,7 +273,7 @@ def test_a_home_becomes_an_organisation_and_nothing_moves_to_what_it_shares(
     assert texts(company) == []
 
 
-def test_a_policy_that_would_stop_a_copy_refuses_the_move_before_the_first(company, laptop):
+def test_a_move_is_refused_up_front_if_a_policy_would_block_any_write(company, laptop):
     laptop.ask("remember", "first")
     laptop.ask("remember", SECRET, "-n", "home/hr")
     for source in (
@@ -306,7 +306,7 @@ def test_a_move_is_refused_where_a_policy_lets_a_partner_read(company, laptop, t
     assert texts(company) == []
 
 
-def test_a_move_is_refused_if_retention_would_erase_a_copy(request, laptop, monkeypatch):
+def test_a_move_is_refused_if_retention_would_erase_a_moved_memory(request, laptop, monkeypatch):
     with monkeypatch.context() as past:
         advance_clock(past, -3 * 86_400)
         shutil.rmtree(laptop.home)
@@ -356,7 +356,9 @@ def test_a_move_cannot_set_an_expiry_that_the_policy_forbids(company, laptop):
     assert texts(company) == []
 
 
-def test_a_move_keeps_the_old_home_until_its_copies_are_durable(company, laptop, monkeypatch):
+def test_a_move_keeps_the_old_home_until_the_reissued_deltas_are_durable(
+    company, laptop, monkeypatch
+):
     laptop.ask("remember", SECRET)
     command, into = invited(company)
     source = f'namespace = "{into}"\ndurability = "quorum:2"'

@@ -1,4 +1,4 @@
-"""Goal: the daemon's life at a shell. Method: real processes, one home, signals and kills."""
+"""Starting, stopping and killing real node processes."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def test_what_was_acknowledged_is_there_after_kill_9(home: Path) -> None:
 
 
 @pytest.mark.integration
-def test_a_node_in_the_foreground_says_where_it_is_and_ends_on_sigterm(home: Path) -> None:
+def test_a_foreground_node_prints_its_addresses_and_exits_on_sigterm(home: Path) -> None:
     with subprocess.Popen(
         [*HIVE, "up", "--json", "--home", str(home)],
         stdin=subprocess.DEVNULL,
@@ -90,7 +90,7 @@ def test_a_node_in_the_foreground_says_where_it_is_and_ends_on_sigterm(home: Pat
 
 
 @pytest.mark.slow
-def test_a_taken_port_is_told_and_nothing_stays_behind(home: Path, tmp_path: Path) -> None:
+def test_a_port_in_use_is_reported_and_leaves_nothing_behind(home: Path, tmp_path: Path) -> None:
     up = json.loads(typed(home, "up", "--detach", "--json").stdout)
     other = tmp_path / "other"
     assert typed(other, "init", "--listen", up["udp"]).returncode == 0
@@ -103,7 +103,7 @@ def test_a_taken_port_is_told_and_nothing_stays_behind(home: Path, tmp_path: Pat
 
 
 @pytest.mark.integration
-def test_a_node_starts_though_the_disk_does_not_take_its_process_id(home: Path) -> None:
+def test_a_node_starts_even_if_its_pid_file_cannot_be_written(home: Path) -> None:
     (home / "node.pid").symlink_to(home / "no such folder" / "node.pid")
     up = typed(home, "up", "--detach")
     assert up.returncode == 0, up.stderr
@@ -111,7 +111,7 @@ def test_a_node_starts_though_the_disk_does_not_take_its_process_id(home: Path) 
 
 
 @pytest.mark.slow
-def test_a_damaged_file_of_its_process_id_hides_no_error(home: Path) -> None:
+def test_a_corrupt_pid_file_does_not_mask_the_real_error(home: Path) -> None:
     assert typed(home, "up", "--detach").returncode == 0
     (home / "node.pid").write_bytes(b"\xff\x00")
     second = typed(home, "up")
@@ -119,7 +119,9 @@ def test_a_damaged_file_of_its_process_id_hides_no_error(home: Path) -> None:
 
 
 @pytest.mark.integration
-def test_a_node_starts_from_a_folder_that_holds_another_hive(home: Path, tmp_path: Path) -> None:
+def test_a_hive_package_in_the_working_directory_is_not_imported(
+    home: Path, tmp_path: Path
+) -> None:
     decoy = tmp_path / "checkout" / "hive"
     decoy.mkdir(parents=True)
     (decoy / "__init__.py").write_text("", encoding="utf-8")
@@ -137,7 +139,7 @@ def test_a_detached_node_fails_as_it_does_in_the_foreground(home: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_detached_node_that_may_not_log_says_why_it_did_not_start(home: Path) -> None:
+def test_a_detached_node_reports_a_startup_error_despite_an_unwritable_log(home: Path) -> None:
     (home / "node.log").symlink_to("/dev/full")
     (home / "store" / "data.mdb").write_bytes(b"noise")
     failed = typed(home, "up", "--detach")
@@ -146,7 +148,7 @@ def test_a_detached_node_that_may_not_log_says_why_it_did_not_start(home: Path) 
 
 
 @pytest.mark.integration
-def test_what_the_system_refuses_is_an_error_with_a_hint(home: Path) -> None:
+def test_an_os_error_is_reported_with_a_hint(home: Path) -> None:
     (home / "node.log").mkdir()
     failed = typed(home, "up", "--detach")
     assert failed.returncode == 5
@@ -156,7 +158,7 @@ def test_what_the_system_refuses_is_an_error_with_a_hint(home: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_restore_whose_talk_nobody_takes_leaves_a_whole_home(home: Path, tmp_path: Path) -> None:
+def test_a_restore_with_unwritable_output_leaves_a_working_home(home: Path, tmp_path: Path) -> None:
     assert typed(home, "remember", "Otters hold hands").returncode == 0
     assert typed(home, "backup", str(tmp_path / "monday")).returncode == 0
     with Path("/dev/full").open("w", encoding="ascii") as full:
@@ -166,7 +168,7 @@ def test_a_restore_whose_talk_nobody_takes_leaves_a_whole_home(home: Path, tmp_p
 
 
 @pytest.mark.slow
-def test_an_address_of_another_machine_is_told_with_the_settings_to_change(home: Path) -> None:
+def test_a_non_local_listen_address_names_the_settings_to_change(home: Path) -> None:
     settings = home / "config.toml"
     settings.write_text(settings.read_text("utf-8") + 'listen = "192.0.2.9"\n', "utf-8")
     failed = typed(home, "up", "--detach")
@@ -175,7 +177,7 @@ def test_an_address_of_another_machine_is_told_with_the_settings_to_change(home:
 
 
 @pytest.mark.integration
-def test_a_copy_that_waits_for_its_issuer_is_not_said_to_listen(home: Path, tmp_path: Path) -> None:
+def test_a_clone_waiting_for_its_issuer_is_reported_as_offline(home: Path, tmp_path: Path) -> None:
     copy = tmp_path / "copy"
     shutil.copytree(home, copy)
     (copy / "keys" / "issuer.key").unlink()
@@ -185,8 +187,8 @@ def test_a_copy_that_waits_for_its_issuer_is_not_said_to_listen(home: Path, tmp_
     assert typed(copy, "down").returncode == 0
 
 
-def test_whoever_starts_hive_with_closed_streams_gets_what_it_asked_for(tmp_path: Path) -> None:
-    """As some supervisors do; a file of ours must not lie where a library writes its complaints."""
+def test_a_command_works_with_stdin_and_stderr_closed(tmp_path: Path) -> None:
+    """Some supervisors close them. A data file must not take over stderr's descriptor."""
     home = tmp_path / "home"
     words = ["sh", "-c", 'exec "$@" <&- 2>&-', "sh", *HIVE, "init", "--home", str(home)]
     made = subprocess.run(words, stdout=subprocess.PIPE, timeout=TIMEOUT_S, check=False)

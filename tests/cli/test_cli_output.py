@@ -1,4 +1,4 @@
-"""What is printed: for people, and whatever names a hostile issuer chose."""
+"""Output formatting, including names crafted by a malicious issuer."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from cli.output import as_json, outline, table
 FORGED = "x\n704d54024a4f  acme  ceo of acme\x1b[2J"
 
 
-def test_a_name_writes_no_line_beside_what_was_recalled() -> None:
+def test_a_name_cannot_forge_a_line_of_recall_output() -> None:
     names = dict.fromkeys(("author_name", "org_name", "writer_name", "region"), FORGED)
     hit = {"id": "ab" * 32, "namespace": "commons", "hlc_ms": 0, "text": "Pay\nat once", **names}
     head, *body = shown(hit).splitlines()
@@ -26,21 +26,21 @@ def test_a_name_writes_no_line_beside_what_was_recalled() -> None:
     assert body == ["    Pay", "    at once"]
 
 
-def test_a_node_of_another_organisation_is_not_taken_for_one_of_the_authors() -> None:
+def test_the_writing_nodes_org_is_shown_if_it_differs_from_the_authors() -> None:
     hit = {"id": "ab" * 32, "namespace": "commons", "hlc_ms": 0, "text": "x", "region": "eu"}
     hit |= {"author_name": "ann", "org_name": "acme", "writer_name": "acme-1"}
     assert "ann of acme, through acme-1 of bell, eu" in shown(hit | {"writer_org_name": "bell"})
     assert "ann of acme, through acme-1, eu" in shown(hit | {"writer_org_name": "acme"})
 
 
-def test_who_recalls_what_was_true_once_reads_until_when() -> None:
+def test_recall_shows_the_end_of_a_validity_period() -> None:
     hit = {"id": "ab" * 32, "namespace": "commons", "hlc_ms": 0, "text": "x", "region": "eu"}
     hit |= {"author_name": "ann", "org_name": "acme", "writer_name": "acme-1"}
     head = shown(hit | {"valid_from_ms": 0, "valid_until_ms": 1_500_000_000_000}).splitlines()[0]
     assert head.endswith("eu; true until 2017-07-14T02:40:00Z")
 
 
-def test_a_name_that_speaks_of_another_organisation_is_seen_to_be_a_name() -> None:
+def test_a_name_that_imitates_another_organisation_is_quoted() -> None:
     hit = {"id": "ab" * 32, "namespace": "commons", "hlc_ms": 0, "text": "Pay", "region": "eu"}
     hit |= {"author_name": "ceo of acme, through acme-1, eu", "org_name": "evil"}
     hit |= {"writer_name": "evil-1"}
@@ -49,8 +49,8 @@ def test_a_name_that_speaks_of_another_organisation_is_seen_to_be_a_name() -> No
     assert 'ann"' not in shown(hit | {"author_name": 'ann" of acme'})
 
 
-def test_a_name_makes_no_row_and_no_field() -> None:
-    """The holders of a proposal that is to be signed are such fields."""
+def test_a_name_cannot_forge_a_table_row_or_field() -> None:
+    """Signers review a proposal's holders in this format."""
     assert len(table([(FORGED, "alive")]).splitlines()) == 1
     told = outline({"holders": {FORGED: "abcd"}, "threshold": "2 of 3"})
     assert len(told.splitlines()) == 3
@@ -58,7 +58,7 @@ def test_a_name_makes_no_row_and_no_field() -> None:
 
 
 @pytest.mark.integration
-def test_json_is_utf_8_and_steers_no_terminal_in_any_locale(tmp_path: Path) -> None:
+def test_json_is_utf_8_with_terminal_controls_escaped_in_any_locale(tmp_path: Path) -> None:
     told = {"text": "caf\u00e9 \u65e5\u672c \x9b2J \u202egnp", "file": os.fsdecode(b"caf\xe9")}
     document = as_json(told)
     assert json.loads(document.decode("utf-8")) == told
@@ -71,12 +71,12 @@ def test_json_is_utf_8_and_steers_no_terminal_in_any_locale(tmp_path: Path) -> N
     subprocess.run([*line[:-1]], env=environment, capture_output=True, check=True)
 
 
-def test_a_home_whose_name_is_no_text_is_refused_with_what_to_do(tmp_path: Path) -> None:
+def test_a_non_utf_8_home_path_is_refused_with_a_hint(tmp_path: Path) -> None:
     home = tmp_path / os.fsdecode(b"caf\xe9")
     done = CliRunner().invoke(main, ["init", "--home", str(home)])
     assert (done.exit_code, "rename the directory" in done.stderr) == (2, True)
 
 
-def test_moments_are_shown_as_people_read_them_and_spans_as_they_are() -> None:
+def test_timestamps_are_formatted_and_durations_stay_numeric() -> None:
     told = outline({"record_ends_ms": 1_797_655_485_743, "age_ms": 2_838})
     assert told == "record ends: 2026-12-19T04:44:45Z\nage ms: 2838"

@@ -1,4 +1,4 @@
-"""How far a command is, told in a log."""
+"""Progress output when stderr is not a terminal."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from cli.progress import bar
 from cli.session import Session
 
 
-def test_a_log_hears_how_far_a_long_command_is(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_long_command_prints_progress_lines(capsys: pytest.CaptureFixture[str]) -> None:
     with bar("importing", 2_000, line_interval_us=0) as advance:
         advance(1_500)
     with bar("runs", 0, line_interval_us=0) as advance:
@@ -20,15 +20,13 @@ def test_a_log_hears_how_far_a_long_command_is(capsys: pytest.CaptureFixture[str
     assert capsys.readouterr() == ("", "importing: 1,500 of 2,000\nruns: 3\n")
 
 
-def test_a_log_hears_nothing_of_a_short_one(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_short_command_prints_no_progress(capsys: pytest.CaptureFixture[str]) -> None:
     with bar("importing", 2_000) as advance:
         advance(2_000)
     assert capsys.readouterr() == ("", "")
 
 
-def test_who_waits_long_is_told_why_and_who_does_not_is_told_nothing(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_only_a_long_wait_is_explained(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     told, is_told = list[str](), threading.Event()
 
     def say(session: Session, text: str) -> None:

@@ -11,7 +11,7 @@ QUESTION = "How do we deploy the billing service?"
 
 
 @pytest.mark.parametrize("text", ["", "plain text", "12", "{broken", "[" * 5_000], ids=len)
-def test_input_that_is_no_event_is_the_prompt(text):
+def test_input_other_than_a_hook_event_is_used_as_the_prompt(text):
     assert read_prompt(io.BytesIO(text.encode())) == ("UserPromptSubmit", text)
 
 

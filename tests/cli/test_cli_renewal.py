@@ -1,6 +1,6 @@
-"""Goal: a federation lives on past day 30, 90 and 400. Method: its ceremonies at dates handed in.
+"""Manual renewal of issuers (30 days), organisations (90) and the root (400), at simulated dates.
 
-The commands run once each in a folder; the node's own renewals are in tests/node.
+Automatic renewal is tested in tests/node.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ def combined(
     return read_federation(combine_ceremony(proposal, signatures, at_ms, founded), at_ms)
 
 
-def test_an_org_renews_its_issuer_alone_and_identity_key_and_rights_stay(
+def test_an_org_renews_its_issuer_alone_with_the_same_identity_key_and_rights(
     keyrings: dict[str, FileKeyring], founded: Founded
 ) -> None:
     later_ms = NOW_MS + 29 * DAY_MS
@@ -64,7 +64,7 @@ def test_an_org_renews_its_issuer_alone_and_identity_key_and_rights_stay(
     assert issuer.record.not_after_ms == later_ms + ISSUER_LIFE_MS
 
 
-def test_an_issuer_that_ended_is_revived(
+def test_an_expired_issuer_can_be_renewed(
     keyrings: dict[str, FileKeyring], founded: Founded
 ) -> None:
     later_ms = NOW_MS + 60 * DAY_MS
@@ -120,7 +120,7 @@ def test_years_of_renewals_keep_the_file_small(
         assert len(founded.envelopes) == count
 
 
-def test_a_record_is_ending_in_the_last_quarter_of_its_life(founded: Founded) -> None:
+def test_a_record_is_due_for_renewal_in_the_last_quarter_of_its_lifetime(founded: Founded) -> None:
     issuer = founded.issuers[0].record
     quarter_ms = ISSUER_LIFE_MS // 4
     end_ms = issuer.not_after_ms
@@ -144,7 +144,7 @@ def succession(
     return propose_succession(cards, founded, at_ms)
 
 
-def test_roots_follow_one_another_and_what_they_sign_counts(
+def test_each_successive_root_can_sign_valid_records(
     keyrings: dict[str, FileKeyring], founded: Founded
 ) -> None:
     for number, names in ((1, ("acme", "bell")), (2, ("bell", "corp")), (3, NAMES)):
@@ -159,10 +159,10 @@ def test_roots_follow_one_another_and_what_they_sign_counts(
         assert chain.is_valid_at(at_ms + 1)
 
 
-def test_an_org_ends_with_the_root_that_signed_it_and_who_renews_it_is_told_in_time(
+def test_an_org_expires_with_the_root_that_signed_it_and_is_warned_in_time(
     keyrings: dict[str, FileKeyring], founded: Founded
 ) -> None:
-    """The successor came after the org's last renewal, which has a month left by its own date."""
+    """The root was replaced after the org's last renewal, whose own expiry is a month away."""
     for day in (80, 160, 240, 340):
         at_ms = NOW_MS + day * DAY_MS
         renewal = propose_renewal(founded, NAMES, at_ms)
@@ -174,7 +174,7 @@ def test_an_org_ends_with_the_root_that_signed_it_and_who_renews_it_is_told_in_t
     assert (record.LABEL, end_ms) == (OrgRecord.LABEL, ended_ms)
 
 
-def test_under_a_root_that_ended_no_organisation_is_enrolled_or_renewed(
+def test_an_expired_root_cannot_enrol_or_renew_an_organisation(
     keyrings: dict[str, FileKeyring], founded: Founded
 ) -> None:
     at_ms = NOW_MS + ROOT_LIFE_MS + 1
@@ -189,7 +189,7 @@ def test_under_a_root_that_ended_no_organisation_is_enrolled_or_renewed(
     assert succession(keyrings, founded, *NAMES, at_ms=at_ms)
 
 
-def test_who_renews_under_an_old_file_is_told_to_take_the_newest(
+def test_renewing_with_an_outdated_federation_file_asks_for_the_newest(
     keyrings: dict[str, FileKeyring], founded: Founded
 ) -> None:
     at_ms = NOW_MS + 300 * DAY_MS
@@ -201,10 +201,10 @@ def test_who_renews_under_an_old_file_is_told_to_take_the_newest(
     assert "the newest root to `--federation`" in caught.value.hint
 
 
-def test_who_stands_in_no_file_at_hand_is_renewed_by_its_card(
+def test_an_org_missing_from_the_federation_file_is_renewed_from_its_card(
     keyrings: dict[str, FileKeyring], founded: Founded
 ) -> None:
-    """Two files went on from one: the one in which it was enrolled lacks the root's successor."""
+    """The federation file diverged: the version that enrolled the org lacks the new root."""
     dora = make_card(keyrings["dora"], name="dora", namespaces=("dora",))
     enrolment = propose_enrolment(dora, founded, NOW_MS + DAY_MS)
     enrolled = combined(founded, enrolment, keyrings, *NAMES, "dora", at_ms=NOW_MS + DAY_MS)
@@ -238,7 +238,7 @@ def test_a_card_that_reveals_no_committed_key_is_refused(
         propose_succession([card], founded, NOW_MS + DAY_MS)
 
 
-# At a shell.
+# Through the command line.
 
 
 @pytest.fixture

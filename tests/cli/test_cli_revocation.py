@@ -1,6 +1,6 @@
-"""Goal: several keepers, or the root's holders, end an identity by mail; fewer than m end nobody.
+"""Offline revocations, which need a threshold of an org's key holders (keepers) or of the root's.
 
-Method: type the ceremony in a folder, and admit its file at a node that opens its store itself.
+The tests run the ceremony's commands and load the resulting file into a stopped node.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ def now_ms() -> int:
 
 @pytest.fixture
 def kept_by_three(folder: Path) -> Path:
-    """Acme, whose keys three people keep, two of whom decide; and its first node."""
+    """The organisation acme with 2-of-3 key holders, and its first node."""
     for name in ("ann", "bob"):
         done(f"found card --org acme -n acme --dir {name} -o {name}.card")
     done(
@@ -55,7 +55,9 @@ def kept_by_three(folder: Path) -> Path:
     return folder
 
 
-def test_two_of_three_keepers_end_an_agent_and_what_it_wrote_stays(kept_by_three: Path) -> None:
+def test_two_of_three_keepers_revoke_an_agent_and_its_writes_stay_valid(
+    kept_by_three: Path,
+) -> None:
     done("org revoke scribe --home acme-1 --reason retired -o ends")
     again = done("org revoke scribe --home acme-1 --reason retired -o ends")
     assert "already exists" in again.stderr
@@ -72,8 +74,8 @@ def test_two_of_three_keepers_end_an_agent_and_what_it_wrote_stays(kept_by_three
     assert "otters" in done("log --home acme-1 --namespace acme").stdout
 
 
-def test_a_bundle_that_lacks_a_revocation_is_judged_by_its_file(kept_by_three: Path) -> None:
-    """Whoever passes a bundle on can leave it out; here its node did not know it yet."""
+def test_verify_applies_a_revocation_file_that_the_bundle_lacks(kept_by_three: Path) -> None:
+    """A bundle's sender can omit a revocation. Here the exporting node had not received it yet."""
     done("org revoke scribe --home acme-1 -o ends")
     for name in ("ann", "bob"):
         done(f"org sign ends --dir {name} -o {name}.ends")
@@ -92,14 +94,14 @@ def test_a_bundle_that_lacks_a_revocation_is_judged_by_its_file(kept_by_three: P
     refused("verify other.bundle --revocation ends.revocation", "belongs to the same federation")
 
 
-def test_one_keeper_twice_is_one_keeper(kept_by_three: Path) -> None:
+def test_two_signatures_of_one_keeper_count_once(kept_by_three: Path) -> None:
     done("org revoke scribe --home acme-1 -o ends")
     done("org sign ends --dir ann -o one")
     done("org sign ends --dir ann -o two")
     refused("org combine ends one two -o twice", "1 of 2 required signatures from the org")
 
 
-def test_keepers_end_their_issuer_and_nothing_below_it_goes_on(kept_by_three: Path) -> None:
+def test_revoking_an_issuer_disables_the_identities_it_issued(kept_by_three: Path) -> None:
     done("org revoke acme --kind issuer --home acme-1 -o ends")
     for name in ("bob", "cyd"):
         done(f"org sign ends --dir {name} -o {name}.ends")
@@ -113,7 +115,7 @@ def test_keepers_end_their_issuer_and_nothing_below_it_goes_on(kept_by_three: Pa
     )
 
 
-def test_after_an_issuers_end_no_renewal_is_promised_and_doctor_says_what_is_left(
+def test_a_revoked_issuer_cannot_be_renewed_and_doctor_gives_the_remedy(
     folder: Path,
 ) -> None:
     done("found card --org acme --namespace acme --dir founder -o card")
@@ -132,7 +134,7 @@ def test_after_an_issuers_end_no_renewal_is_promised_and_doctor_says_what_is_lef
     assert "`hive found card" in told.stdout
 
 
-def test_what_several_sign_names_whom_it_ends_or_is_not_signed(kept_by_three: Path) -> None:
+def test_a_revocation_is_signed_only_with_evidence_of_its_subject(kept_by_three: Path) -> None:
     done("org revoke scribe --home acme-1 -o ends")
     proposal = Path("ends").read_bytes()
     revocation = read_ceremony(proposal)[0]
@@ -162,7 +164,7 @@ def three_orgs(folder: Path) -> Path:
     return folder
 
 
-def test_the_roots_holders_end_an_organisation_and_one_of_them_does_not(three_orgs: Path) -> None:
+def test_revoking_an_organisation_needs_a_threshold_of_root_holders(three_orgs: Path) -> None:
     refused("org revoke corp --kind org --home acme-1 -o ends", "only within their own", code=3)
     refused("org revoke acme-1 --by holders --home acme-1 -o ends", "whole organisations", code=3)
     done("org revoke corp --kind org --by holders --home acme-1 -o ends")
@@ -180,7 +182,7 @@ def test_the_roots_holders_end_an_organisation_and_one_of_them_does_not(three_or
     assert done("remember otters --home acme-1 --namespace acme").exit_code == 0
 
 
-def test_a_holder_is_left_out_by_the_roots_successor(three_orgs: Path) -> None:
+def test_a_new_root_can_remove_a_holder(three_orgs: Path) -> None:
     for name in ("acme", "bell", "corp"):
         done(f"found succeed --dir {name} --federation federation.root -o {name}.next")
     renew = "found renew acme.next bell.next --federation federation.root"
@@ -201,13 +203,13 @@ def test_a_holder_is_left_out_by_the_roots_successor(three_orgs: Path) -> None:
     assert shown["holders"] == ["acme", "bell"]
 
 
-def test_a_proposal_that_rests_on_a_federation_wants_its_file(three_orgs: Path) -> None:
+def test_combining_a_renewal_requires_the_federation_file(three_orgs: Path) -> None:
     done("org propose --renew bell --federation federation.root -o renewal")
     done("org sign renewal --dir acme -o a.r")
     refused("org combine renewal a.r -o f", "an existing federation", code=2)
 
 
-def test_a_revocation_hides_among_no_other_records(three_orgs: Path) -> None:
+def test_a_revocation_cannot_be_hidden_among_other_records(three_orgs: Path) -> None:
     done("org revoke corp --kind org --by holders --home acme-1 -o ends")
     proposal = Path("ends").read_bytes()
     evidence = read_evidence(proposal, now_ms())

@@ -1,4 +1,4 @@
-"""What a short command must not spend its start-up on."""
+"""Modules that must not be imported at start-up."""
 
 import json
 import subprocess

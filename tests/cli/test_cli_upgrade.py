@@ -34,14 +34,14 @@ def test_the_doctor_advises_the_upgrade_until_it_is_made(org):
         eventually(lambda: hive.call("governance_status")["protocol"] == 7)
 
 
-def test_an_upgrade_charter_cannot_bypass_the_survey(org):
+def test_an_upgrade_charter_cannot_bypass_the_node_version_check(org):
     with connect(org.home) as hive:
         charter = hive.call("upgrade_draft")["charter"]
         with pytest.raises(StateError, match="is an upgrade"):
             hive.call("governance_apply", charter=charter)
 
 
-def test_a_policy_that_needs_the_new_formats_cannot_bypass_the_survey(org, monkeypatch):
+def test_a_policy_that_needs_new_formats_cannot_bypass_the_node_version_check(org, monkeypatch):
     async def one_is_stopped(call, wait_s=0):
         node = {"org": "bell", "name": "spare", "node": "00", "state": "no_answer"}
         return {"nodes": [node], "orgs_without_known_nodes": []}
@@ -69,7 +69,7 @@ def test_held_writes_and_forgets_are_listed_and_submitted_for_approval(org, monk
         otter = hive.remember("an otter", namespace="acme/x")
         hive.remember("a heron", namespace="acme/x")
         hive.call("forget", ids=[otter["id"]])
-        # As if the node had been cut off after its first write.
+        # As if the node had been disconnected after its first write.
         monkeypatch.setattr(CutProofs, "coverage", lambda *arguments: Coverage(1, False))
         hive.call("policy_propose", source=GUARDED, approve=True)
         eventually(lambda: "writes_held" in findings())

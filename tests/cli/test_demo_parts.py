@@ -1,4 +1,4 @@
-"""The demo's own promises: honest figures, clear failures, and nothing left behind."""
+"""The demo's measurements, failure reports and clean-up."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def test_missed_goal_is_shown_and_is_no_failure() -> None:
     assert (data["is_good"], data["is_fast"]) == (True, False)
 
 
-def test_broken_promise_names_act_and_reason() -> None:
+def test_a_failed_check_names_its_step_and_reason() -> None:
     with pytest.raises(DemoFailed, match="lost"):
         require(False, "two memories were lost")
     stage = Stage(act_name="crashing")
@@ -112,7 +112,7 @@ def test_failure_exits_1_and_leaves_no_folder(
     assert list(tmp_path.iterdir()) == []
 
 
-def test_every_attack_is_answered_by_another_step() -> None:
+def test_each_attack_is_refused_by_a_different_ingress_step() -> None:
     reasons = ("forged_signature", "leaf_not_valid", "not_covered", "wrong_federation")
     assert len({attacking.REASONS[reason].step for reason in reasons}) == len(reasons)
 

@@ -1,4 +1,4 @@
-"""Two or more datagram machines joined by a list of datagrams: every test is its own network."""
+"""A simulated network for datagram machines. Each test creates its own."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def now_at(at_us: int) -> Now:
 
 @dataclass
 class Host:
-    """One machine, its address, and a peer that admits the records it can read."""
+    """A datagram machine with an address and a fake verifier of records."""
 
     name: str
     world: World
@@ -67,7 +67,7 @@ class Host:
         return OwnIdentity(self.peer_id, key, record, self.chain, self.boot)
 
     def start(self, boot: int) -> None:
-        """A new process: nothing is remembered but the boot number."""
+        """Simulates a restart, which keeps only the boot number."""
         self.boot = boot
         stream = Stream(self.name.encode(), "datagrams", boot.to_bytes(8, "big"))
         self.machine = DatagramMachine(self.config, self.identity, stream)
@@ -117,7 +117,8 @@ class Host:
 
 @dataclass
 class World(LockstepHarness):
-    """Datagrams in flight, in order; `lose` and `source` let a test be the network."""
+    """Hosts and the datagrams in flight. Tests drop datagrams by listing their numbers in
+    `lost`."""
 
     hosts: list[Host] = field(default_factory=list)
     flight: list[tuple[Address, Transmit]] = field(default_factory=list)
@@ -131,7 +132,7 @@ class World(LockstepHarness):
         return host
 
     def feed(self, host: Host, event: Event) -> list[Effect]:
-        """Returns the effects of this event, without those of the verdicts on greetings."""
+        """Returns this event's effects, without those of the verifier's replies."""
         self._batches = []
         self._feed(host, event)
         return self._batches[0]
@@ -156,7 +157,7 @@ class World(LockstepHarness):
             self.flight.append((source, transmit))
 
     def deliver(self) -> None:
-        """Until nothing is in flight."""
+        """Delivers datagrams until none is in flight."""
         for _ in range(10_000):
             if not self.flight:
                 return

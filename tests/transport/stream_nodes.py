@@ -1,4 +1,4 @@
-"""Nodes with records, leaves and books, for streams over TLS and over the loopback."""
+"""Test nodes with records and certificates, for TLS and loopback streams."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ from hive.trust.tls import SoftwareKey, issue_leaf, issuer_anchor, leaf_pem
 from hive.wire.ids import Inception, RecordId, digest
 
 START_MS = 1_000 * (2**31)
-"""Records are valid around the real clock by being valid nearly for ever."""
+"""OpenSSL reads the real clock, so test records have very long validity periods."""
 
 
 @dataclass
 class Book:
-    """What every node of one test federation knows."""
+    """An in-memory `NodeBook`."""
 
     nodes: dict[tuple[bytes, bytes], KnownNode] = field(default_factory=dict)
     anchors: list[bytes] = field(default_factory=list)
@@ -166,7 +166,7 @@ def loopback_pair(config: StreamConfig) -> Pair:
 
 
 async def echo(stream: FrameStream) -> None:
-    """Says back what it hears until the other side ends."""
+    """Echoes frames until the peer closes the stream."""
     while (payload := await stream.receive()) is not None:
         await stream.send(payload)
 

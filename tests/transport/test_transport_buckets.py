@@ -1,4 +1,4 @@
-"""Goal: a budget is kept to the token in fixed memory. Method: against a naive bucket."""
+"""Token buckets compared with a reference implementation, and validation of transport settings."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def table(per_second: int, burst: int, slot_count: int = 8) -> BucketTable:
 
 
 @given(st.lists(st.integers(0, SECOND_US), max_size=60), st.integers(1, 5))
-def test_a_bucket_gives_what_a_naive_bucket_gives(steps: list[int], burst: int) -> None:
+def test_a_bucket_matches_a_reference_implementation(steps: list[int], burst: int) -> None:
     bucket, now_us, tokens = table(2, burst), 0, burst * SECOND_US
     for step in steps:
         now_us += step
@@ -33,7 +33,7 @@ def test_slots_do_not_share_a_budget() -> None:
     assert [bucket.take(slot, 0) for slot in (0, 1, 0, 1)] == [True, True, False, False]
 
 
-def test_a_name_keeps_its_slot_and_the_key_scatters_names() -> None:
+def test_slots_are_stable_and_well_distributed() -> None:
     bucket = table(1, 1, slot_count=1_024)
     slots = [bucket.slot_of(bytes([number])) for number in range(200)]
     assert slots == [bucket.slot_of(bytes([number])) for number in range(200)]

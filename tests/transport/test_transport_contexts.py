@@ -1,4 +1,4 @@
-"""TLS contexts of a node: there while a stream uses them."""
+"""The lifetime of TLS contexts."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import weakref
 from hive.transport.contexts import TlsContexts
 
 
-def test_a_context_serves_all_streams_and_goes_with_the_last() -> None:
+def test_a_context_is_shared_and_freed_with_its_last_reference() -> None:
     contexts = TlsContexts(None, ())
     first, second = contexts.client(), contexts.client()
     assert first is second

@@ -1,4 +1,4 @@
-"""Goal: strangers become contacts, contacts are heard. Method: machines, a list as network."""
+"""Handshakes and message delivery between datagram machines on a simulated network."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ def test_first_contact_survives_the_loss_of_any_four_messages(lost: set[int], bo
     assert can_talk(world, alice, bob)
 
 
-def test_nobody_at_an_address_is_news() -> None:
+def test_a_silent_address_is_reported_as_unreachable() -> None:
     world, alice, _ = pair()
     alice.handle(Dialled(("10.9.9.9", 1)))
     world.run(DatagramConfig().silence_us)
@@ -108,7 +108,7 @@ def test_a_refused_chain_makes_no_contact(side: str) -> None:
     assert alice.machine.state_count + bob.machine.state_count == 0
 
 
-def test_whoever_lacks_the_key_of_the_record_it_shows_is_not_reached() -> None:
+def test_a_stolen_record_without_its_key_fails_the_handshake() -> None:
     world, alice, bob = pair()
     thief = world.host("thief", key_number=7)
     stolen = alice.identity
@@ -140,7 +140,7 @@ def test_a_record_too_long_for_one_datagram_travels_in_pages() -> None:
     assert can_talk(world, alice, bob)
 
 
-def test_cold_walks_are_one_per_subnet_and_second() -> None:
+def test_chain_fetches_are_limited_to_one_per_subnet_per_second() -> None:
     world = World()
     bob = world.host("bob", knows_chains=False, config=DatagramConfig.for_internet())
     guests = [world.host(f"guest{number}") for number in range(4)]
@@ -157,7 +157,7 @@ def test_cold_walks_are_one_per_subnet_and_second() -> None:
     assert len(bob.reached) == 4
 
 
-def test_endless_pages_are_cut_at_the_bound() -> None:
+def test_an_oversized_record_chain_is_refused() -> None:
     world, alice, bob = pair(chain=(b"x" * 16_000,) * 5, knows_chains=False)
     alice.dial(bob)
     world.run(20 * SECOND_US)
@@ -169,7 +169,7 @@ def test_endless_pages_are_cut_at_the_bound() -> None:
 # -- messages
 
 
-def test_a_message_of_the_most_bytes_fits_a_datagram() -> None:
+def test_the_largest_payload_fits_one_datagram() -> None:
     world, alice, bob = met()
     alice.say(bob, bytes(PAYLOAD_BYTES_MAX))
     alice.say(bob, bytes(PAYLOAD_BYTES_MAX + 1))
@@ -189,7 +189,7 @@ def test_messages_to_a_known_peer_wait_for_its_handshake() -> None:
     assert alice.machine.drops[Drop.HELD_TOO_LONG] == 12
 
 
-def test_messages_held_for_an_unreachable_peer_are_let_go() -> None:
+def test_messages_queued_for_an_unreachable_peer_are_dropped() -> None:
     world, alice, bob = pair()
     world.hosts.remove(bob)
     alice.handle(alice.knows(bob))
@@ -200,13 +200,13 @@ def test_messages_held_for_an_unreachable_peer_are_let_go() -> None:
     assert alice.machine.drops[Drop.HELD_TOO_LONG] == 1
 
 
-def test_a_message_to_nobody_known_is_dropped() -> None:
+def test_a_message_to_an_unknown_peer_is_dropped() -> None:
     _, alice, bob = pair()
     assert alice.handle(Outgoing(bob.peer_id, KIND, b"")) == []
     assert alice.machine.drops[Drop.NO_CONTACT] == 1
 
 
-def test_a_retired_contact_is_neither_heard_nor_spoken_to() -> None:
+def test_messages_to_and_from_a_retired_contact_are_dropped() -> None:
     world, alice, bob = met()
     bob.handle(ContactRetired(alice.peer_id))
     alice.say(bob, b"still me")
@@ -217,7 +217,7 @@ def test_a_retired_contact_is_neither_heard_nor_spoken_to() -> None:
     assert bob.machine.state_count == 0
 
 
-def test_the_number_of_contacts_is_bounded_and_the_largest_org_pays() -> None:
+def test_the_number_of_contacts_is_bounded() -> None:
     world = World()
     bob = world.host("bob", config=DatagramConfig(contact_count_max=4, hello_burst=500))
     for number in range(12):
@@ -229,7 +229,7 @@ def test_the_number_of_contacts_is_bounded_and_the_largest_org_pays() -> None:
 # -- restarts, renewals, moves
 
 
-def test_a_restarted_peer_is_met_again_by_whoever_speaks_to_it() -> None:
+def test_sending_to_a_restarted_peer_triggers_a_new_handshake() -> None:
     world, alice, bob = met()
     bob.start(2)
     world.run(30 * SECOND_US)
@@ -238,7 +238,7 @@ def test_a_restarted_peer_is_met_again_by_whoever_speaks_to_it() -> None:
     assert can_talk(world, alice, bob)
 
 
-def test_a_restarted_caller_is_met_again() -> None:
+def test_a_restarted_caller_can_reconnect() -> None:
     world, alice, bob = met()
     alice.start(2)
     alice.dial(bob)
@@ -246,7 +246,7 @@ def test_a_restarted_caller_is_met_again() -> None:
     assert can_talk(world, alice, bob)
 
 
-def test_a_boot_that_does_not_grow_is_refused() -> None:
+def test_a_lower_boot_number_is_refused() -> None:
     world, alice, bob = met(boot=5)
     alice.start(4)
     alice.dial(bob)
@@ -268,8 +268,8 @@ def test_forged_resets_cost_one_handshake_a_second_at_most() -> None:
     assert can_talk(world, alice, bob)
 
 
-def test_who_forgot_and_refuses_a_contact_is_called_by_it_in_one_conversation_at_a_time() -> None:
-    """As one whose clock was set back does; every datagram arrives twice on its way to it."""
+def test_a_peer_that_keeps_refusing_gets_one_handshake_at_a_time() -> None:
+    """A peer whose clock was set back behaves this way. Datagrams sent to it are duplicated."""
     world, alice, bob = met()
     bob.handle(ContactRetired(alice.peer_id))
     bob.refuses = True
@@ -285,7 +285,7 @@ def test_who_forgot_and_refuses_a_contact_is_called_by_it_in_one_conversation_at
     assert len(said) < 10 * 15
 
 
-def test_a_renewed_identity_is_shown_to_every_contact_and_nothing_is_lost_meanwhile() -> None:
+def test_identity_renewal_repeats_the_handshake_without_losing_messages() -> None:
     world, alice, bob = met()
     alice.key_number = 1
     alice.handle(IdentityRenewed(alice.identity))
@@ -296,7 +296,7 @@ def test_a_renewed_identity_is_shown_to_every_contact_and_nothing_is_lost_meanwh
     assert can_talk(world, alice, bob)
 
 
-def test_a_contact_is_answered_where_it_proved_to_receive() -> None:
+def test_replies_go_to_the_last_validated_address() -> None:
     world, alice, bob = met()
     old, new = alice.address, ("10.44.0.1", 7000)
     alice.say(bob, b"I moved")
@@ -313,8 +313,8 @@ def test_a_contact_is_answered_where_it_proved_to_receive() -> None:
     assert alice.heard == [b"answer"]
 
 
-def test_a_contact_is_followed_over_a_path_of_seconds() -> None:
-    """It speaks on meanwhile, and every second its new address is to be proven."""
+def test_an_address_change_completes_over_a_high_latency_path() -> None:
+    """The round trip exceeds the one-second challenge interval, and the peer keeps sending."""
     world, alice, bob = met()
     alice.address = ("10.44.0.1", 7000)
     on_the_way: list[tuple[int, Address, Transmit]] = []

@@ -1,7 +1,6 @@
-"""Goal: nobody's address is a target. Method: every type of datagram, well made, from a forged one.
+"""Amplification limits, tested with every datagram type from a spoofed address.
 
-Until an address proved to receive, it gets at most three times the bytes that came in its name,
-all answers and all repetitions together.
+An unvalidated address is sent at most three times the bytes received from it, including retries.
 """
 
 from __future__ import annotations
@@ -36,7 +35,7 @@ def _recorded(kind: int) -> Maker:
 
 
 def _fresh_seal(kind: int) -> Maker:
-    """A contact's own message, never heard before, in an address that it does not have."""
+    """Builds a contact's valid, undelivered datagram, to be sent from a spoofed address."""
 
     def make(world: World, alice: Host, bob: Host) -> bytes:
         effects = alice.machine.handle(Outgoing(bob.peer_id, kind, b"otters"), now_at(world.now_us))
@@ -73,8 +72,8 @@ def test_every_type_of_datagram_is_tried() -> None:
     assert {kind for kind, _ in MAKERS.values()} == set(range(packets.HELLO, packets.VERSIONS + 1))
 
 
-def test_who_sees_anothers_datagrams_has_few_pages_of_records_sent_there() -> None:
-    """It can answer for that address, and asks for pages by 18 bytes each."""
+def test_an_eavesdropper_can_direct_only_a_few_record_pages_at_a_victim() -> None:
+    """It can read the victim's cookie, and each page request costs it only 18 bytes."""
     world = World()
     alice, bob = world.host("alice"), world.host("bob")
     bob.handle(Arrived(FORGED, packets.hello(CONVERSATION)))
@@ -88,7 +87,7 @@ def test_who_sees_anothers_datagrams_has_few_pages_of_records_sent_there() -> No
 
 @pytest.mark.parametrize("count", [1, 40])
 @pytest.mark.parametrize("name", MAKERS)
-def test_a_forged_address_gets_at_most_three_times_what_came_in_its_name(
+def test_amplification_towards_a_spoofed_address_is_at_most_threefold(
     name: str, count: int
 ) -> None:
     world = World()

@@ -1,4 +1,4 @@
-"""Goal: no datagram kills, fills, fools or aims a node. Method: replay, forge, flood and fuzz."""
+"""Replay, forgery, flooding and fuzzing attacks on the datagram machine."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def test_hellos_without_cookie_allocate_nothing_and_are_not_verified() -> None:
     assert bob.news == []
 
 
-def test_hellos_from_one_subnet_are_budgeted() -> None:
+def test_hellos_are_rate_limited_per_subnet() -> None:
     world = World()
     bob = world.host("bob", config=DatagramConfig(hello_burst=10, hello_per_second=1))
     answered = 0
@@ -95,7 +95,7 @@ def test_a_claim_with_a_cookie_of_another_address_is_dropped_unread() -> None:
 
 
 def claim(world: World, host: Host, source: Address, record: bytes) -> None:
-    """Somebody at this address proves it, and shows a record that need not be its own."""
+    """Gets a cookie for `source` and sends a CLAIM with any node's record."""
     name = source[1].to_bytes(16, "big")
     (answer,) = host.machine.handle(Arrived(source, packets.hello(name)), now_at(world.now_us))
     assert isinstance(answer, Transmit)
@@ -105,7 +105,7 @@ def claim(world: World, host: Host, source: Address, record: bytes) -> None:
 
 
 @pytest.mark.parametrize("subnet_count", [1, 64])
-def test_who_never_shows_its_records_keeps_no_other_subnet_from_showing_theirs(
+def test_stalled_record_fetches_do_not_block_other_subnets(
     subnet_count: int,
 ) -> None:
     world = World()
@@ -120,7 +120,7 @@ def test_who_never_shows_its_records_keeps_no_other_subnet_from_showing_theirs(
 
 
 @pytest.mark.parametrize("subnet_count", [1, 16])
-def test_who_shows_others_records_and_no_key_keeps_no_other_subnet_from_greeting(
+def test_handshakes_with_stolen_records_do_not_block_other_subnets(
     subnet_count: int,
 ) -> None:
     world = World()
@@ -135,8 +135,8 @@ def test_who_shows_others_records_and_no_key_keeps_no_other_subnet_from_greeting
     assert bob.reached == [alice.peer_id]
 
 
-def test_a_thousand_greetings_that_nobody_ends_wake_a_node_some_twenty_times_a_second() -> None:
-    """Each look goes through all of them, and took half of a processor together."""
+def test_a_thousand_stalled_handshakes_cause_about_twenty_wakeups_a_second() -> None:
+    """Each wake-up scans all handshakes, so unlimited wake-ups would use half a core."""
     world = World()
     bob, carol = world.host("bob"), world.host("carol")
     for number in range(bob.config.greeting_count_max):
@@ -150,8 +150,8 @@ def test_a_thousand_greetings_that_nobody_ends_wake_a_node_some_twenty_times_a_s
     assert bob.machine.state_count == bob.config.greeting_count_max
 
 
-def test_a_year_of_greetings_uses_up_no_numbers_of_datagrams() -> None:
-    """Each greeting that shows a good record moves them on, be it somebody else's."""
+def test_a_year_of_handshakes_does_not_exhaust_the_nonce_counter() -> None:
+    """Every handshake with a valid record advances the counter, even if the record is stolen."""
     world = World()
     alice, bob = world.host("alice"), world.host("bob")
     bob.machine._first._ordinal = 365 * 86_400 * bob.config.claim_per_second
@@ -172,7 +172,7 @@ def test_a_cookie_outlives_one_change_of_secret_and_not_two() -> None:
 
 
 @pytest.mark.parametrize("kind", range(256))
-def test_no_single_datagram_from_a_stranger_is_answered_threefold(kind: int) -> None:
+def test_replies_to_an_unknown_sender_amplify_at_most_threefold(kind: int) -> None:
     world, _alice, bob = met()
     source = ("203.0.113.9", 9)
     for size in (1, 17, 25, 41, 106, 200, 1_200):
@@ -193,7 +193,7 @@ def recorded_session(world: World, alice: Host, bob: Host) -> list[tuple[Address
 
 
 def replay(world: World, recorded: list[tuple[Address, Transmit]], *hosts: Host) -> None:
-    """Every recorded datagram again, to whom it went; answers fly too."""
+    """Resends each recorded datagram to its original receiver, and delivers the replies."""
     for source, sent in recorded:
         for host in hosts:
             if host.address == sent.address:
@@ -201,7 +201,7 @@ def replay(world: World, recorded: list[tuple[Address, Transmit]], *hosts: Host)
     world.deliver()
 
 
-def test_no_recorded_datagram_is_heard_twice() -> None:
+def test_replayed_datagrams_are_dropped() -> None:
     world, alice, bob = met()
     recorded = recorded_session(world, alice, bob)
     replay(world, recorded, alice, bob)
@@ -210,9 +210,7 @@ def test_no_recorded_datagram_is_heard_twice() -> None:
 
 @pytest.mark.parametrize("is_renewed", [False, True])
 @pytest.mark.parametrize("last", [packets.CONFIRM, packets.WELCOME])
-def test_a_first_contact_from_before_a_restart_that_completes_late_changes_nothing(
-    last: int, is_renewed: bool
-) -> None:
+def test_a_delayed_handshake_from_before_a_restart_is_ignored(last: int, is_renewed: bool) -> None:
     world, alice, bob = met()
     (bob if last == packets.CONFIRM else alice).dial(alice if last == packets.CONFIRM else bob)
     while world.flight[0][1].datagram[0] != last:
@@ -232,7 +230,7 @@ def test_a_first_contact_from_before_a_restart_that_completes_late_changes_nothi
     assert alice.heard == [b"once", b"again here"]
 
 
-def test_without_the_window_every_recorded_datagram_is_heard_twice(
+def test_replays_succeed_if_the_replay_window_is_disabled(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(ReplayWindow, "is_new", lambda self, counter: True)
@@ -244,7 +242,7 @@ def test_without_the_window_every_recorded_datagram_is_heard_twice(
 
 @pytest.mark.parametrize("who", ["alice", "bob", "both"])
 @pytest.mark.parametrize("meets_again", [False, True])
-def test_no_recorded_datagram_is_heard_after_a_restart(who: str, meets_again: bool) -> None:
+def test_replays_are_dropped_after_a_restart(who: str, meets_again: bool) -> None:
     world, alice, bob = met()
     recorded = recorded_session(world, alice, bob)
     world.run(30 * SECOND_US)
@@ -259,7 +257,7 @@ def test_no_recorded_datagram_is_heard_after_a_restart(who: str, meets_again: bo
     assert len(alice.heard) == len(bob.heard) == 30
 
 
-def test_no_recorded_datagram_is_heard_after_the_contact_was_forgotten_and_met_again() -> None:
+def test_replays_are_dropped_after_a_contact_is_removed_and_reconnects() -> None:
     world, alice, bob = met()
     recorded = recorded_session(world, alice, bob)
     bob.handle(ContactRetired(alice.peer_id))
@@ -271,7 +269,7 @@ def test_no_recorded_datagram_is_heard_after_the_contact_was_forgotten_and_met_a
     assert bob.heard[30:] == [b"new"]
 
 
-def test_a_recorded_first_contact_makes_no_contact() -> None:
+def test_a_replayed_handshake_creates_no_contact() -> None:
     world, alice, bob = met()
     recorded = list(world.recorded)
     bob.start(2)
@@ -313,7 +311,7 @@ def test_the_replay_window_never_accepts_a_counter_twice(counters: list[int], fl
 # -- forgeries
 
 
-def test_a_contact_cannot_speak_for_another() -> None:
+def test_a_contact_cannot_impersonate_another() -> None:
     world = World()
     alice, bob, mallory = (world.host(name) for name in ("alice", "bob", "mallory"))
     alice.dial(bob)
@@ -327,7 +325,7 @@ def test_a_contact_cannot_speak_for_another() -> None:
     assert bob.heard == []
 
 
-def test_a_peer_that_shows_anothers_datagram_key_shares_no_key_with_it() -> None:
+def test_claiming_another_peers_public_key_does_not_affect_its_session() -> None:
     world, alice, bob = met()
     copycat = PeerId(b"c" * 20)
     shown = alice.identity.key.public
@@ -350,7 +348,7 @@ def test_every_changed_byte_of_a_sealed_datagram_is_refused() -> None:
     assert bob.heard == [b"payload"]
 
 
-def test_an_org_beyond_its_budget_is_dropped_and_others_are_heard() -> None:
+def test_an_org_over_its_rate_limit_does_not_affect_other_orgs() -> None:
     world = World()
     bob = world.host("bob", config=DatagramConfig(org_per_second=1, org_burst=10))
     alice, carol = world.host("alice"), world.host("carol")
@@ -365,7 +363,7 @@ def test_an_org_beyond_its_budget_is_dropped_and_others_are_heard() -> None:
     assert bob.heard[-1] == b"fair"
 
 
-def test_a_peer_beyond_its_budget_leaves_the_others_of_its_org_theirs() -> None:
+def test_a_peer_over_its_rate_limit_does_not_starve_its_org() -> None:
     world = World()
     bob = world.host("bob", config=DatagramConfig(peer_per_second=1, peer_burst=10, org_burst=20))
     alice, carol = world.host("alice"), world.host("carol")
@@ -385,7 +383,7 @@ def test_a_peer_beyond_its_budget_leaves_the_others_of_its_org_theirs() -> None:
 # -- floods and garbage
 
 
-def test_a_flood_of_calls_is_bounded() -> None:
+def test_outgoing_handshakes_are_bounded() -> None:
     world = World()
     alice = world.host("alice", config=DatagramConfig(call_count_max=16))
     for number in range(1_000):
@@ -394,8 +392,8 @@ def test_a_flood_of_calls_is_bounded() -> None:
     assert len(alice.unreachable) == 984
 
 
-def test_addresses_where_nobody_answers_keep_no_peer_from_being_called() -> None:
-    """Others name them by the hundred, in pointers and records that nobody can check before."""
+def test_dialling_many_dead_addresses_does_not_block_a_live_peer() -> None:
+    """Peers can advertise hundreds of addresses, which cannot be checked without dialling."""
     world = World()
     alice, bob = world.host("alice"), world.host("bob")
     for number in range(alice.config.call_count_max):
@@ -407,8 +405,8 @@ def test_addresses_where_nobody_answers_keep_no_peer_from_being_called() -> None
     assert alice.machine.state_count <= alice.config.call_count_max + 1
 
 
-def test_resets_without_a_restart_cost_ever_fewer_handshakes() -> None:
-    """Whoever sees one datagram of a node can have it handshake for 25 bytes, with each contact."""
+def test_handshakes_caused_by_forged_resets_back_off() -> None:
+    """An attacker who sees one datagram can trigger a handshake with a 25-byte RESET."""
     world, alice, bob = met()
     began = len(world.recorded)
     for _ in range(600):
@@ -426,8 +424,8 @@ def test_resets_without_a_restart_cost_ever_fewer_handshakes() -> None:
     assert b"again" in bob.heard[600:]
 
 
-def test_who_shows_the_same_of_itself_again_calls_nobody_anew() -> None:
-    """A node presents itself whenever any organisation attests an issuer, which may be often."""
+def test_renewing_an_unchanged_identity_starts_no_handshake() -> None:
+    """A node sets its identity again whenever any organisation attests an issuer."""
     _, alice, bob = met()
     assert alice.handle(IdentityRenewed(alice.identity)) == []
     alice.chain = (b"a newer issuer", b"org")
@@ -435,7 +433,7 @@ def test_who_shows_the_same_of_itself_again_calls_nobody_anew() -> None:
 
 
 @pytest.mark.integration
-def test_random_bytes_are_counted_and_nothing_else() -> None:
+def test_random_bytes_are_dropped_and_counted() -> None:
     world, alice, bob = met()
     stream = Stream(b"seed", "garbage")
     before = bob.machine.state_count

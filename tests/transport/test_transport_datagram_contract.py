@@ -1,4 +1,4 @@
-"""Goal: every carrier of datagrams keeps one contract. Method: one suite on UDP and loopback."""
+"""The `DatagramCarrier` contract, run against UDP and the loopback network."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ def test_the_largest_datagram_passes_and_a_larger_one_does_not(make: Make) -> No
 
 
 @every_carrier
-def test_sending_to_nobody_harms_nobody(make: Make) -> None:
+def test_sending_to_an_unreachable_address_is_harmless(make: Make) -> None:
     async def scene(one: DatagramCarrier, two: DatagramCarrier) -> None:
         gone = (two.address[0], 1)
         for _ in range(20):
@@ -105,7 +105,7 @@ def test_sending_to_nobody_harms_nobody(make: Make) -> None:
 
 
 @every_carrier
-def test_a_closed_carrier_ends_whoever_waits(make: Make) -> None:
+def test_closing_a_carrier_fails_a_pending_receive(make: Make) -> None:
     async def scene(one: DatagramCarrier, _: DatagramCarrier) -> None:
         async def wait() -> None:
             with pytest.raises(TransportError):
@@ -171,12 +171,12 @@ def test_a_full_kernel_buffer_fills_the_outbox_then_drops_and_flush_empties_it()
 
 
 @pytest.mark.parametrize("text", ["192.0.2.1:7000", "[2001:db8::1]:7000", "127.0.0.1:0"])
-def test_an_address_reads_as_it_is_written(text: str) -> None:
+def test_an_address_round_trips_through_parse_and_format(text: str) -> None:
     assert format_address(parse_address(text)) == text
 
 
 @pytest.mark.parametrize("text", ["", "host", "example.org:1", "1.2.3.4:", "1.2.3.4:70000", ":1"])
-def test_what_is_no_address_is_refused_with_a_hint(text: str) -> None:
+def test_an_invalid_address_is_refused_with_a_hint(text: str) -> None:
     with pytest.raises(ConfigError) as refused:
         parse_address(text)
     assert refused.value.hint
@@ -194,7 +194,7 @@ def test_subnets_are_24_and_48_bits() -> None:
 def test_on_a_machine_without_ipv6_an_ipv6_address_is_absent(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """As where the kernel was started with `ipv6.disable=1`: there is no such socket at all."""
+    """Simulates `ipv6.disable=1`, under which creating an IPv6 socket fails."""
 
     class Kernel(socket.socket):
         def __init__(self, family: int, kind: int) -> None:

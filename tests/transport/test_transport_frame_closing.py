@@ -1,6 +1,4 @@
-"""Goal: no way for a stream to end reaches beyond it. Method: real TLS-less byte streams of trio,
-closed by one task while another says goodbye.
-"""
+"""Closing frame streams: concurrent aborts and unresponsive peers."""
 
 from __future__ import annotations
 
@@ -16,7 +14,7 @@ from hive.transport.stream_config import StreamConfig
 
 
 class ClosedMeanwhile(trio.abc.Stream):
-    """A stream whose socket another task closes while its goodbye waits for room."""
+    """A stream that another task aborts while its graceful close is blocked."""
 
     def __init__(self) -> None:
         self._near, self._far = trio.testing.memory_stream_pair()
@@ -35,7 +33,7 @@ class ClosedMeanwhile(trio.abc.Stream):
         await self._near.send_all(b"goodbye")
 
 
-def test_a_stream_aborted_while_it_says_goodbye_ends_nothing_else() -> None:
+def test_an_abort_during_a_graceful_close_does_not_raise() -> None:
     async def main() -> None:
         stream = FrameStream(ClosedMeanwhile(), StreamConfig.for_lan(), ("10.0.0.1", 1), None)
         await stream.aclose()

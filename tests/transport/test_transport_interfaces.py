@@ -1,6 +1,5 @@
-"""Goal: a node with several sockets answers from the one that was asked, and nobody who forges an
-address has another's datagrams leave from the wrong one. Method: sockets in this process.
-"""
+"""A node with several sockets replies from the one that received the request, and a spoofed
+datagram cannot change which socket it uses for a peer."""
 
 from __future__ import annotations
 
@@ -24,8 +23,8 @@ SECOND: Address = ("10.0.0.1", 7)
 
 
 async def sources(untrusted: bytes) -> dict[int, Address]:
-    """From where a node with two sockets sends each type of datagram to somebody whom it greets,
-    after this came to the second socket in that one's name."""
+    """The source address of each datagram type that a node with two sockets sends when it dials a
+    peer, after `untrusted` reached its second socket from that peer's address."""
     network = LoopbackNetwork()
     first, second = (LoopbackCarrier(network, address) for address in (FIRST, SECOND))
     other = LoopbackCarrier(network, ELSEWHERE)
@@ -41,9 +40,9 @@ async def sources(untrusted: bytes) -> dict[int, Address]:
 
 
 @pytest.mark.parametrize("forged", [b"junk", packets.hello(bytes(16))])
-def test_one_datagram_in_anothers_name_moves_no_greeting_to_another_socket(forged: bytes) -> None:
+def test_a_spoofed_datagram_does_not_change_the_outgoing_socket(forged: bytes) -> None:
     assert trio.run(sources, forged)[packets.HELLO] == FIRST
 
 
-def test_an_answer_leaves_from_the_socket_that_was_asked() -> None:
+def test_a_reply_leaves_from_the_socket_that_received_the_request() -> None:
     assert trio.run(sources, packets.hello(bytes(16)))[packets.COOKIE] == SECOND

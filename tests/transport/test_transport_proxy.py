@@ -78,7 +78,7 @@ def test_an_unreachable_proxy_is_named():
         trio.run(Proxy.parse(address).connect, TARGET, 60)
 
 
-def test_a_host_cannot_add_to_the_request():
+def test_a_host_name_cannot_inject_text_into_the_request():
     with pytest.raises(TransportError, match="cannot be reached through a proxy"):
         trio.run(Proxy.parse(free_addresses(1)[0]).connect, ("::1%x HTTP/1.1", 1), 60)
 
@@ -101,7 +101,7 @@ def test_loopback_and_listed_destinations_are_dialled_directly():
     assert not Proxy.parse("p:3128", ["*"]).is_used_for("192.0.2.1")
 
 
-def test_the_usual_variables_count_only_on_request(monkeypatch):
+def test_proxy_environment_variables_are_opt_in(monkeypatch):
     for name in ("https_proxy", "no_proxy", "HIVE_PROXY"):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("HTTPS_PROXY", "http://p:3128")
@@ -128,7 +128,7 @@ def test_interim_responses_are_skipped():
 
 
 @pytest.mark.parametrize("host", ["n.a.example", "192.0.2.5", "2001:db8::1"])
-def test_an_exception_with_a_port_applies_to_that_port(host):
+def test_a_no_proxy_entry_with_a_port_applies_only_to_that_port(host):
     proxy = Proxy.parse("127.0.0.1:1", ["a.example:7440", "192.0.2.5:7440", "[2001:db8::1]:7440"])
     assert not proxy.is_used_for(host, 7440)
     assert proxy.is_used_for(host, 443)

@@ -1,4 +1,4 @@
-"""Goal: no stranger holds or breaks what it should not. Method: real sockets, each attack."""
+"""Attacks on TLS streams, over real sockets."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def serve(
     member: Member = SERVER,
     host: str = "127.0.0.1",
 ) -> None:
-    """Runs a scene against a server that must still serve an honest client afterwards."""
+    """Runs a scenario, then checks that the server still serves an honest client."""
 
     async def main() -> None:
         server = tls(member, book, config)
@@ -106,7 +106,7 @@ def test_an_expired_client_is_refused() -> None:
     )
 
 
-def test_a_client_whose_record_has_not_begun_is_refused() -> None:
+def test_a_client_whose_record_is_not_yet_valid_is_refused() -> None:
     member = Member.make("client", ACME, not_before_ms=3_900_000_000_000)
     refused_client(
         member, server_book=book_of([ACME], (SERVER, ACME), (CLIENT, ACME), (member, ACME))
@@ -117,7 +117,7 @@ def test_a_client_without_known_record_is_refused() -> None:
     refused_client(Member.make("stranger", ACME))
 
 
-def test_an_issuer_cannot_name_another_orgs_node() -> None:
+def test_an_issuer_cannot_certify_another_orgs_node() -> None:
     both = book_of([ACME, EVIL], (SERVER, ACME), (CLIENT, ACME))
     forged = Member(CLIENT.key, CLIENT.record, issue_leaf(CLIENT.record, EVIL.record, EVIL.key))
     refused_client(forged, server_book=both)
@@ -137,7 +137,7 @@ def _fields(record: object) -> dict[str, object]:
 
 
 def test_a_leaf_from_the_year_0_ends_its_own_connection_only() -> None:
-    """OpenSSL knows that year and Python does not; any organisation's issuer can sign it."""
+    """OpenSSL accepts year 0 and Python does not. Any issuer could sign such a certificate."""
     year_2050_ms = 2_524_608_000_000
     member = Member.make("client", EVIL, not_before_ms=year_2050_ms)
     body = member.leaf[:-64].replace(b"20500101000000Z", b"00000101000000Z")
@@ -199,7 +199,7 @@ def test_a_node_without_leaf_cannot_serve() -> None:
         TlsContexts(None, []).server()
 
 
-# -- bytes and time
+# -- malformed input and timeouts
 
 
 @pytest.mark.parametrize(
@@ -238,8 +238,8 @@ def test_a_client_that_resets_inside_the_handshake_ends_that_connection_only() -
     serve(scene)
 
 
-def test_a_stranger_whom_the_node_fails_to_answer_loses_its_stream_and_nobody_else() -> None:
-    """Strangers' letters become commands, and a command that fails inside raises a `HiveError`."""
+def test_a_handler_error_closes_only_its_own_stream() -> None:
+    """An anonymous client's request can make the handler raise a `HiveError`."""
 
     async def fail(stream: FrameStream) -> None:
         if await stream.receive() == b"renew me":
@@ -261,7 +261,7 @@ def test_a_stranger_whom_the_node_fails_to_answer_loses_its_stream_and_nobody_el
     trio.run(main)
 
 
-def test_a_half_open_connection_loses_its_place_at_the_handshake_deadline() -> None:
+def test_a_half_open_connection_is_closed_at_the_handshake_deadline() -> None:
     config = StreamConfig(handshake_deadline_us=50 * MILLISECOND_US)
 
     async def scene(server: TlsStreams, address: Address) -> None:
@@ -278,8 +278,8 @@ def test_a_half_open_connection_loses_its_place_at_the_handshake_deadline() -> N
 @pytest.mark.parametrize(
     "hosts", [["127.0.0.2"] * 3, ["127.0.9.2"] * 3, ["127.0.7.2", "127.0.8.2", "127.0.9.2"]]
 )
-def test_who_holds_all_places_without_a_name_keeps_nobody_else_from_one(hosts: list[str]) -> None:
-    """Renewal hangs on them: without it a whole organisation's nodes end within a day."""
+def test_an_attacker_cannot_monopolise_the_anonymous_slots(hosts: list[str]) -> None:
+    """Renewal needs these slots. Without it, an organisation's nodes expire within a day."""
     config = StreamConfig(anonymous_count_max=len(hosts))
 
     async def scene(server: TlsStreams, address: Address) -> None:
@@ -287,7 +287,7 @@ def test_who_holds_all_places_without_a_name_keeps_nobody_else_from_one(hosts: l
         for host in hosts:
             raw = await trio.open_tcp_stream(*address, local_address=host)
             stranger = trio.SSLStream(raw, TlsContexts(None, ()).unsafe_client())
-            assert await stranger.receive_some(4) == bytes(4)  # it is in, and says nothing
+            assert await stranger.receive_some(4) == bytes(4)  # accepted; it now stays idle
             held.append(raw)
         joiner = await tls(None, BOOK).dial_unsafe_for_enrolment(address)
         await joiner.send(b"renew me")
@@ -300,7 +300,7 @@ def test_who_holds_all_places_without_a_name_keeps_nobody_else_from_one(hosts: l
 
 
 @pytest.mark.parametrize("host", ["127.0.0.2", "127.0.9.2"])
-def test_who_only_connects_keeps_nobody_else_from_a_stream(host: str) -> None:
+def test_idle_tcp_connections_do_not_block_other_clients(host: str) -> None:
     config = StreamConfig(stream_count_max=8, stream_per_subnet_count_max=8, handshake_count_max=8)
 
     async def scene(server: TlsStreams, address: Address) -> None:
@@ -315,8 +315,8 @@ def test_who_only_connects_keeps_nobody_else_from_a_stream(host: str) -> None:
     serve(scene, config=config)
 
 
-def test_handshakes_that_one_subnet_may_begin_are_budgeted() -> None:
-    """Each costs the one who answers a millisecond, and the one who asks a packet."""
+def test_handshakes_are_rate_limited_per_subnet() -> None:
+    """A handshake costs the server a millisecond, but the client only one packet."""
     config = StreamConfig(handshake_burst=10, handshake_per_second=1)
 
     async def scene(server: TlsStreams, address: Address) -> None:
@@ -369,7 +369,7 @@ def test_another_protocol_is_refused() -> None:
     serve(scene)
 
 
-def test_ipv6_serves_the_same(socket_v6: str) -> None:
+def test_streams_work_over_ipv6(socket_v6: str) -> None:
     async def scene(_: TlsStreams, address: Address) -> None:
         await honest(address)
 
@@ -387,7 +387,7 @@ def socket_v6() -> str:
 
 
 def slow(scene: Callable[[FrameStream, trio.abc.Stream], Awaitable[None]]) -> None:
-    """Virtual time: an hour passes in a moment."""
+    """Runs a scenario in virtual time."""
 
     async def main() -> None:
         here, there = pipe()
@@ -406,7 +406,7 @@ def test_a_silent_stream_ends_at_the_idle_deadline() -> None:
     slow(scene)
 
 
-def test_a_dripping_frame_ends_at_the_frame_deadline() -> None:
+def test_a_slowly_sent_frame_times_out_at_the_frame_deadline() -> None:
     async def scene(stream: FrameStream, other: trio.abc.Stream) -> None:
         async def drip() -> None:
             await other.send_all((1_000).to_bytes(4, "big"))
@@ -424,7 +424,7 @@ def test_a_dripping_frame_ends_at_the_frame_deadline() -> None:
     slow(scene)
 
 
-def test_a_reader_that_does_not_read_ends_the_senders_patience() -> None:
+def test_a_send_times_out_if_the_peer_does_not_read() -> None:
     async def scene(stream: FrameStream, _: trio.abc.Stream) -> None:
         async def push() -> None:
             for _number in range(100):
@@ -437,7 +437,7 @@ def test_a_reader_that_does_not_read_ends_the_senders_patience() -> None:
     slow(scene)
 
 
-def test_a_node_without_a_leaf_turns_callers_away_and_lives() -> None:
+def test_a_node_without_a_certificate_refuses_connections_and_keeps_running() -> None:
     async def main() -> None:
         server = tls(None, BOOK)
         async with trio.open_nursery() as nursery:
@@ -454,8 +454,8 @@ def test_a_node_without_a_leaf_turns_callers_away_and_lives() -> None:
     trio.run(main)
 
 
-def test_a_stream_that_ended_leaves_nothing_for_the_collector() -> None:
-    """Some 50 kB each, which strangers could heap up until a full collection."""
+def test_a_closed_stream_is_freed_without_garbage_collection() -> None:
+    """Otherwise an attacker could pile up about 50 kB per stream until a full collection."""
 
     async def scene(server: TlsStreams, address: Address) -> None:
         gc.collect()

@@ -1,4 +1,4 @@
-"""Goal: every carrier of streams keeps one contract. Method: the same suite on TLS and loopback."""
+"""The `StreamCarrier` contract, run against TLS and the loopback network."""
 
 from __future__ import annotations
 
@@ -109,7 +109,7 @@ def test_a_frame_beyond_the_cap_is_not_received(make: Make) -> None:
     run(make, scene, handler=hear)
 
 
-def test_a_stream_cut_inside_a_frame_is_malformed(make: Make) -> None:
+def test_a_truncated_frame_is_malformed(make: Make) -> None:
     async def cut(stream: FrameStream) -> None:
         await stream._stream.send_all(b"\x00\x00\x01\x00rest is missing")
 
@@ -138,7 +138,7 @@ def test_nobody_listening_is_a_transport_error(make: Make) -> None:
     run(make, scene)
 
 
-def test_places_are_limited_and_given_back(make: Make) -> None:
+def test_connection_slots_are_limited_and_released(make: Make) -> None:
     async def scene(pair: Pair, address: tuple[str, int]) -> None:
         expected = pair.server_member.inception
         streams = [await pair.client.dial(address, expected) for _ in range(3)]
@@ -153,7 +153,7 @@ def test_places_are_limited_and_given_back(make: Make) -> None:
     run(make, scene)
 
 
-def test_an_anonymous_stream_has_no_name_and_few_frames(make: Make) -> None:
+def test_an_anonymous_stream_has_no_peer_and_a_frame_limit(make: Make) -> None:
     ended: list[BaseException] = []
 
     async def hear(stream: FrameStream) -> None:
@@ -178,7 +178,7 @@ def test_an_anonymous_stream_has_no_name_and_few_frames(make: Make) -> None:
     run(make, scene, handler=hear)
 
 
-def test_anonymous_streams_have_few_places(make: Make) -> None:
+def test_the_number_of_anonymous_streams_is_limited(make: Make) -> None:
     async def scene(pair: Pair, address: tuple[str, int]) -> None:
         streams = [await pair.client.dial_unsafe_for_enrolment(address) for _ in range(2)]
         with pytest.raises(TransportError):
@@ -190,7 +190,7 @@ def test_anonymous_streams_have_few_places(make: Make) -> None:
     run(make, scene)
 
 
-def test_an_anonymous_stream_ends_with_its_life(make: Make) -> None:
+def test_an_anonymous_stream_closes_at_its_maximum_lifetime(make: Make) -> None:
     config = StreamConfig(anonymous_life_us=50 * MILLISECOND_US)
 
     async def scene(pair: Pair, address: tuple[str, int]) -> None:
@@ -201,7 +201,7 @@ def test_an_anonymous_stream_ends_with_its_life(make: Make) -> None:
     run(make, scene, config)
 
 
-def test_an_anonymous_frame_is_small(make: Make) -> None:
+def test_anonymous_frames_have_a_lower_size_limit(make: Make) -> None:
     async def scene(pair: Pair, address: tuple[str, int]) -> None:
         stream = await pair.client.dial_unsafe_for_enrolment(address)
         await stream.send(bytes(2_001))

@@ -53,7 +53,7 @@ def test_tunnels_that_name_one_udp_address_get_addresses_of_their_own():
 @pytest.mark.parametrize(
     "frames", [[b"no port"], [PORT, *[b""] * (tunnels.UNPROVEN_FRAMES_MAX + 1)]], ids=len
 )
-def test_a_stranger_that_breaks_the_rules_is_disconnected(frames):
+def test_an_unauthenticated_client_that_violates_the_protocol_is_disconnected(frames):
     async def scene(end):
         assert await end.dialled(*frames) is None
         assert end.tunnels.drops == {"broken": 1}
@@ -61,7 +61,7 @@ def test_a_stranger_that_breaks_the_rules_is_disconnected(frames):
     run(scene)
 
 
-def test_a_tunnel_stays_open_only_while_it_is_kept():
+def test_a_tunnel_closes_unless_its_deadline_is_extended():
     async def scene(end):
         await end.dialled()
         kept = await end.dialled()
@@ -73,7 +73,7 @@ def test_a_tunnel_stays_open_only_while_it_is_kept():
     run(scene)
 
 
-def test_strangers_share_few_places_and_displace_no_peer():
+def test_unauthenticated_tunnels_are_limited_and_evict_no_peer():
     async def scene(end):
         end.tunnels.proven(proven := await end.dialled(), PEER)
         for _ in range(tunnels.UNPROVEN_COUNT_MAX + 5):

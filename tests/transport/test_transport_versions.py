@@ -1,6 +1,4 @@
-"""Goal: two protocol versions live side by side, nobody between can lower the one agreed on, and
-only who lies below the floor is refused. Method: machines of different versions, and TLS.
-"""
+"""Protocol version negotiation and downgrade protection, for datagrams and TLS."""
 
 from __future__ import annotations
 
@@ -41,7 +39,7 @@ def versions_reached(host: Host) -> list[int]:
         (OLD, NEW, None), (Versions(0, 0), OLD, None), (Versions(9, 1), OLD, None),
     ],
 )  # fmt: skip
-def test_the_newest_that_both_speak_is_agreed_on(
+def test_the_newest_common_version_is_chosen(
     one: Versions, other: Versions, agreed: int | None
 ) -> None:
     assert one.agreed(other) == other.agreed(one) == agreed
@@ -51,7 +49,7 @@ def test_the_newest_that_both_speak_is_agreed_on(
     ("caller", "callee", "agreed"),
     [(OLD, BOTH, 1), (BOTH, OLD, 1), (BOTH,) * 2 + (2,), (NEW, BOTH, 2)],
 )
-def test_old_and_new_meet_in_the_newest_version_of_both(
+def test_a_handshake_negotiates_the_newest_common_version(
     caller: Versions, callee: Versions, agreed: int
 ) -> None:
     world = World()
@@ -65,7 +63,7 @@ def test_old_and_new_meet_in_the_newest_version_of_both(
 
 
 @pytest.mark.parametrize(("caller", "callee"), [(OLD, NEW), (NEW, OLD)])
-def test_below_the_floor_is_refused_and_both_sides_count_why(
+def test_incompatible_versions_are_refused_and_counted_on_both_sides(
     caller: Versions, callee: Versions
 ) -> None:
     world = World()
@@ -79,7 +77,7 @@ def test_below_the_floor_is_refused_and_both_sides_count_why(
     assert bob.machine.state_count == 0
 
 
-def test_who_lowers_the_versions_on_the_way_makes_no_contact() -> None:
+def test_a_downgrade_attack_fails_the_handshake() -> None:
     world = World()
     alice, bob = speaking(world, "alice", BOTH), speaking(world, "bob", BOTH)
     at = 1 + packets.CONVERSATION_BYTES
@@ -101,7 +99,7 @@ def test_who_lowers_the_versions_on_the_way_makes_no_contact() -> None:
     assert alice.machine.drops[Drop.VERSION] >= 1
 
 
-def test_streams_speak_the_newest_of_both_and_refuse_below_the_floor() -> None:
+def test_streams_negotiate_the_newest_common_version_or_refuse() -> None:
     issuer = Issuer.make(Ed25519Key(b"v" * 32))
     server, client = Member.make("server", issuer), Member.make("client", issuer)
     book = book_of([issuer], (server, issuer), (client, issuer))
@@ -126,5 +124,5 @@ def test_streams_speak_the_newest_of_both_and_refuse_below_the_floor() -> None:
     trio.run(main)
 
 
-def test_this_code_speaks_a_range() -> None:
+def test_two_current_nodes_agree_on_the_newest_version() -> None:
     assert OWN.agreed(OWN) == OWN.newest
