@@ -110,7 +110,7 @@ def command(
 
 
 def group(name: str, *, example: str) -> Callable[[Callable[..., Any]], click.Group]:
-    """Makes a group of commands about one noun."""
+    """Declares a command group, such as `hive keys`."""
 
     def make(function: Callable[..., Any]) -> click.Group:
         return click.group(name, epilog=f"\b\nExample:\n  {example}", context_settings=SETTINGS)(

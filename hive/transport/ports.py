@@ -57,7 +57,7 @@ class StreamCarrier(Protocol):
 
 
 class DatagramCarrier(Protocol):
-    """Datagrams to and from addresses."""
+    """Sends and receives raw datagrams."""
 
     @property
     def address(self) -> Address:

@@ -55,7 +55,7 @@ class AddressAbsent(TransportError):
 
 
 class UdpCarrier:
-    """One bound socket, IPv4 or IPv6 by the host's form; two carriers serve both."""
+    """One bound UDP socket, IPv4 or IPv6. A dual-stack node uses two carriers."""
 
     def __init__(self, address: Address, config: UdpConfig | None = None) -> None:
         """Binds; port 0 picks a free port. Raises `TransportError` or its subclass
