@@ -61,8 +61,9 @@ class Federation:
             for org, ring in zip(self.orgs, rings, strict=True)
         ]
         now_ms = clocks.read().wall_us // 1_000
+        threshold = min(THRESHOLD, len(cards))
         proposal = propose_founding(
-            cards, name="demo", threshold=THRESHOLD, now_ms=now_ms, freshness_threshold=THRESHOLD
+            cards, name="demo", threshold=threshold, now_ms=now_ms, freshness_threshold=threshold
         )
         signatures = [sign_ceremony(proposal, ring) for ring in rings]
         self.file = combine_ceremony(proposal, signatures, now_ms)

@@ -6,7 +6,7 @@ import os
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import field
 from pathlib import Path
@@ -53,9 +53,9 @@ class Member:
         """Its process; 0 where none runs."""
         return self.process.pid if self.process is not None else 0
 
-    def start(self) -> None:
+    def start(self, program: Sequence[str] = (sys.executable, "-P", "-m", "hive.cli")) -> None:
         """Starts the process; `await_ready` waits for it."""
-        command = [sys.executable, "-P", "-m", "hive.cli", "up", "--home", str(self.home)]
+        command = [*program, "up", "--home", str(self.home)]
         environment = {
             name: value for name, value in os.environ.items() if not name.startswith("HIVE_")
         }

@@ -63,8 +63,14 @@ class FrameStream:
         if (size := max(map(len, payloads))) > self._config.frame_bytes_max:
             raise StateError(f"a frame of {size} bytes exceeds the cap; split it")
         with self._ending("send"), trio.fail_after(seconds(self._config.frame_deadline_us)):
-            async with self._send_lock:
+            if self._send_lock.locked():
+                await self._send_lock.acquire()
+            else:
+                self._send_lock.acquire_nowait()  # saves a pass of the event loop
+            try:
                 await self._stream.send_all(b"".join(map(frame, payloads)))
+            finally:
+                self._send_lock.release()
 
     async def receive(self) -> bytes | None:
         """The next frame, None at a clean end.

@@ -69,18 +69,30 @@ class _Store(LmdbStore):
         super().__init__(home.store, config)
         self._environment, self._watchers = home.environment, home.watchers
         self._queued: deque[tuple[Sequence[Write], Done]] = deque()
+        self._delayed: list[tuple[Sequence[Write], Done]] | None = None
+
+    def hold(self) -> None:
+        self._delayed = self._delayed or []
+
+    def release(self) -> None:
+        held, self._delayed = self._delayed or [], None
+        for each in held:
+            self.submit(*each)
 
     def submit(self, writes: Sequence[Write], done: Done) -> None:
+        if self._delayed is not None:
+            self._delayed.append((writes, done))
+            return
         if not self._queued:
             self._environment.schedule(self._commit_queued, TICK_US)
         self._queued.append((writes, done))
 
     def apply(self, writes: Sequence[Write]) -> None:
-        self._commit_queued()
+        self._commit_all()
         self._commit([writes])
 
     def close(self) -> None:
-        self._commit_queued()
+        self._commit_all()
         super().close()
 
     def _commit(self, batches: Sequence[Sequence[Write]]) -> None:
@@ -88,7 +100,13 @@ class _Store(LmdbStore):
             watch(self, [write for batch in batches for write in batch])
         super()._commit(batches)
 
+    def _commit_all(self) -> None:
+        self._queued += self._delayed or ()
+        self._delayed = None
+        self._commit_queued()
+
     def _commit_queued(self) -> None:
+        """One sync. Each batch has its own transaction, so that watchers see every state."""
         while self._queued:
             writes, done = self._queued.popleft()
             try:

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.slow
 
 def test_two_thousand_agents_of_three_organisations_write_survive_a_kill_and_recall(tmp_path):
     report = fleet.measure(agent_count=2_000, keep=tmp_path / "f")
-    assert (report.agent_count, report.revoked_count) == (2_000, 2)
+    assert (report.agent_count, report.revoked_count) == (2_000, 4)
     assert report.largest_namespace_count == 667 + 1
     assert report.sharing_count > 20
     assert report.governance_entry_count > 1

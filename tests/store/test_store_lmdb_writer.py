@@ -218,3 +218,19 @@ def test_a_cut_that_takes_nothing_reads_no_other_log(
         assert not read
         store.apply([Truncate(held[0].header.chain, 2)])
         assert len(read) == 1
+
+
+@pytest.mark.parametrize("end", ["release", "apply", "close"])
+def test_held_batches_share_a_commit_but_fail_alone(disk, end):
+    writer, outcomes = Writer(disk, group_batches_max=8, queue_batches_max=8), []
+    disk.faults["b"] = fault = StoreError("bad")
+    disk.gate.set()
+    writer.hold()
+    for name in "abc":
+        writer.submit(batch(name), outcomes.append)
+    assert not disk.is_waiting.wait(0.05)
+    getattr(writer, end)(*([[]] if end == "apply" else []))
+    assert disk.is_waiting.wait(60)
+    writer.close()
+    assert disk.groups[0] == ["a", "b", "c"]
+    assert outcomes == [None, fault, None]

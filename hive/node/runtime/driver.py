@@ -315,14 +315,14 @@ class Driver:
 
     def _commit_if_due(self, now: Now) -> None:
         """Commits unless more writes are likely to follow. A lone client never waits for them."""
-        is_concurrent = self._scheduler.is_concurrent(now.monotonic_us)
-        if self._scheduler.has_caller and not is_concurrent:
+        quiet_us = self._scheduler.quiet_us(now.monotonic_us)
+        if self._scheduler.has_caller and not quiet_us:
             has_backlog = False
         else:
             has_events = self.inbox.has_next(with_streams=self._accepts_frames(now))
             has_backlog = has_events or self._verifying_count > 0
         self._commit_at_us = self._commits.release_if_due(
-            now.monotonic_us, has_backlog=has_backlog, is_concurrent=is_concurrent
+            now.monotonic_us, has_backlog=has_backlog, quiet_us=quiet_us
         )
 
     def _accepts_frames(self, now: Now) -> bool:

@@ -96,6 +96,9 @@ class StoreFollower(ABC):
     async def _interrupted(self, error: BaseException) -> None:  # noqa: B027 (optional)
         """Called when a step raises or is cancelled."""
 
+    async def _gather(self) -> None:
+        await trio.sleep(self.gather_s)
+
     async def _background_pass(self) -> None:
         await self.catch_up()
 
@@ -121,7 +124,7 @@ class StoreFollower(ABC):
         while True:
             with trio.move_on_after(self.idle_s):
                 await self._changed.wait()
-            await trio.sleep(self.gather_s)
+            await self._gather()
             self._changed = trio.Event()
             try:
                 if self._is_needed():

@@ -19,8 +19,6 @@ from hive.wire.clock import MILLISECOND_US
 HOLD_US_MAX: Final = 40 * MILLISECOND_US
 GROUP_SIZE_MAX: Final = 64
 """A group is committed once it has this many deltas or batches."""
-QUIET_US: Final = 2 * MILLISECOND_US
-"""How long a node with concurrent clients waits for the next client's write."""
 
 
 class WritableStore(StoreReader, Protocol):
@@ -71,13 +69,16 @@ class GroupCommit:
         if group.size >= GROUP_SIZE_MAX:
             self.release()
 
-    def release_if_due(self, now_us: int, *, has_backlog: bool, is_concurrent: bool) -> int | None:
-        """Commits the open group, or returns the time at which to ask again."""
+    def release_if_due(self, now_us: int, *, has_backlog: bool, quiet_us: int) -> int | None:
+        """Commits the open group, or returns the time at which to ask again.
+
+        Without a backlog of events, the group waits `quiet_us` for its next batch.
+        """
         if (group := self._open) is None:
             return None
         due_us = group.opened_at_us + HOLD_US_MAX
         if not has_backlog:
-            due_us = min(due_us, group.grown_at_us + QUIET_US) if is_concurrent else now_us
+            due_us = min(due_us, group.grown_at_us + quiet_us)
         if due_us > now_us:
             return due_us
         self.release()

@@ -53,6 +53,10 @@ FORGOTTEN_ROWS: Final = 128
 """Rows removed per step. A search waits for at most one step."""
 GATHER_S: Final = 0.1
 """Background indexing starts this long after a write, to batch rows and let gossip go first."""
+UNREAD_S: Final = 5
+UNREAD_GATHER_S: Final = 1.0
+"""After `UNREAD_S` without a query, a short backlog waits this much longer, because each pass has a
+fixed cost of several rows."""
 RETRY_S: Final = 2
 UNSAVED_S: Final = 60
 """The pause after a failed snapshot or a model that could not be loaded."""
@@ -92,7 +96,7 @@ class Indexer(StoreFollower):
         self._turn = trio.CapacityLimiter(1) if is_local and not reranker else None
         """Admits one thread at a time to the embedded index, so that no query waits for the index's
         lock. More threads would only compete with the event loop for the GIL."""
-        self._quick_from_us = 0
+        self._quick_from_us = self._unread_from_us = 0
         self._org_of = lru_cache(maxsize=1_024)(partial(org_in, reader.record))
         self.correct: Callable[[RecallFilter, Sequence[str]], Awaitable[RecallFilter]] = _unchanged
         """Adds the life cycle's corrections for some namespaces to a filter."""
@@ -190,6 +194,12 @@ class Indexer(StoreFollower):
         self._log_failure(str(error))
         self.is_behind = False  # slowing replication down would not help
         return UNSAVED_S if isinstance(error, ConfigError | IndexFull) else RETRY_S
+
+    async def _gather(self) -> None:
+        await super()._gather()
+        is_few = self.is_open and self._reader.last_row() - self.row < FEED_ROWS
+        if is_few and not self._erased and clocks.read().monotonic_us >= self._unread_from_us:
+            await trio.sleep(UNREAD_GATHER_S)
 
     async def _background_pass(self) -> None:
         """Applies erasures, indexes new rows and builds HNSW graphs, in that order.
@@ -379,6 +389,7 @@ class Indexer(StoreFollower):
             except StoreError as error:  # a full disk must not stop reads; the loop tries again
                 self._log_failure(str(error))
         self.start()
+        self._unread_from_us = clocks.read().monotonic_us + UNREAD_S * SECOND_US
         last = self._reader.last_row()
 
         def feed_and_read() -> Result:

@@ -37,6 +37,8 @@ LATELY_US: Final = 100 * MILLISECOND_US
 """Indexing yields for this long after a reply, because its steps cannot be interrupted."""
 CONCURRENT_COUNT: Final = 4
 """With this many writes in progress, and for `LATELY_US` afterwards, writes wait for each other."""
+QUIET_US_MIN: Final = 2 * MILLISECOND_US
+QUIET_US_MAX: Final = 10 * MILLISECOND_US
 RECEIPTS_PER_WRITE: Final = 3
 RECEIPT_COUNT_MAX: Final = 256
 
@@ -65,7 +67,15 @@ class Scheduler:
 
     def is_concurrent(self, now_us: int) -> bool:
         """Whether several clients are writing."""
-        return now_us < self._concurrent_until_us
+        return self._write_count >= CONCURRENT_COUNT or now_us < self._concurrent_until_us
+
+    def quiet_us(self, now_us: int) -> int:
+        """How long a commit waits for another client's write: 1 ms for each client that is about
+        to get its storage receipts, within bounds. A lone client does not wait."""
+        if not self.is_concurrent(now_us):
+            return 0
+        replicating_count = self._write_count - self._waiting_count
+        return min(max(QUIET_US_MIN, replicating_count * MILLISECOND_US), QUIET_US_MAX)
 
     def begin(self) -> None:
         """A local request has started."""

@@ -121,6 +121,8 @@ class Writer:
     def _take(self, group: list[_Batch]) -> bool:
         """Waits for a batch, then takes what else is there; False once the queue is closed."""
         batch = self._queue.get()
+        with self._gate:  # waits until `release` has queued its whole group
+            pass
         while batch is not None:
             group.append(batch)
             if len(group) == self._group_batches_max:

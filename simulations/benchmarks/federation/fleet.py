@@ -4,7 +4,8 @@ Each organisation has an issuer node and, in another region, a node with `issue_
 are spread evenly over the nodes, and `org_count` adds organisations. Everything goes through the
 public API, with default settings and after `hive upgrade`:
 
-1. The operator issues the agents in batches, each with a token and a namespace of its own.
+1. The operator issues the agents in batches, each with a token and a namespace of its own. It
+   also issues and revokes one more for every thousand, so that the writes follow revocations.
 2. Each agent writes a private memory over HTTP with `quorum:2`, so the call returns only with the
    second holder's signed receipt. One in a hundred also writes to `commons`.
 3. The node with the most agents, an issuer and voter, is killed. Agents of the other nodes go on
@@ -32,6 +33,7 @@ from tempfile import TemporaryDirectory
 from typing import Any, Final
 
 from hive.errors import ConfigError, StateError
+from hive.node import clocks
 from hive.testbed.federation import COMMONS, ORGS, Federation, enable_governance, placement
 from hive.testbed.member import Member
 
@@ -207,20 +209,26 @@ def _run(
             title = f"{phase} {at + 1}/{count}"
             stage(phase, title, partial(for_each, agents[at::count], act, title))
 
+    def retire() -> None:
+        first = clocks.read().wall_us  # new names: a resumed stage cannot issue revoked ones again
+        retired = _issue(federation.members, len(revoked), first)
+        for_each(retired, _revoke, "retire", connection_count=1)
+
+    stage("revoke", "retire", retire)
     in_stages("write", partial(load.remember, durability="quorum:2"))
     stage("write", "commons", partial(for_each, agents[::SHARING_STEP], _share, "commons"))
     stage("kill", "kill", kill)
     in_stages("recall", load.recall)
     stage("revoke", "revoke", partial(for_each, revoked, _revoke, "revoke", connection_count=1))
     with meter.phase("converge"):
-        status = _converge(federation, agents, len(revoked))
+        status = _converge(federation, agents, 2 * len(revoked))
         with load.operator(largest) as client:
             entry_count = client.call("governance_status")["index"]
     assert progress.restart is not None
     return FleetReport(
         agent_count=len(agents),
         sharing_count=len(agents[::SHARING_STEP]) + len(others),
-        revoked_count=len(revoked),
+        revoked_count=2 * len(revoked),
         phases=progress.phases,
         retries=dict(progress.retries),
         largest_agent_count=sum(each.member is largest for each in agents),
@@ -267,9 +275,9 @@ def _is_ready(member: Member) -> bool:
     return bool(status["peers"]["connected"] >= PEER_COUNT_MIN and status["freshness"]["is_fresh"])
 
 
-def _issue(members: Sequence[Member], count: int) -> list[Agent]:
+def _issue(members: Sequence[Member], count: int, first: int = 0) -> list[Agent]:
     def issue(at: int) -> list[Agent]:
-        return list(load.issue(members[at], len(range(at, count, len(members)))))
+        return list(load.issue(members[at], len(range(at, count, len(members))), first))
 
     with ThreadPoolExecutor(len(members)) as pool:
         return [agent for agents in pool.map(issue, range(len(members))) for agent in agents]
@@ -343,6 +351,6 @@ def _converge(
         expected = {agent.namespace for agent in agents if agent.member.org == member.org}
         if set(each["store"]["namespaces"]) != {SHARED, *expected}:
             raise member.failure("does not hold exactly its organisation's namespaces")
-        if each["federation"]["revocations"] != revoked_count:
+        if each["federation"]["revocations"] < revoked_count:
             raise member.failure("does not know every revocation")
     return found[0]

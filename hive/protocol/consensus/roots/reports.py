@@ -30,6 +30,7 @@ from hive.wire.schema import Many, Record, record
 
 NEW_HEAD_COUNT_MAX: Final = BRANCH_HEAD_COUNT_MAX // 2
 SMALL_HEAD_COUNT: Final = 8
+MERGE_COUNT: Final = 8
 PENDING: Final = "branch/pending"
 
 
@@ -38,6 +39,18 @@ PENDING: Final = "branch/pending"
 class _Pending(Record):
     report: Report
     branches: Annotated[tuple[BranchHeads, ...], Many(CAPABILITY_COUNT_MAX)]
+
+
+def _is_merge_due(head_count: int, newest_first: Sequence[Branch]) -> bool:
+    """Every holder indexes a merged head twice more. So unless the new branch is small, merging
+    waits for `MERGE_COUNT` similar branches, or for as many as fit into one."""
+    counts = [head_count]
+    for branch in newest_first:
+        if branch.root.count > 2 * sum(counts):
+            break
+        counts.append(branch.root.count)
+    is_full = len(counts) >= MERGE_COUNT or sum(counts) + head_count > NEW_HEAD_COUNT_MAX
+    return is_full or head_count <= SMALL_HEAD_COUNT
 
 
 class Reports:
@@ -85,7 +98,8 @@ class Reports:
         dropped = [each.number for each in self.lost(table)] if is_complete else []
         live = [each for each in table.of(own) if each.number not in self._index.jobs]
         for scope, heads in by_scope.items():
-            for branch in reversed([each for each in live if each.scope == scope]):
+            newest_first = [each for each in reversed(live) if each.scope == scope]
+            for branch in newest_first if _is_merge_due(len(heads), newest_first) else ():
                 is_similar = branch.root.count <= max(2 * len(heads), SMALL_HEAD_COUNT)
                 if not is_similar or not self._absorb(branch, heads, NEW_HEAD_COUNT_MAX):
                     break
