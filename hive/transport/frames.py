@@ -1,4 +1,4 @@
-"""A stream of frames over a stream of bytes: bounded both ways, patient only so long."""
+"""Frames over a byte stream, with size limits and timeouts in both directions."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from hive.wire.ids import Inception, RecordId
 
 @dataclass(frozen=True, slots=True)
 class StreamPeer:
-    """Who holds the other end, as its certificate and a verified node record say."""
+    """The remote node's identity, from its certificate and verified node record."""
 
     inception: Inception
     org: Inception
@@ -26,7 +26,7 @@ class StreamPeer:
 
 
 def seconds(duration_us: int) -> float:
-    """Trio's unit."""
+    """Converts microseconds to the seconds that trio expects."""
     return duration_us / SECOND_US
 
 
@@ -54,7 +54,7 @@ class FrameStream:
 
     @property
     def is_anonymous(self) -> bool:
-        """Whether nothing is known of the other end: only enrolment and renewal may follow."""
+        """Whether the peer is unauthenticated, which allows only enrolment and renewal."""
         return self.peer is None
 
     async def send(self, payload: bytes, *more: bytes) -> None:
@@ -75,7 +75,7 @@ class FrameStream:
     async def receive(self) -> bytes | None:
         """The next frame, None at a clean end.
 
-        Raises `MalformedFrame` (too large, cut), `ProtocolViolation` (beyond an anonymous
+        Raises `MalformedFrame` (too large, truncated), `ProtocolViolation` (beyond an anonymous
         stream's budget) or `TransportError` (broken, too slow); the stream is then over.
         """
         began_at = trio.current_time()
@@ -99,7 +99,7 @@ class FrameStream:
         return self._ready.popleft()
 
     async def aclose(self) -> None:
-        """Says goodbye for a moment, then closes; another task may abort it meanwhile."""
+        """Closes gracefully, waiting at most a second. Another task may abort it meanwhile."""
         with suppress(trio.BrokenResourceError, trio.ClosedResourceError), trio.move_on_after(1):
             await self._stream.aclose()
 
@@ -119,7 +119,7 @@ class FrameStream:
 
 
 class _Ending:
-    """Turns what trio says of a broken stream into `TransportError`."""
+    """Translates trio's stream errors into `TransportError`."""
 
     __slots__ = ("_verb",)
 
