@@ -54,6 +54,9 @@ class LifeReader:
         if self._hidden or not all(self._is_written(x.hlc, x.id) for x in versions):
             self._past[family] = self._life(self._as_they_were(families), namespace)
             return self._past[family]
+        if id and len(families) > 1 and self._has_expired(family):
+            # Its key is free again, even while the bodies that name the key await removal.
+            families, versions = [family], table.decisive(family)
         wanted = {id, *(each.text_id for each in versions)}
         is_complete = not any(each.replaces or each.origins for each in versions)
         for each in () if is_complete else families:
@@ -62,6 +65,12 @@ class LifeReader:
         versions += filter(None, map(table.get, wanted - {b"", *(x.id for x in versions)}))
         is_present = self._as_of_ms is None  # only some nodes keep what was cut off
         return self._life((x for x in versions if is_present or not x.is_cut_off), namespace)
+
+    def _has_expired(self, family: int) -> bool:
+        """Whether every version that no other replaces has passed its expiry."""
+        versions = [*self._table.decisive(family), *self._table.newest(family, 1)]
+        last = [each for each in versions if not (each.replaced_hlc or each.is_cut_off)]
+        return bool(last) and all(0 < each.expires_at_ms <= self._now_ms for each in last)
 
     def history(self, held: Held, count: int, cursor: bytes) -> tuple[Life, list[DeltaId]]:
         """A memory and up to `count` of its versions, the current one first.

@@ -96,13 +96,17 @@ class VersionTable:
         """A family and those that share its key, and their decisive versions."""
         families, versions, keys, known = [family], list[Version](), {b""}, {family}
         for each in families:
-            clause = f"INDEXED BY decisive_versions WHERE family = ? AND {_DECISIVE}"
-            versions += (found := self._select(clause, each))
+            versions += (found := self.decisive(each))
             for key in sorted({version.key_digest for version in found} - keys):
                 keys.add(key)
                 families += (new := sorted(set(self.with_key(key)) - known))
                 known.update(new)
         return families, versions
+
+    def decisive(self, family: int) -> list[Version]:
+        return self._select(
+            f"INDEXED BY decisive_versions WHERE family = ? AND {_DECISIVE}", family
+        )
 
     def first(self, family: int) -> list[Version]:
         return self._select("WHERE family = ? ORDER BY hlc LIMIT 1", family)

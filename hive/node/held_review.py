@@ -138,6 +138,8 @@ class HeldReview:
         for ref, draft in () if reason else waiting.drafts.items():
             if reason := self._expiry(draft):
                 break
+            if not is_final and self._node.retention.clock_jump()[0] > 0:
+                continue  # the memory that it changes may only seem to have expired
             if draft.on_conflict is not OnConflict.OMIT:
                 if reason := await self._conflict(waiting, draft, is_final=is_final):
                     break

@@ -6,6 +6,7 @@ must erase. A write that is made later, after an approval, is checked when it is
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any, Final
 
 from hive.errors import HiveError, QuorumNotMet, Refused
@@ -21,6 +22,8 @@ UNAVAILABLE: Final = (
     *("law_changed", "leaf_not_valid", "writer_not_valid"),
 )
 """The refusals that a fault excuses."""
+CONCURRENT_MS: Final = 5
+"""Another node's write of this age may have arrived between an update's check and its commit."""
 
 
 def temporary_agent(node: str) -> str:
@@ -36,6 +39,7 @@ class Clients:
         self.revoked: set[str] = set()
         self.acknowledged: list[tuple[Step, Write]] = []
         self._steps: dict[str, Step] = {}
+        self._writers: dict[Write, str] = {}
 
     async def run(self, step: Step) -> str:
         """Returns the outcome, for the report."""
@@ -169,6 +173,7 @@ class Clients:
         """An update, approved or not, must replace a version that is current on its node."""
         while self._observer.authored:
             node, write, holdings, at_ms = self._observer.authored.pop(0)
+            self._writers[write] = node
             step = None if write.text_from else self._steps.get(write.text)
             if write.origins or (
                 step and self._session.ids.setdefault(step.number, write.id) != write.id
@@ -176,7 +181,13 @@ class Clients:
                 continue  # written by a restore
             is_blind = step and step.verb == "put" and "if" not in step.options
             if write.kind == "version" and write.targets and not is_blind:
-                model = Model(holdings, at_ms)
+                concurrent = {
+                    each
+                    for each, writer in self._writers.items()
+                    if writer != node and each.kind == "version" and each.id not in write.targets
+                    if at_ms - (each.stamp >> 16) <= CONCURRENT_MS
+                }
+                model = Model(replace(holdings, logged=holdings.logged - concurrent), at_ms)
                 memory, base = model.memory_of(write.targets[0]), model.find(write.targets[0])
                 why = "forgotten" if base in model.forgotten else "replaced or expired"
                 heads = [id for x in (memory.heads if memory else ()) for id in (x.id, *x.origins)]

@@ -29,18 +29,19 @@ def test_a_wrong_clock_loses_nothing_and_the_node_works_again(in_world, node, da
     async def scenario(world):
         await world.call(node, "remember", text="private", ttl_s=DAY_S)
         await world.call(node, "remember", text="shared", ttl_s=DAY_S, namespace="commons")
+        old = await world.call("acme-1", "remember", text="x", namespace="acme/gated", ttl_s=DAY_S)
         source = 'namespace = "acme/gated"\n[approval]\napprovers = ["acme"]\nactions = ["write"]'
         await world.call("acme-1", "policy_propose", source=source, approve=True)
         await world.settle()
         with pytest.raises(Refused):
-            await world.call("acme-1", "remember", text="held", namespace="acme/gated", ttl_s=DAY_S)
+            await world.call("acme-1", "update", id=old["id"], text="held")
         await world.machines[node].set_clock(days, restart=restart)
         await world.advance(20)
         if days > 0:
             assert "clock_unconfirmed" in await codes(world, node)
         await world.machines[node].set_clock(0, restart=restart)
         await world.settle()
-        assert await texts(world, node) == ["private", "shared"]
+        assert await texts(world, node) == ["private", "shared"] + ["x"] * (node != "bell-1")
         assert "clock_unconfirmed" not in await codes(world, node)
         for name in world.names:
             await world.call(name, "remember", text="x", namespace="commons", durability="quorum:4")

@@ -37,6 +37,19 @@ async def assert_erased(world, text):
         assert not world.files_containing(name, text), name
 
 
+def test_an_expired_memory_never_names_the_next_value_of_its_key(in_world):
+    @in_world
+    async def _(world):
+        a, *_ = clients(world)
+        first = await a("remember", text="1111", **KEY)
+        await a("remember", text="2222", expires_at_ms=world.now_ms + 20, **KEY)
+        await world.advance(0.03)
+        await a("remember", text="3333", **KEY)
+        assert world.node("acme-1").store.delta(bytes.fromhex(first["id"])).delta.body
+        with pytest.raises(NotFound):
+            await a("get", id=first["id"])
+
+
 def test_a_later_policy_does_not_revive_what_an_expiry_replaced(in_world):
     @in_world
     async def _(world):
