@@ -14,7 +14,7 @@ class Stored(NamedTuple):
     """How an attribute is kept in a body."""
 
     default: bool | int | str
-    """Its type is the attribute's. Results leave out an attribute that has this value."""
+    """The default, which also gives the attribute's type. Results omit default values."""
     version: int
     """The first body version that has it. Never add an attribute to a released version."""
     limit: int = 0
@@ -22,7 +22,7 @@ class Stored(NamedTuple):
 
 
 class Attributes(TypedDict, total=False):
-    """Append new ones: this is their order on the wire."""
+    """The optional fields of a memory, in wire order. Add new ones at the end."""
 
     indexed: Annotated[
         bool, "If false, get and list find it, but recall and search do not.", Stored(True, 3)

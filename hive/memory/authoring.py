@@ -40,7 +40,7 @@ class OnConflict(IntEnum):
     DEFAULT = 0
     """An update fails. A forget is written, and the newer versions get a follow-up forget."""
     FAIL = 1
-    """Its whole action is dropped."""
+    """The whole action that contains the draft is dropped."""
     OVERWRITE = 2
     OMIT = 3
     """The rest of its action is written without it."""

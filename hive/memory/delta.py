@@ -231,7 +231,8 @@ def commitment_of(body: bytes) -> Digest:
 
 @dataclass(frozen=True, slots=True)
 class Undecoded:
-    """A typed delta whose canonical form is still to be checked (between steps 1 and 2)."""
+    """A delta that passed the type checks (ingress step 1), but not yet the canonical form
+    check."""
 
     delta: Delta
     plain_envelope: tuple[bytes, tuple[object, ...], bytes, bytes]
@@ -274,7 +275,7 @@ _OPEN_HEADER: Final = Fields((Text(32), Integer(), *Header.SHAPE.fields))
 
 
 def is_delta_canonical(untrusted: bytes, undecoded: Undecoded) -> bool:
-    """Step 2: envelope and header are their own canonical encodings."""
+    """Ingress step 2: whether the envelope and header are canonically encoded."""
     return is_canonical(undecoded.delta.header_bytes, undecoded.plain_header) and is_canonical(  # type: ignore[arg-type]
         untrusted,
         undecoded.plain_envelope,  # type: ignore[arg-type]
@@ -282,7 +283,7 @@ def is_delta_canonical(untrusted: bytes, undecoded: Undecoded) -> bool:
 
 
 def parse_delta_untrusted(untrusted: bytes) -> Delta:
-    """Steps 1 to 3 at once, for stores, bundles and proofs; raises `MalformedFrame`."""
+    """Decodes a delta and checks its encoding and version; raises `MalformedFrame`."""
     undecoded = decode_delta_typed(untrusted)
     if not is_delta_canonical(untrusted, undecoded):
         raise MalformedFrame("a delta is not canonically encoded")

@@ -182,7 +182,7 @@ def _is_not_revoked(case: _Case) -> bool:
 
 
 def _has_seal_pages(case: _Case) -> bool:
-    """Otherwise, leaving a page out of a bundle would make a revoked delta valid."""
+    """Requires the relevant seal pages, or omitting one would make a revoked delta valid."""
     return not any(isinstance(standing, Undecided) for standing in _standings(case))
 
 
@@ -271,8 +271,11 @@ class _Forgets:
             self.by_target.setdefault(target, []).append((delta, is_any))
 
     def bind(self, delta: Delta, trust: TrustState) -> bool:
-        """Another organisation's forget never hides a body. It does explain an absent one, because
-        nodes of protocol 4 carried such forgets out."""
+        """Whether a forget applies to the delta.
+
+        Another organisation's forget never hides a body. It does explain an absent one, because
+        nodes of protocol 4 carried such forgets out.
+        """
         if delta.header.kind in PERMANENT_KINDS:
             return False
         return any(

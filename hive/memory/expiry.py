@@ -16,7 +16,7 @@ from hive.memory.tasks import TASK_LABEL
 from hive.wire.ids import DeltaId
 
 _LABEL: Final = b"hive/expiry/1".ljust(23, b"\0")
-"""One byte of `replaced_count` and eight of the time follow."""
+"""The start of a marker. One byte of `replaced_count` and eight of the expiry time follow."""
 
 
 def expiry_marker(at_ms: int, replaced_count: int) -> DeltaId:

@@ -9,7 +9,7 @@ from hive.memory.where import Clause
 
 
 class Corrections(NamedTuple):
-    """The life cycle's decisions about versions that a search index would misjudge, by id."""
+    """Version states, by id, that override what a search index would infer by itself."""
 
     forgotten: frozenset[bytes] = frozenset()
     replaced: frozenset[bytes] = frozenset()

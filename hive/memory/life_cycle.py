@@ -54,7 +54,7 @@ class Version(NamedTuple):
     signed_ms: int = 0
     expires_at_ms: int = 0
     has_sources: bool = False
-    """It cites more than the versions that it replaces."""
+    """True if it has parents other than the versions that it replaces."""
 
     # From the body.
     key_digest: bytes = b""
@@ -70,7 +70,7 @@ class Version(NamedTuple):
     has_stored_successor: bool = False
     """A later version that has its body was built directly on it."""
     is_named: bool = False
-    """A version in a log names it as replaced."""
+    """True if a version that is not cut off lists this one as replaced."""
     follows_gap: bool = False
     text_id: bytes = b""
     """The version that introduced its text."""
@@ -84,7 +84,7 @@ class Version(NamedTuple):
 
     @property
     def family_names(self) -> list[bytes]:
-        """Id prefixes. Versions that have one in common are of one family."""
+        """The id prefixes that link it to other versions. Sharing one puts two in a family."""
         ids = self.id, *self.replaces, *self.origins, self.first_hint
         return list(dict.fromkeys(id[:FIRST_BYTES] for id in ids if id))
 
@@ -116,7 +116,7 @@ class Invalidation(NamedTuple):
 
 
 def key_digest(namespace: str, org: str, key: str) -> bytes:
-    """`org` is in hex."""
+    """The digest of a memory's key within a namespace and organisation. `org` is in hex."""
     return digest("hive/key", f"{namespace} {org} {key}".encode())[:16]
 
 
@@ -155,7 +155,7 @@ def version_of(
 
 
 def only_version(held: Held) -> Version | None:
-    """A memory without a key or other versions. Its state needs nothing from its body."""
+    """The `Version` of a memory with no key or updates, built without decoding its body."""
     id, header, is_forgotten = held.delta.id, held.delta.header, held.state is State.FORGOTTEN
     if header.kind != Kind.MEMORY or held.state is State.VOID:
         return None
@@ -218,7 +218,7 @@ def _with_text_of(edit: Version, source: Version) -> Version:
 
 
 def _mark_replaced(versions: dict[DeltaId, Version], in_logs: dict[bytes, list[DeltaId]]) -> None:
-    """A cut-off version counts as absent, because only some nodes keep it."""
+    """Marks the replaced versions. A cut-off one counts as absent, as only some nodes keep it."""
     gaps: dict[bytes, DeltaId] = {}
     for each in list(versions.values()):
         if each.is_cut_off:
@@ -284,7 +284,7 @@ def _may_carry_date(version: Version) -> bool:
 
 
 def _share_texts(versions: dict[DeltaId, Version], parents: dict[DeltaId, DeltaId]) -> None:
-    """Follows each entry of `parents` once, so a forged cycle ends too."""
+    """Propagates text origins along `parents`. Each entry is used once, so forged cycles end."""
     for id in list(parents):
         path = [id]
         while path[-1] in parents:
@@ -375,12 +375,12 @@ class Life:
         return "superseded" if is_replaced and validity == "current" else validity
 
     def to_name_in_expiry(self, at_ms: int) -> list[Version]:
-        """The versions that would outlive an expiry that named only the current one."""
+        """The other versions that an expiry at `at_ms` must list, or they would outlive it."""
         ends = (each for each in self.versions if self.is_readable(each) and not each.is_named)
         return [x for x in ends if x is not self.current and not 0 < x.expires_at_ms <= at_ms]
 
     def hints_after(self, version: Version, *, keeps_text: bool) -> Hints:
-        """The hints of an update that is built on a version."""
+        """The `Hints` to put in the salt of an update of `version`."""
         first = self.versions[0] if version.replaces else version
         text = version.text_hint or version.text_id[:TEXT_BYTES]
         return Hints(version.first_hint or first.id[:FIRST_BYTES], text if keeps_text else b"")

@@ -18,7 +18,7 @@ from hive.wire.ids import DIGEST_BYTES
 from hive.wire.schema import Many, Part, Record, part, record
 
 ID_COUNT_MAX: Final = 1_024
-"""Ids in one entry. A larger answer takes several entries."""
+"""The most ids in one entry. A larger answer takes several entries."""
 READ_COUNT_MAX: Final = 1_024
 
 _Name = Annotated[str, Text(NAME_BYTES_MAX)]
@@ -33,7 +33,7 @@ class Read(Part):
     at_ms: Annotated[int, Integer()]
     operation: _Name
     namespace: Annotated[str, Text(NAMESPACE_BYTES_MAX)]
-    """The log's own namespace, or one below it that was asked for and has no deltas."""
+    """The namespace that was read: the log's own, or an empty namespace below it."""
     org: _Identity
     org_name: _Name
     node: _Identity

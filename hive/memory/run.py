@@ -242,7 +242,7 @@ class Alone:
 
 
 class UndecodedRun:
-    """A typed run whose canonical form and label are still to be checked (steps 2 and 3)."""
+    """A run that passed the type checks, but not yet those of its encoding and version."""
 
     __slots__ = ("_inner", "_plain", "run")
 
@@ -267,7 +267,7 @@ class UndecodedRun:
 
 
 def decode_run_typed(untrusted: bytes) -> UndecodedRun:
-    """Step 1: types, arity and sizes of a run, or `MalformedFrame`."""
+    """Ingress step 1: checks the types, arity and sizes of a run; raises `MalformedFrame`."""
     if untrusted[:1] == _JOINED_START[:1]:
         return _decode_joined(untrusted)
     undecoded = decode_delta_typed(untrusted)

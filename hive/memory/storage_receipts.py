@@ -26,7 +26,7 @@ from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, FederationId, RecordId
 from hive.wire.schema import Many, Record, record
 
 PAGE_COUNT: Final = 256
-"""Ids in one receipt."""
+"""The most delta ids in one receipt."""
 
 ID: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)
 Name = Annotated[str, Text(NAME_BYTES_MAX)]

@@ -15,7 +15,7 @@ from hive.wire.schema import Record, record
 ENTRY_COUNT_MAX: Final = 512
 """The most entries in one memory. A larger request is split over several."""
 KEY_COUNT_MAX: Final = 8
-"""The entries under which one memory encrypts the term. Any one of them opens it."""
+"""The most entries whose keys encrypt the search term in one memory. Any one decrypts it."""
 
 LOOKUP_BYTES: Final = 2
 _REFERENCE_BYTES: Final = LOOKUP_BYTES + 16

@@ -1,4 +1,4 @@
-"""A writer node's answer to a fork of one of its logs: it gives up the younger branch (P5).
+"""Withdrawals: a writer node resolves a fork of its log by giving up the newer branch (P5).
 
 A withdrawal removes only deltas that its fork proof already excludes, and it contains that proof.
 So it gives a node no way to remove more than a fork does, and the fork stays on record.
@@ -58,7 +58,7 @@ class Withdrawn:
 
     @classmethod
     def of_untrusted(cls, signed: SignedWithdrawal) -> Withdrawn:
-        """Raises `MalformedFrame`."""
+        """Decodes a signed withdrawal; raises `MalformedFrame`."""
         body = Withdrawal.from_body_untrusted(signed.body)
         proof = parse_fork_untrusted(body.proof)
         first_hlc = max(proof.first.header.hlc, proof.second.header.hlc)

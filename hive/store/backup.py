@@ -280,7 +280,7 @@ def _locked_if_store(backup: Path) -> Iterator[None]:
 
 
 def _require_federation(federation: str, restored: LmdbReader, backup: Path) -> None:
-    """A federation's id is that of its first root, which every store of it holds."""
+    """Raises `StateError` unless the store has the first root of this federation."""
     if all(id.hex() != federation for id, _ in restored.records_by_id()):
         raise StateError(
             f"{backup} and this home belong to different federations",

@@ -202,7 +202,7 @@ class RecordArchive:
     def newest(
         self, series: bytes, counts: Callable[[RecordId], object] = lambda id: True
     ) -> list[Signed[Record]]:
-        """The record that starts last, followed by the last one that `counts` if that differs."""
+        """A series' latest record, then the latest that passes `counts` if that is another one."""
         found: list[Signed[Record]] = []
         for signed in self._records(b"R" + series, descending=True):
             found[1:] = [signed]
@@ -215,7 +215,7 @@ class RecordArchive:
     ) -> list[Signed[Record]]:
         """The records that may be valid now or later, oldest first.
 
-        They are preceded by the last older one that `counts`, so an absent member stays known.
+        The last older record that passes `counts` comes first, so an offline member stays known.
         """
         found = []
         for signed in self._records(b"R" + series, descending=True):

@@ -81,7 +81,7 @@ class Capability(Part):
 
 
 def without_assertions(capabilities: Sequence[Capability]) -> tuple[Capability, ...]:
-    """For default grants: policies rely on assertions, so an issuer makes them only on request."""
+    """Strips assertions from default grants. Policies rely on them, so they must be requested."""
     return tuple(replace(each, assertions=()) for each in capabilities)
 
 

@@ -76,7 +76,7 @@ class HeadPage(Record):
     path: Annotated[tuple[PathStep, ...], Many(DEPTH_MAX)]
 
     def chain_range(self) -> tuple[bytes, bytes]:
-        """(low, high): the page answers for every chain with low <= chain < high."""
+        """The range of chain digests that this page covers: low <= chain < high."""
         steps = list(zip(self.path, self._sides(), strict=False))
         return (
             max((step.split for step, is_right in steps if is_right), default=b""),

@@ -176,12 +176,12 @@ _SEALED: Final = Fields(
 
 
 def prove_possession(secret: bytes, key: SigningKey) -> bytes:
-    """The `possession` of a request under this invite."""
+    """Signs the invite's id, for the `possession` field of an enrolment request."""
     return key.sign("enrolment", invite_id(secret))
 
 
 def seal_request(secret: bytes, request: EnrolmentRequest, nonce: bytes) -> bytes:
-    """`[invite id, nonce, box]` for the inviter."""
+    """Encrypts a request to the inviter as `[invite id, nonce, ciphertext]`."""
     return seal_message(secret, b"request", request.to_body(), nonce)
 
 
@@ -198,7 +198,7 @@ def open_request(secret: bytes, untrusted: bytes) -> EnrolmentRequest:
 
 
 def seal_answer(secret: bytes, answer: EnrolmentAnswer, nonce: bytes) -> bytes:
-    """`[invite id, nonce, box]` for the newcomer."""
+    """Encrypts an answer to the new member as `[invite id, nonce, ciphertext]`."""
     return seal_message(secret, b"answer", answer.to_body(), nonce)
 
 

@@ -49,7 +49,7 @@ def paged(revocation: RevocationRecord) -> tuple[PagedRevocation, tuple[HeadPage
 
 
 class PageRange(NamedTuple):
-    """The chains that a page answers for, from `low` to below `high`, and its record's id."""
+    """A page's record id, and the chain digests that it covers: low <= chain < high."""
 
     low: bytes
     high: bytes
@@ -112,7 +112,7 @@ class SealPages:
             self._remember(id, page.page)
 
     def range_of(self, revocation: RecordId, chain: bytes) -> PageRange | None:
-        """The page that answers for a chain, if it is here."""
+        """The page whose range contains a chain, if this node has it."""
         ranges = self.ranges(revocation)
         at = bisect_right(ranges, chain, key=lambda each: each.low) - 1
         return ranges[at] if at >= 0 and chain < ranges[at].high else None

@@ -34,9 +34,9 @@ KEY_COUNT_MAX: Final = 16
 CHAIN_CACHE_COUNT: Final = 4_096
 """The size of the `chain_digest` cache, about 300 B an entry. Each delta needs its digest often."""
 SEAL_ENTRY_COUNT_MAX: Final = 4_096
-"""Entries inside a revocation record."""
+"""The most seal entries stored inline in a revocation record."""
 HEAD_COUNT_MAX: Final = 1 << 24
-"""Entries under one root of `head_tree`."""
+"""The most log heads in one paged Merkle tree (`head_tree`)."""
 SEAL_KEEPS_CLONE: Final = digest("hive/kept-copy", b"")
 """The `head` of a seal entry that names a clone of the subject instead of a log."""
 RECORD_BYTES_MAX: Final = 8_192

@@ -26,7 +26,7 @@ from hive.wire.schema import Record
 _EVICTION_SCAN_MAX: Final = 64
 """The most eviction candidates examined per admission, which keeps a refusal cheap when full."""
 _RENEWAL_SCAN_MAX: Final = 32
-"""More than an issuer grants one identity in a day."""
+"""The most recent records of a key that are scanned: more than an identity gets in a day."""
 
 _Rank: TypeAlias = tuple[int, int, RecordId]
 """A node record's sort key: generation, start time and id."""

@@ -104,7 +104,7 @@ def issue_leaf(
 ) -> bytes:
     """The DER leaf of a node record, signed by the issuer whose key is at hand.
 
-    `tls_key` stands in for the record's key where that one cannot be used by a TLS library.
+    `tls_key` replaces the record's key if a TLS library cannot use that one.
     """
     from cryptography import x509
 
@@ -277,7 +277,7 @@ def _is_signed_by(certificate: x509.Certificate, key: PublicKey) -> bool:
 
 
 def _issuer_name(record: IssuerRecord) -> x509.Name:
-    """Inception and generation: a rotated issuer has another name."""
+    """The issuer's X.509 name. It includes the generation, so it changes with each rotation."""
     from cryptography import x509
 
     return x509.Name(

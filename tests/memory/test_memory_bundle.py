@@ -314,7 +314,7 @@ def test_an_altered_bundle_with_a_correct_checksum_is_invalid_or_malformed(
     assert not report.is_valid or whole == true
 
 
-def test_steps_and_codes_are_those_of_ingress() -> None:
+def test_bundle_checks_use_the_same_step_numbers_and_reason_codes_as_ingress() -> None:
     for number, code, _ in CHECKS:
         assert refusals.REASONS[code].step == number
 

@@ -1,4 +1,4 @@
-"""The writer thread: group commit, neighbours, queue, closing."""
+"""The writer thread: group commit, failure isolation, queue limits and shutdown."""
 
 from __future__ import annotations
 
@@ -60,14 +60,14 @@ def writer(disk: Disk) -> Iterator[Writer]:
 
 
 def hold(writer: Writer, disk: Disk) -> Outcomes:
-    """Gets the writer to wait for its disk with one batch in hand."""
+    """Blocks the writer in the commit of one batch."""
     outcomes: Outcomes = []
     writer.submit(batch("held"), outcomes.append)
     disk.is_waiting.wait()
     return outcomes
 
 
-def test_what_waits_for_one_sync_shares_the_next(writer: Writer, disk: Disk) -> None:
+def test_batches_queued_during_a_sync_share_the_next_commit(writer: Writer, disk: Disk) -> None:
     outcomes = hold(writer, disk)
     for name in "abcdef":
         writer.submit(batch(name), outcomes.append)
@@ -113,7 +113,7 @@ def test_after_a_full_disk_small_writes_are_still_tried(writer: Writer, disk: Di
     assert ["b"] in disk.groups
 
 
-def test_closing_writes_what_waits_and_takes_nothing_more(disk: Disk) -> None:
+def test_closing_commits_queued_batches_and_refuses_new_ones(disk: Disk) -> None:
     writer = Writer(disk, group_batches_max=4, queue_batches_max=8)
     outcomes = hold(writer, disk)
     for name in "abc":
@@ -125,7 +125,7 @@ def test_closing_writes_what_waits_and_takes_nothing_more(disk: Disk) -> None:
         writer.submit(batch("late"), outcomes.append)
 
 
-def test_a_caller_that_fails_when_told_harms_nobody_and_comes_out_at_close(disk: Disk) -> None:
+def test_a_callback_exception_spares_other_batches_and_is_raised_at_close(disk: Disk) -> None:
     writer = Writer(disk, group_batches_max=4, queue_batches_max=8)
     outcomes = hold(writer, disk)
 
@@ -141,7 +141,7 @@ def test_a_caller_that_fails_when_told_harms_nobody_and_comes_out_at_close(disk:
     assert isinstance(fault.value.__cause__, RuntimeError)
 
 
-def test_done_is_told_after_the_write_can_be_read(tmp_path: Path) -> None:
+def test_the_callback_runs_only_once_the_write_is_readable(tmp_path: Path) -> None:
     with LmdbStore(tmp_path) as store:
         seen: list[bool] = []
         deltas = chain_of(50)
@@ -183,10 +183,10 @@ def test_a_batch_that_cannot_be_encoded_is_refused_alone(tmp_path: Path) -> None
         assert store.meta("name") == b"1"
 
 
-def test_the_end_of_many_logs_reads_each_a_few_times_and_not_all_for_every_one(
+def test_truncating_many_logs_reads_a_linear_number_of_heads(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A stolen key may leave thousands of logs; nobody's write gets through while they are cut."""
+    """A stolen key may leave thousands of logs, and truncating them blocks all other writes."""
     read: list[Digest] = []
 
     def noted(chain: Digest, value: bytes) -> tuple[int, Head]:
@@ -203,10 +203,10 @@ def test_the_end_of_many_logs_reads_each_a_few_times_and_not_all_for_every_one(
     assert len(read) <= 2 * len(first)
 
 
-def test_a_cut_that_takes_nothing_reads_no_other_log(
+def test_a_truncation_that_removes_nothing_reads_no_other_log(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Anybody's fork of a log that is not held here, or told again, asks for such a cut."""
+    """Any peer can trigger one with a repeated fork proof, or one for a log that is not stored."""
     read: list[None] = []
     monkeypatch.setattr(
         transaction.WriteTransaction, "_newest_hlc", lambda self: read.append(None) or 0

@@ -1,4 +1,4 @@
-"""A saved mark is accepted only for the store and the inputs that it was made for."""
+"""A restart mark, which records checks already done, is valid only for its store and inputs."""
 
 import pytest
 from store_deltas import chain_of, put

@@ -24,12 +24,12 @@ class Journal:
         self._bytes = 0
 
     def wait_for_room(self) -> None:
-        """Must not be called with the store's commit lock held."""
+        """Blocks while the journal is full. Do not call it with the store's commit lock held."""
         with self._changed:
             self._changed.wait_for(lambda: self._bytes < BYTES_MAX)
 
     def append(self, commit: Commit, grown_bytes: int) -> None:
-        """`grown_bytes`, by which the commit grew the store, is the estimate of its size."""
+        """Queues a commit. Its size is estimated by `grown_bytes`, the store's growth."""
         with self._changed:
             if self.is_open:
                 self._commits.append([tuple(writes) for writes in commit])

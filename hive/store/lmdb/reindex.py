@@ -129,7 +129,7 @@ class Reindex:
         return [*map(number_of, unlisted)]
 
     def apply(self) -> None:
-        """Needs a write transaction."""
+        """Writes the fixes. The transaction must be writable."""
         for (name, key), value in self._fixes.items():
             if value is None:
                 self._txn.delete(key, db=getattr(self._tables, name))
@@ -302,7 +302,7 @@ class Reindex:
                 self._want("forgets", key, None)
 
     def _index_records(self) -> None:
-        """Leaves the record index alone while a record is damaged: it is still right."""
+        """Repairs the indexes of trust records. The lookup index is kept if a record is damaged."""
         index: dict[bytes, bytes] = {}
         org_of, is_whole = stored_orgs(self._txn, self._tables), True
         orders = {order: id for id, order in self._all("record_ids")}

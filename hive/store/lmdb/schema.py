@@ -161,7 +161,7 @@ def _migrate(txn: Transaction, tables: Tables) -> None:
 
 
 def meta_key(name: str) -> bytes:
-    """The key of a caller's small value; cannot clash with the store's own."""
+    """The key of a caller's metadata value, which cannot clash with the store's own keys."""
     return b"=" + name.encode()
 
 

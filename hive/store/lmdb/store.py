@@ -290,7 +290,7 @@ class LmdbStore(LmdbReader):
 
 
 def _remove_abandoned_rewrites(directory: Path) -> None:
-    """The copy that a killed rewrite left would keep text that is forgotten later."""
+    """Deletes the files of interrupted rewrites, which would keep text that is forgotten later."""
     try:
         for folder in directory.glob(f"{REWRITE_PREFIX}*"):
             shutil.rmtree(folder)

@@ -42,7 +42,7 @@ class Writer:
         self._group_batches_max = group_batches_max
         self._queue_batches_max = queue_batches_max
         self._queue: SimpleQueue[_Batch | None] = SimpleQueue()
-        self._gate = threading.Lock()
+        self._lock = threading.Lock()
         self._held: list[_Batch] | None = None
         self._is_closed = False
         self._fault: BaseException | None = None
@@ -50,12 +50,12 @@ class Writer:
         self._thread.start()
 
     def submit(self, writes: Sequence[Write], done: Done) -> None:
-        """Queues a batch; `done` hears None once it is durable, or why it is not.
+        """Queues a batch. `done` is called with None once it is durable, or with the error.
 
-        Never blocks: where the queue is full, `done` hears so at once, in the caller's thread.
-        `done` must not raise.
+        Never blocks: if the queue is full, `done` gets an error immediately, in the caller's
+        thread. `done` must not raise.
         """
-        with self._gate:
+        with self._lock:
             if self._is_closed:
                 raise StateError("the store is closed", hint="open it again")
             is_busy = self._queue.qsize() + len(self._held or ()) >= self._queue_batches_max
@@ -67,12 +67,12 @@ class Writer:
 
     def hold(self) -> None:
         """Delays the following batches until `release`, `apply` or `close`."""
-        with self._gate:
+        with self._lock:
             self._held = self._held or []
 
     def release(self) -> None:
         """Passes the delayed batches to the thread, in order."""
-        with self._gate:
+        with self._lock:
             self._enqueue_held()
 
     def _enqueue_held(self) -> None:
@@ -81,7 +81,7 @@ class Writer:
         self._held = None
 
     def apply(self, writes: Sequence[Write]) -> None:
-        """Writes and waits until it is durable; raises what `done` would hear."""
+        """Writes a batch and waits until it is durable; raises the error if it fails."""
         outcome: list[HiveError | None] = []
         is_done = threading.Event()
 
@@ -96,8 +96,8 @@ class Writer:
             raise outcome[0]
 
     def close(self) -> None:
-        """Writes what is queued and ends the thread; a fault of a `done` comes out here."""
-        with self._gate:
+        """Commits the queue and stops the thread. Raises `StateError` if a callback had raised."""
+        with self._lock:
             if not self._is_closed:
                 self._is_closed = True
                 self._enqueue_held()
@@ -116,12 +116,12 @@ class Writer:
                 self._write_group(group)
             self._write_group(group)
         finally:
-            self._refuse_everything(group)
+            self._fail_pending(group)
 
     def _take(self, group: list[_Batch]) -> bool:
         """Waits for a batch, then takes what else is there; False once the queue is closed."""
         batch = self._queue.get()
-        with self._gate:  # waits until `release` has queued its whole group
+        with self._lock:  # waits until `release` has queued its whole group
             pass
         while batch is not None:
             group.append(batch)
@@ -141,11 +141,11 @@ class Writer:
             self._commit([batch.writes for batch in group])
         except HiveError as error:
             if len(group) == 1:
-                self._tell(group, error)
+                self._complete(group, error)
             else:
                 self._write_singly(group)
         else:
-            self._tell(group, None)
+            self._complete(group, None)
 
     def _write_singly(self, group: list[_Batch]) -> None:
         full: StoreFull | None = None
@@ -158,9 +158,9 @@ class Writer:
                     outcome = full = error
                 except HiveError as error:
                     outcome = error
-            self._tell([group.pop(0)], outcome)
+            self._complete([group.pop(0)], outcome)
 
-    def _tell(self, batches: list[_Batch], outcome: HiveError | None) -> None:
+    def _complete(self, batches: list[_Batch], outcome: HiveError | None) -> None:
         for batch in batches:
             try:
                 batch.done(outcome)
@@ -168,13 +168,13 @@ class Writer:
                 self._fault = self._fault or fault
         batches.clear()
 
-    def _refuse_everything(self, group: list[_Batch]) -> None:
-        """Nobody may wait for ever: after a bug of ours, whoever waits is told."""
-        with self._gate:
+    def _fail_pending(self, group: list[_Batch]) -> None:
+        """Fails all pending batches when the thread exits, so that no caller waits forever."""
+        with self._lock:
             self._is_closed = True
             self._enqueue_held()
         while not self._queue.empty():
             batch = self._queue.get_nowait()
             if batch is not None:
                 group.append(batch)
-        self._tell(group, StoreError("the store's writer has stopped", hint="restart hive"))
+        self._complete(group, StoreError("the store's writer has stopped", hint="restart hive"))

@@ -35,7 +35,7 @@ LONG_WORK_S: Final = 3_600
 REWRITE_S: Final = 86_400
 COMMIT_S: Final = 10
 LONG_COMMIT_S: Final = 60
-"""After long work, a synchronous standby has much to receive."""
+"""The commit timeout after long work, when a synchronous standby has much to receive."""
 _DEFAULTS: Final = {
     "application_name": "hive",
     "connect_timeout": 5,
@@ -114,7 +114,7 @@ class Database:
     """A small pool. It connects, migrates and claims an unowned database on first use."""
 
     def __init__(self, url: str, org: bytes = b"", node: bytes = b"") -> None:
-        """Without `node` it claims nothing. Raises `ConfigError` for a malformed URL."""
+        """An empty `node` leaves ownership unchanged. Raises `ConfigError` for a malformed URL."""
         require_usable(url)
         try:
             self._options: dict[str, Any] = {**_DEFAULTS, **conninfo_to_dict(url)}

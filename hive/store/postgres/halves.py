@@ -53,7 +53,8 @@ def _empty(database: Database, half: int) -> None:
     after: int | None = 0
     while after is not None:
         with database.transaction(writes=True) as connection:
-            _require_unused(connection, half, lock="FOR UPDATE")  # as every writer of `entries`
+            # Every writer of `entries` takes this lock.
+            _require_unused(connection, half, lock="FOR UPDATE")
             values = {"half": half, "after": after, "count": MOVED_ROWS}
             [(after,)] = connection.execute(_MOVE, values)
     database.await_old_snapshots()  # they would still look for the rows in this partition

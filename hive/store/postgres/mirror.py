@@ -22,12 +22,12 @@ from hive.store.postgres.schema import CLEAR_SEARCH, Connection
 BATCH_ROWS: Final = 512
 GOVERNANCE_ROWS: Final = 64
 ERASABLE_TABLES: Final = "entries_0, entries_1, deltas"
-"""`deltas` is rewritten last, so a server that has its new file has those of the others too."""
+"""The tables that an erasure rewrites, in order. A new `deltas` file shows that all are done."""
 
 Position = tuple[int, bytes]
 """(hlc, id). In this order a delta follows its parents and its predecessor in the log."""
 GovernanceSource = Callable[[bytes, int], list[tuple[int, bytes]] | None]
-"""`consensus.archive.next_page` for the node's log."""
+"""Reads the next page of the governance log, given the charter and last position already copied."""
 
 
 class Mirror:

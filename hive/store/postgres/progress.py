@@ -12,9 +12,9 @@ ATTACHED_META: Final = "postgres-attached"
 SCRUBBED_META: Final = "postgres-scrubbed"
 """How many erased rows the store had when the last rewrite of the tables began."""
 FILE_META: Final = "postgres-file"
-"""`Mirror.file` after that rewrite."""
+"""The value of `Mirror.file` after the last rewrite of the tables."""
 STALE_META: Final = "postgres-stale"
-"""Set while the server lacks that rewrite, as after a failover, so that it must be repeated."""
+"""Set while the last rewrite must be repeated because the server lacks it, as after a failover."""
 
 
 def is_attached(store: LmdbStore) -> bool:
