@@ -58,8 +58,11 @@ def test_a_baseline_that_recalls_nothing_gets_no_figure(tmp_path):
 def test_compare_measures_every_row_and_checks_only_what_it_could_compare():
     report = compare.measure(memories_count=20, call_count=5, client_count=2, round_count=1)
     assert all(row.figures["hive"] > 0 for row in report.rows)
-    assert [row.name for row in report.rows if row.is_met is not None] == ["HTTP calls per CPU s"]
-    assert report.text().count("not checked") == len(report.rows) - 1
+    assert [row.name for row in report.rows if row.is_met is not None] == [
+        "HTTP calls per CPU s",
+        "new agents' first quorum write, commits",
+    ]
+    assert report.text().count("not checked") == len(report.rows) - 2
     assert report.as_dict()["goal_met"]
 
 

@@ -28,7 +28,9 @@ from hive.wire.ids import Digest, PeerId, digest
 ALL_SLOTS: Final = b"\xff" * (SLOT_COUNT // 8)
 NO_SLOTS: Final = bytes(SLOT_COUNT // 8)
 FEW_NAMESPACES: Final = 1_024
-"""Above this many shared namespaces, their list is cached and is compared by ranges of names."""
+"""Above this many shared namespaces, they are compared by ranges of names."""
+UNCACHED_NAMESPACES: Final = 16
+"""Above this many shared namespaces, their list is cached."""
 RANGE_NAMESPACES: Final = 64
 _NAMESPACE_COST: Final = 16
 """The work of checking and digesting one namespace, in lines of the time index."""
@@ -62,11 +64,14 @@ class Replica:
         self.read_counts: dict[PeerId, int] = {}
         """How many of those it read from the store, and not from a cached view."""
         self._view_key, self._views = view_key, Views()
+        self._small_views = Views()
+        """Views of up to `FEW_NAMESPACES`, kept apart so that they cannot evict the large ones."""
 
     def changed(self, namespace: str, stamp: Hlc | None) -> None:
         """Invalidates a namespace's digests at `stamp`, or with None everywhere."""
         self.digests.changed(namespace, stamp)
         self._views.changed(namespace)
+        self._small_views.changed(namespace)
 
     def forget(self, peer: PeerId) -> None:
         """Drops the counts of a peer that disconnected."""
@@ -90,7 +95,7 @@ class Replica:
         return self._refresh(peer, self._view_key(peer))
 
     def _refresh(self, peer: PeerId, key: Hashable) -> Work[Digest]:
-        cached = self._views.get(key)
+        cached = self._views.get(key) or self._small_views.get(key)
         view = cached or View()
         work = self._update(peer, view) if cached else self._scan(peer, view)
         with self._views.tracking(view):
@@ -101,10 +106,15 @@ class Replica:
                     return (yield from self._refresh(peer, None))
         count = self.shared_counts[peer] = len(view.names)
         self.read_counts[peer] = 0 if cached else count
+        self._small_views.discard(key)
         if count <= FEW_NAMESPACES:
             self._views.discard(key)
-            return self.root(peer)  # digested again, because a change may arrive between slices
-        if key is not None:
+            is_kept = key is not None and count > UNCACHED_NAMESPACES
+            if is_kept:
+                self._small_views.keep(key, view)
+            if view.stale or not is_kept:
+                return self.root(peer)  # digested again, because a change may arrive between slices
+        elif key is not None:
             self._views.keep(key, view)
         self.digests.slice.spend(count)
         return _root_of(view.parts)

@@ -16,7 +16,7 @@ from pathlib import Path
 from statistics import median
 from typing import Final, Literal
 
-from ..federation import replication
+from ..federation import replication, write_cost
 from ..fixtures.mcp_host import handshake_s
 from ..fixtures.program import programs, run
 from ..fixtures.serving import Sample, ServingNode
@@ -129,7 +129,17 @@ def measure(
         Row("`hive recall` without a node, CPU s", starts.cpu_s, "baseline", "<=", startup.GOAL),
         Row("`hive up --http`, CPU s", starts.up_cpu_s, "baseline", "<=", startup.UP_GOAL),
     ]
-    return CompareReport(rows)
+    return CompareReport(rows + _write_rows(programs(baseline), 4 * call_count, client_count))
+
+
+def _write_rows(compared: Mapping[str, Sequence[str]], count: int, client_count: int) -> list[Row]:
+    costs, rows = write_cost.measure_writes(compared, count, client_count), []
+    for case, by_program in costs.items():
+        cpu_ms = {name: each.cpu_ms for name, each in by_program.items()}
+        rows.append(Row(f"{case.name}, CPU ms", cpu_ms, "baseline", "<=", case.goal, True))
+    commits = {name: each.commits for name, each in costs[write_cost.FIRST].items()}
+    title = f"{write_cost.FIRST.name}, commits"
+    return [*rows, Row(title, commits, None, "<=", write_cost.COMMITS_GOAL, client_count >= 16)]
 
 
 def _node_rows(

@@ -109,3 +109,13 @@ def test_a_change_of_access_takes_effect_in_the_next_comparison(logs):
     told += [one.last for each in sent if isinstance(each, SkipRoots) for one in each.ranges]
     assert told
     assert not set(told) & set(pair.hidden)
+
+
+def test_a_probe_of_a_few_dozen_namespaces_checks_only_the_changed_ones(logs):
+    pair = Pair(logs[:50], lacking=[7], hidden=[name_of(7)])
+    pair.compare(pair.two)
+    assert pair.asked_count == 0
+    pair.hidden = ()
+    pair.world.give(pair.one, logs[20])
+    pair.compare(pair.two)
+    assert pair.is_equal
