@@ -27,6 +27,8 @@ from ..fixtures.program import cpu_s
 
 SETTLE_S: Final = 7
 """Two anchoring intervals."""
+WARM_UP_COUNT: Final = 50
+"""Calls before the measurement, because a node loads code on first use."""
 COMMITS_GOAL: Final = 0.5
 
 
@@ -86,7 +88,7 @@ class _Pair:
         writer.call("upgrade")
         self._known, *self._new = load.issue(writer, 1 + write_count)
         for act in (partial(load.remember, durability="quorum:2"), load.recall):
-            load.for_each([self._known], act, "warm-up", Counter(), 1)
+            load.for_each([self._known] * WARM_UP_COUNT, act, "warm-up", Counter(), 1)
 
     def write(self, case: Case, client_count: int) -> None:
         agents = self._new if case is FIRST else [self._known] * len(self._new)
