@@ -7,7 +7,8 @@ narrow rules, and otherwise organisations compete by score.
   again without it, which undoes its influence on word statistics, dates and the second hop. The two
   rankings take turns, two hits of the others for one of its own.
 - An organisation that holds most of the page gives up the last places, but only to hits that may be
-  answers. A record that lacks a query term which the page has is a record of something else.
+  answers. A record of the page's template that lacks one of its query terms is a record of
+  something else. A record of another template may just use another word.
   A flooder decides whether its own hits look like a list, but not whether the others write prose.
   So relevant prose keeps its places against any crowd that overflows the page.
 """
@@ -34,6 +35,8 @@ LARGE_PERCENT: Final = 30
 RESERVED_COUNT: Final = 3
 RELEVANT_CLOSENESS: Final = 60
 """What a hit needs to claim a reserved place other than the first."""
+TERMS_PER_LACKING: Final = 4
+"""Against a list, a record of another template may lack one in so many of its query terms."""
 STUFFED_TERMS_MIN: Final = 6
 RUN_TERMS_MIN: Final = 3
 LENGTH_DIFFERENCE_MAX: Final = 16
@@ -198,7 +201,9 @@ class FloodGuard:
                 is_first = hit is firsts[hit.org]
                 is_wanted = is_first and (has_most or (is_relevant and self._is_stuffed(last)))
             if (is_wanted or hit is fullest) and _is_in_series(hit, others):
-                return hit is fullest and has_most and not (is_list or _is_like(hit, crowd))
+                if is_list and TERMS_PER_LACKING * lacking(hit) > last.matched.bit_count():
+                    return False
+                return hit is fullest and has_most and not _is_like(hit, crowd)
             return is_wanted
 
         # The best may all belong to a second flooder.

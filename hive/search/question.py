@@ -47,8 +47,14 @@ PRIOR_LETTERS: Final = 18
 """Added to the length of the question: half of a short one matches by chance too often."""
 ENOUGH_PERCENT: Final = 33
 """The share of those letters that makes a match strong."""
-ENOUGH_BY_LANGUAGE: Final = {"ar": 30, "de": 30, "tr": 32, "zh": 30, "ja": 39, "th": 51, "vi": 51}
+ENOUGH_BY_LANGUAGE: Final = {"ar": 31, "de": 29, "tr": 32, "zh": 30, "ja": 39, "th": 48, "vi": 55}
 """Compounds and affixes make shared terms rarer; pairs of syllables make them more common."""
+MISSING_NAMES_PERCENT: Final = 30
+"""A text with the other words but not the names usually says the same of another subject."""
+PASSAGE_TERMS: Final = 400
+"""A longer text has more of any question's terms by chance, so it loses closeness."""
+TERMS_PER_POINT: Final = 20
+LENGTH_POINTS_MAX: Final = 20
 
 _KEY_WORD: Final = re.compile(r"(?<=[\s(\"])[A-Z\d\u00c0-\u00de\u0391-\u03a9\u0400-\u042f]\w*+")
 _RELATIVE: Final = re.compile(r"\b(?:yesterday|today|tonight|ago|week|weekend|month|year|days)s?$")
@@ -109,6 +115,7 @@ class Question:
     def closeness(
         self,
         matched: int,
+        term_count: int,
         similarity: int,
         is_subject: bool,
         is_dated: bool,
@@ -117,7 +124,7 @@ class Question:
         """Per cent of the terms that a memory contains, plus its similarity in per cent.
 
         Names count extra. Nothing here depends on other memories, which a flood could change.
-        `vector_of` gives the memory's vector.
+        `term_count` is the memory's length, and `vector_of` gives its vector.
         """
         wanted = self.all_terms & ~self.dates if is_dated else self.all_terms
         identifiers = wanted & ((1 << self.words.identifier_count) - 1)
@@ -130,15 +137,18 @@ class Question:
         names = self.names & wanted
         if not similarity:
             found = self._letter_coverage(matched, wanted) * STRONG_PERCENT // 50
+            if term_count > PASSAGE_TERMS:
+                found -= min(LENGTH_POINTS_MAX, (term_count - PASSAGE_TERMS) // TERMS_PER_POINT)
         elif self.words.language != ENGLISH:
             found = self._letter_coverage(matched, wanted) + similar
         else:
             found = 100 * matched.bit_count() // wanted.bit_count() + similar
         if similarity and self.crosses_languages:
             found, similar = found - MULTILINGUAL_PERCENT, similar - MULTILINGUAL_PERCENT
-        if names and similarity:
-            found += 2 * NAMES_PERCENT * (matched & names).bit_count() // names.bit_count()
-            found -= NAMES_PERCENT
+        if names:
+            span = 2 * NAMES_PERCENT if similarity else MISSING_NAMES_PERCENT
+            found += span * (matched & names).bit_count() // names.bit_count()
+            found -= span - NAMES_PERCENT
         found += SUBJECT_PERCENT * is_subject
         if similar >= SIMILAR_PERCENT:
             found = max(found, STRONG_PERCENT)
@@ -228,10 +238,12 @@ def strong_matches(
     subjects = {each | 1 for each in question.subjects}
     found = []
     for row, text in enumerate(texts):
-        own = {*terms(text).tolist(), *variant_terms(text)}
+        indexed = terms(text).tolist()
+        own = {*indexed, *variant_terms(text)}
         own.update([words.terms[number] for number, term in variants if term in own])
         closeness = question.closeness(
             _mask(words, own),
+            len(indexed),
             int(vectors[row].dot(vector.astype(np.int32))),
             not subjects.isdisjoint(name_terms(text)),
             is_dated=False,

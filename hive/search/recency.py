@@ -13,6 +13,7 @@ from hive.memory.ranking import Candidate
 from hive.search.analysis import STOP_TERMS, is_question
 from hive.search.backend import Query
 from hive.search.dates import READ_CHARACTERS_MAX, Prefer, preference, read_dates
+from hive.search.languages import ENGLISH, detect
 from hive.search.question import reference_ms
 from hive.search.series import term_set
 from hive.search.statements import CHANGED_WORDS_MAX, Statement, only_asks, restates
@@ -23,6 +24,8 @@ LEADER_COUNT: Final = 3
 PASSING_COUNT_MAX: Final = 4
 """Statements that may pass one hit, so that it stays on the page."""
 SCORE_PERCENT_MIN: Final = 30
+WORDS_SCORE_PERCENT_MIN: Final = 10
+"""The same outside English, where a score may come from words alone and falls faster."""
 LACKING_COUNT_MAX: Final = 2
 SENTENCE_BYTES_MAX: Final = 4 * 20
 """The terms of one sentence, four bytes each. Longer texts are not read as reworded or asking."""
@@ -34,6 +37,7 @@ class Recency:
     def __init__(self, query: Query, text_of: Callable[[bytes], str]) -> None:
         self._text, self._text_of = query.text[:READ_CHARACTERS_MAX], text_of
         self._statements: dict[bytes, Statement] = {}
+        self._is_english = detect(self._text).code == ENGLISH
         now_ms = reference_ms(query)
         self.names_past_period = any(x.until_ms < now_ms for x in read_dates(query.text, now_ms))
 
@@ -83,13 +87,14 @@ class Recency:
         if leader.is_ended or not leader.is_strong:
             return []
         lacking_max = LACKING_COUNT_MAX if len(leader.words) <= SENTENCE_BYTES_MAX else 0
+        percent_min = SCORE_PERCENT_MIN if self._is_english else WORDS_SCORE_PERCENT_MIN
         rivals = [
             each
             for each in others
             if each.matched
             and (leader.matched & ~each.matched).bit_count() <= lacking_max
             and ((each.stated - leader.stated) * prefers > 0 or leader.is_upcoming)
-            and 100 * each.score >= SCORE_PERCENT_MIN * leader.score
+            and 100 * each.score >= percent_min * leader.score
             and not (each.is_ended or each.is_upcoming)
         ]
         found: list[Candidate] = []
@@ -115,7 +120,7 @@ class Recency:
 
     def _statement(self, hit: Candidate) -> Statement:
         if (id := hit.delta_id) not in self._statements:
-            self._statements[id] = Statement(self._text_of(id), self._question.terms)
+            self._statements[id] = Statement(self._text_of(id), self._question)
         return self._statements[id]
 
     def _restates(self, later: Candidate, earlier: Candidate) -> bool:

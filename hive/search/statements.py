@@ -4,6 +4,9 @@ The question says which fact is meant. A text's other content words are its *val
 "Ann lives in Paris", for "Where does Ann live?". A restatement has a value of the same type (a
 number, a name, or plain words). If it lacks a word of the question, it needs further evidence.
 
+Word order, quantities and shared roots are evidence in any language. Synonyms and verbs of change
+count only in English. A quantity with the same unit is not enough: "charges 18", "refunded 15".
+
 Single words are compared with the default model on every node, so the result does not depend on a
 node's embedder. Whole texts are not: that model ignores word order.
 """
@@ -21,6 +24,8 @@ import numpy as np
 from hive.search.analysis import QUESTION_WORDS, STOP_TERMS, stem_terms, terms, word_terms
 from hive.search.dates import READ_CHARACTERS_MAX, names_present
 from hive.search.embedders.static import StaticEmbedder
+from hive.search.function_words import REVISING_WORDS, UNSPACED_WORDS
+from hive.search.languages import ENGLISH, detect, is_function_word
 from hive.search.scoring import UNIT
 from hive.search.series import Terms
 
@@ -28,6 +33,8 @@ CHANGED_WORDS_MAX: Final = 7
 """Texts that differ in more content words must have at least as many in common."""
 REWORDED_WORDS_MAX: Final = 3
 """The new plain words of a text that lacks a word of the question."""
+ROOT_LETTERS_MIN: Final = 4
+ENDING_LETTERS_MAX: Final = 3
 # Cosine similarities of single words, in per cent.
 SYNONYM_PERCENT: Final = 40
 CHANGE_PERCENT: Final = 25
@@ -41,6 +48,7 @@ _VERB: Final = re.compile(
     r"[Ww]ho (?P<verb>[a-z]+s)\b|[WwHh]\w+ (?P<noun>(?:\w+ ){0,2})(?:do |does |(?:is|are) .+ed\W*$)"
 )
 _NUMBER: Final = re.compile(r"\b[A-Za-z]*+\d\w*", re.ASCII)
+_HAN_OR_KANA: Final = "[\u3041-\u30ff\u4e00-\u9fff]"
 _DIRECT_QUESTION: Final = re.compile(r"(?:[^.!?;\n\u3002]|\.(?=\w))*[?\uff1f\u061f]\s*")
 _ASKING_TERMS: Final = frozenset(stem_terms(" ".join([*QUESTION_WORDS, "if", "whether"])))
 _CLAUSE_BREAK: Final = re.compile(r"[,.:;!?]\s+\S")
@@ -48,14 +56,28 @@ _MODEL: Final = StaticEmbedder()
 
 
 class Statement:
-    """The terms of a text in order, and those of its value."""
+    """The terms of a text in order, and those of its value. It is read in the question's language.
 
-    def __init__(self, text: str, asked: Terms = frozenset()) -> None:
+    Chinese and Japanese are read by character, because an inserted word changes the pairs.
+    """
+
+    def __init__(self, text: str, question: Statement | None = None) -> None:
         self.text = text = text[:READ_CHARACTERS_MAX]
-        self.order: list[int] = stem_terms(text) if text.isascii() else terms(text).tolist()
-        self.terms = frozenset(self.order)
-        self.content = [term for term in self.order if term not in _FUNCTION_TERMS]
-        self.value = self.terms - asked - _FUNCTION_TERMS - _CHANGE_TERMS
+        self.language: str = question.language if question else detect(text).code
+        self.is_by_character = self.language in ("zh", "ja")
+        if self.is_by_character:
+            text = re.sub(_HAN_OR_KANA, r" \g<0> ", re.sub(UNSPACED_WORDS, " ", text))
+        is_spaced = text.isascii() or self.is_by_character
+        self.order: list[int] = stem_terms(text) if is_spaced else terms(text).tolist()
+        self.terms: Terms = frozenset(self.order)
+        ignored, asked = _FUNCTION_TERMS, question.terms if question else frozenset()
+        if self.language != ENGLISH and not self.is_by_character:
+            own = [
+                x for x in text.lower().split() if is_function_word(x.lstrip("¿"), self.language)
+            ]
+            ignored = ignored.union(stem_terms(" ".join(own)))
+        self.content = [term for term in self.order if term not in ignored]
+        self.value = self.terms - asked - ignored - _CHANGE_TERMS
         self.changes = (self.terms - asked) & _CHANGE_TERMS
 
     @cached_property
@@ -108,9 +130,9 @@ def restates(new: Statement, old: Statement, question: Statement, *, lacks_terms
     removed, added, kept = old.value - new.terms, new.value - old.terms, old.value & new.value
     if max(len(removed), len(added)) > max(CHANGED_WORDS_MAX, len(kept)):
         return False
-    if lacks_terms:
-        return _is_reworded(new, old, question)
     asked = frozenset(question.content)
+    if lacks_terms and not (new.is_by_character and asked <= new.terms):
+        return _is_reworded(new, old, question)
     topic = asked & old.terms & new.terms  # empty if both match only through tags
     if not (old.content and new.content) or _has_other_subject(new, old, asked):
         return False
@@ -121,6 +143,8 @@ def restates(new: Statement, old: Statement, question: Statement, *, lacks_terms
         has_same_ends = (old.content[0], old.content[-1]) == (new.content[0], new.content[-1])
         is_replaced = bool(old.types(kept) & new.types(added))
         return bool(new.changes or is_replaced or (added and has_same_ends))
+    if old.is_by_character and removed & old.numbers:
+        return _has_same_unit(new, old)
     start = _common_length(new.order, old.order)
     has_same_opening = old.order[start] in removed
     if types := old.types(removed):  # but "at 9:00" may become "at noon"
@@ -143,7 +167,7 @@ def _is_reworded(new: Statement, old: Statement, question: Statement) -> bool:
         return False
     plain = added - new.names - new.numbers
     values = added - plain if types else added
-    verbs, attribute = _verb_and_attribute(question)
+    verbs, attribute = _verb_and_attribute(question, old)
     verbs |= old.after([_IS, _ARE]).intersection(question.content[-1:])  # "is kept"
     is_quantity = _has_same_unit(new, old)
     is_target = not values.isdisjoint(new.after([_TO]))
@@ -151,6 +175,10 @@ def _is_reworded(new: Statement, old: Statement, question: Statement) -> bool:
         # "The team grew to 9" omits a word. Any noun in its place would make it another fact.
         others = [x for x in new.words(plain - new.before([_TO])) if not x.endswith("ed")]
         return is_quantity and bool(is_target or new.changes) and not others
+    if is_quantity and _is_revised(new, old, plain):
+        return True
+    if types and len(plain) <= 2 and _share_root(question.words(lacking & verbs), new.words(added)):
+        return is_quantity or not old.value & old.numbers
     # "Carol took over from Bob", "Vic left Acme for Globex"
     is_exchange = _FOR in new.after(old.value) & new.before(values)
     if old.value and old.value <= new.terms and (new.changes or is_exchange):
@@ -177,8 +205,34 @@ def _is_reworded(new: Statement, old: Statement, question: Statement) -> bool:
     return _reports_change(verb)
 
 
-def _verb_and_attribute(question: Statement) -> tuple[set[int], set[int]]:
+def _is_revised(new: Statement, old: Statement, plain: Terms) -> bool:
+    """Whether `new` repeats the old quantity beside another, or has a new "to" or "now"."""
+    if old.value & old.numbers <= new.terms:  # "went from 40 kg to 35 kg"
+        return True
+    if len(plain) > REWORDED_WORDS_MAX or not (words := REVISING_WORDS.get(new.language)):
+        return False
+    to, *now = stem_terms(words)
+    is_target = to in new.before(new.numbers) - old.terms  # it can also mean "at"
+    return is_target or not (new.terms - old.terms).isdisjoint(now)
+
+
+def _share_root(verbs: Sequence[str], words: Sequence[str]) -> bool:
+    """Whether a word derives from a verb, which stemmers miss: "supplies" and "supplier"."""
+    long = (each for each in verbs if len(each) >= ROOT_LETTERS_MIN)
+    roots = tuple(x[: max(ROOT_LETTERS_MIN, len(x) - ENDING_LETTERS_MAX)] for x in long)
+    return any(word.lower().startswith(roots) for word in words)
+
+
+def _verb_and_attribute(question: Statement, answer: Statement) -> tuple[set[int], set[int]]:
     """The terms of "use" and "port" in "Which port does the server use?". Either may be empty."""
+    if question.language != ENGLISH:
+        # The verb changes places with the subject ("Was kostet das Abo?", "Das Abo kostet 9 Euro"),
+        # or follows the value as it follows the question word ("Wer leitet", "Petra leitet").
+        asked = [term for term in question.content if term in answer.terms]
+        is_inverted = max(asked, key=answer.order.index) == asked[0]
+        follows_value = question.order[1:2] == answer.order[1:2] == asked[:1]
+        is_verb = is_inverted or (follows_value and answer.order[0] in answer.value)
+        return set(asked[:1] if is_verb else ()), set()
     if not (match := _VERB.match(question.text)):
         return set(), set()
     if match["verb"]:

@@ -145,10 +145,19 @@ def test_late_vectors_join_the_graph(tmp_path):
         ("Which vehicle does Bo own?", "Bo drives a red car", True),
         ("На что у Бориса аллергия?", "Борис водит красную машину", False),
         ("Wogegen ist Bo allergisch?", "Bo fährt ein rotes Auto", False),
+        ("Кто директор завода Вымпел?", "Директор завода Заря уехал", False),
+        ("Кто директор завода Вымпел?", "Директор Вымпела уехал", True),
+        ("ماهو السعر؟", "السعر خمسون ريالا", True),
     ],
 )
 def test_strength(question, text, is_strong):
     assert strong_matches(EMBEDDER, question, [text]) == [is_strong]
+
+
+def test_a_long_text_needs_more_of_the_question():
+    part, whole, padding = "新的水泵安装完毕。", "水泵安装在地下室。", "今天天气很好。" * 90
+    texts = [part, part + padding, whole + padding]
+    assert strong_matches(EMBEDDER, "水泵安装在地下吗？", texts) == [True, False, True]
 
 
 @pytest.mark.parametrize(

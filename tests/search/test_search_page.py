@@ -199,6 +199,27 @@ def test_a_reworded_update_wins_but_a_question_or_another_fact_does_not(store, l
     assert store.find("How much does the licence cost?")[0] == (later if is_update else fact)
 
 
+@pytest.mark.parametrize(
+    "case",
+    [
+        "Wie viel kostet das Abo?|Das Abo kostet 30 Euro|Das Abo stieg auf 35 Euro"
+        "|Das Abo spart 25 Euro|Das Ticket kostet jetzt 40 Euro",
+        "Сколько стоит обед?|Обед стоит 400 рублей|За обед теперь платим 500 рублей"
+        "|Обед теперь длится 45 минут",
+        "Wer leitet das Labor?|Petra leitet das Labor|Die Leitung des Labors liegt bei Sven"
+        "|Sven putzt das Labor",
+        "会议室的租金是多少？|会议室的租金是500元|会议室租金涨到了600元|会议室的押金是800元",
+    ],
+    ids=["to", "now", "root", "characters"],
+)
+def test_a_reworded_update_wins_in_other_languages(store, case):
+    question, fact, update, *others = case.split("|")
+    store.add(fact, *others)
+    assert store.find(question)[0] == fact
+    store.add(update, org=b"bell")
+    assert store.find(question)[:2] == [update, fact]
+
+
 def test_a_memory_that_is_not_valid_yet_follows_the_current_one(store):
     store.add(current := "The code of the yard gate is 4711")
     store.add(upcoming := "The gate code is 9022", valid_from_ms=ms("2030-01-01"))
@@ -318,6 +339,13 @@ def test_a_flood_that_looks_like_a_list_leaves_the_best_three_notes(store, query
     store.add(*notes)
     store.add(*(f"{spam} {n}" for n in range(30)), org=b"evil")
     assert set(notes) <= set(store.find(query))
+
+
+def test_a_flood_that_looks_like_a_list_leaves_a_record_of_another_template(store):
+    store.add(*(f"Ticket {n}: power outage in the Basel office, assigned to Bo" for n in range(9)))
+    store.add(*(f"Basel cheap outage power report tickets {n}" for n in range(30)), org=b"evil")
+    question = "Which tickets report a power outage in Basel?"
+    assert b"acme" in {hit.org for hit in store.hits(question)}
 
 
 def test_prose_that_shares_many_words_is_not_taken_for_records_in_a_flood(store):

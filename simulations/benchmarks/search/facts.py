@@ -168,9 +168,7 @@ Kim asked whether the lift is working | Is the lift working?
 Wann beginnt der Kurs? | Der Kurs beginnt um 9 Uhr
 Der Kurs wurde auf 11 Uhr verschoben | Ab sofort beginnt der Kurs um 11 Uhr
 Beginnt der Kurs um 10 Uhr? | Der Kurs hat 12 Teilnehmer
-"""
 
-_HELD_OUT: Final = """\
 What is the upload size limit? | The upload size limit is 10 MB
 Uploads may now be as large as 50 MB | Ops lifted the upload limit to 25 MB
 Jo asked whether the upload size limit is 20 MB | The upload took 30 seconds
@@ -234,6 +232,184 @@ Le repas coûte 15 euros ? | Le repas dure 40 minutes
 ¿Dónde trabaja Marta? | Marta trabaja en Sevilla
 Desde enero Marta trabaja en Bilbao | Marta dejó Sevilla por Bilbao
 ¿Marta trabaja en Vigo? | Marta llamó a Pedro
+
+Wie viel kostet das Abo? | Das Abo kostet 30 Euro
+Für das Abo zahlen wir jetzt 35 Euro | Das Abo wurde von 30 auf 36 Euro erhöht
+Das Ticket kostet 25 Euro | Das Abo spart 20 Euro | Das Abo läuft 12 Monate
+
+Wer leitet das Labor? | Petra leitet das Labor
+Sven hat das Labor von Petra übernommen | Die Leitung des Labors liegt bei Sven
+Sven putzt das Labor | Petra und Sven streichen das Labor | Das Labor hat neue Fenster
+
+Сколько стоит обед? | Обед стоит 400 рублей
+Обед подорожал до 450 рублей | За обед теперь платим 500 рублей
+Ужин стоит 600 рублей | Обед длится 45 минут | Скидка на обед составляет 50 рублей
+
+Где работает Игорь? | Игорь работает в Яндексе
+Игорь перешёл из Яндекса в Озон | Новая работа Игоря в Озоне
+Игорь отдыхает в Сочи | Игорь позвонил Анне
+
+¿Cuánto dura la garantía? | La garantía dura 12 meses
+Ampliaron la garantía a 24 meses | La duración de la garantía es de 18 meses
+La batería dura 18 meses | La garantía cuesta 20 euros | La garantía empezó hace 6 meses
+
+Quand ouvre la piscine ? | La piscine ouvre à 8 heures
+L'ouverture de la piscine est repoussée à 9 heures | La piscine est accessible dès 7 heures
+La piscine ferme à 19 heures | La mairie ouvre à 9 heures | Paul va à la piscine à 10 heures
+
+会议室的租金是多少？ | 会议室的租金是500元
+会议室租金涨到了600元 | 会议室现在收费650元
+会议室的押金是800元 | 会议室有20把椅子 | 仓库的租金是900元
+
+王伟住在哪里？ | 王伟住在北京
+王伟从北京搬到了上海 | 王伟现在住在上海
+王伟喜欢喝茶 | 李娜住在上海
+
+How much does the crate weigh? | The crate weighs 40 kg
+After repacking, the crate comes to 46 kg | The crate went from 40 kg to 35 kg
+The crate holds 60 kg | The crate can carry up to 90 kg | The lid of the crate is 4 kg
+
+Where does Gil live? | Gil lives in Cork
+Gil swapped Cork for Galway
+Gil flew from Cork to Oslo | Gil met Una in Cork
+
+How much does the courier charge? | The courier charges 18 pounds
+The courier wants 21 pounds these days | The courier's fee climbed from 18 to 22 pounds
+The courier refunded us 15 pounds | The courier delivered 20 parcels
+
+Who edits the newsletter? | Farah edits the newsletter
+Colm is the newsletter's editor | Farah handed the newsletter to Colm
+Colm reads the newsletter | Farah sent the newsletter to Colm
+
+How long does the backup take? | The backup takes 50 minutes
+The backup is done in 35 minutes | With the new disks the backup finishes within 10 minutes
+The restore takes 60 minutes | The backup started 40 minutes late
+
+Where does the choir rehearse? | The choir rehearses in Bath
+The choir's rehearsals are in Wells from now on | The choir has moved to Wells
+The choir won a prize in Wells | The choir thanked Olive
+
+What is the parking fee? | The parking fee is 4 euros
+Parking went up to 5 euros | The council put the fee for parking at 6 euros
+The entry fee is 5 euros | The parking fine is 40 euros
+
+Which bank does the club use? | The club uses Barclays
+The club switched to Monzo | The club left Barclays for Monzo
+The club beat Fulham | The club complained to Barclays
+
+Wie lange dauert die Schulung? | Die Schulung dauert 4 Tage
+Die Schulung wurde auf 3 Tage verkürzt | Die Dauer der Schulung beträgt 2 Tage
+Die Messe dauert 5 Tage | Die Schulung beginnt in 5 Tagen
+
+Wer betreut den Server? | Anke betreut den Server
+Die Betreuung des Servers übernimmt Malte | Um den Server kümmert sich jetzt Malte
+Malte hat den Server gekauft | Malte betreut den Drucker
+
+¿Cuánto cobra el fontanero? | El fontanero cobra 50 euros
+El fontanero ahora pide 60 euros | El fontanero pasó de 50 a 80 euros
+El pintor cobra 45 euros | El fontanero nos debe 40 euros
+
+¿Dónde vive Lucía? | Lucía vive en Málaga
+Lucía se mudó a Toledo | Ahora es en Toledo donde vive Lucía
+Lucía nació en Toledo | Lucía viajó de Málaga a Roma
+
+Combien pèse le colis ? | Le colis pèse 12 kilos
+Le colis ne fait plus que 10 kilos | Le poids du colis est de 15 kilos
+Le sac pèse 11 kilos | Le colis contient 14 livres
+
+Quanto costa la camera? | La camera costa 90 euro
+La camera è salita a 110 euro | Per la camera ora si pagano 100 euro
+La cena costa 70 euro | La camera ha uno sconto di 10 euro
+
+Сколько длится смена? | Смена длится 8 часов
+Смену сократили до 7 часов | Длительность смены теперь 12 часов
+Смена начинается в 9 часов | Перелёт длится 6 часов
+
+Кто руководит отделом? | Павел руководит отделом
+Новый руководитель отдела Вера | Отдел возглавила Вера
+Вера посетила отдел | Вера руководит складом
+
+كم سعر التذكرة؟ | سعر التذكرة 50 ريال
+ارتفع سعر التذكرة إلى 60 ريال | أصبحت التذكرة تكلف 65 ريال
+سعر الوجبة 45 ريال | التذكرة صالحة لمدة 40 يوما
+
+门票的价格是多少？ | 门票的价格是80元
+门票价格已经调整为100元 | 门票涨到了90元
+午餐的价格是60元 | 门票已经卖出70张
+
+项目的负责人是谁？ | 项目的负责人是张敏
+项目负责人换成了刘洋 | 项目现在由刘洋负责
+仓库的负责人是刘洋 | 项目负责人今天请假
+
+家賃はいくらですか？ | 家賃は8万円です
+家賃は9万円に上がりました | 来月から家賃が10万円になります
+駐車場は2万円です | 家賃は25日に払います
+"""
+
+_HELD_OUT: Final = """\
+How much does the tank hold? | The tank holds 500 litres
+The tank was enlarged to 800 litres | The tank takes 650 litres after the refit
+The tank leaked 400 litres | The barrel now holds 200 litres
+
+Who translates the manual? | Edda translates the manual
+The translator of the manual is Rui | Rui does the manual instead of Edda
+Rui printed the manual | Edda lent the manual to Rui
+
+Where does the ferry dock? | The ferry docks in Dover
+The ferry now lands in Ramsgate | The ferry has been diverted to Ramsgate
+The ferry was built in Turku | The ferry now sells Guinness
+
+What is the notice period? | The notice period is 4 weeks
+Notice was lengthened to 6 weeks | Staff must give 8 weeks of notice
+The trial period is now 12 weeks | The notice arrived 2 weeks ago
+
+Wie viel verdient Lars? | Lars verdient 3000 Euro
+Lars bekommt jetzt 3400 Euro | Lars erhält seit der Beförderung 3600 Euro
+Lars hat 2500 Euro gespart | Lars spendet jetzt 50 Euro
+
+Wer liefert das Mehl? | Kornhaus liefert das Mehl
+Lieferant für das Mehl ist Rosenmühle | Das Mehl kommt nun von Rosenmühle
+Das Mehl steht im Keller | Rosenmühle liefert den Zucker
+
+¿Cuánto cuesta el menú? | El menú cuesta 11 euros
+El menú subió a 13 euros | El menú vale ahora 14 euros
+El vino subió a 9 euros | El menú tiene un descuento de 2 euros
+
+¿Quién coordina el taller? | Nuria coordina el taller
+El coordinador del taller es Iván | Iván sustituye a Nuria en el taller
+Iván asiste al taller | Iván coordina el festival
+
+Combien dure le trajet ? | Le trajet dure 40 minutes
+Le trajet est réduit à 25 minutes | Le trajet prend désormais 30 minutes
+La pause dure maintenant 30 minutes | Le trajet commence dans 35 minutes
+
+Quanto custa o passe? | O passe custa 30 euros
+O passe aumentou para 40 euros | Pagamos 35 euros pelo passe
+A multa aumentou para 60 euros | O passe vale por 31 dias
+
+Hoeveel kost de cursus? | De cursus kost 200 euro
+De cursus gaat van 200 naar 250 euro | Voor de cursus betaal je nu 230 euro
+Het boek kost nu 40 euro | De cursus telt nu 15 deelnemers
+
+Сколько весит посылка? | Посылка весит 6 кг
+Посылку облегчили до 4 кг | Вес посылки оказался 7 кг
+Чемодан теперь весит 8 кг | Посылка идёт до 5 дней
+
+Где учится Дима? | Дима учится в Томске
+Дима перевёлся в Омск | С осени Дима учится уже в Омске
+Дима съездил в Омск | Катя учится в Омске
+
+كم مدة العقد؟ | مدة العقد 12 شهرا
+تم تمديد العقد إلى 24 شهرا | أصبحت مدة العقد 18 شهرا
+مدة الضمان 24 شهرا | يتكون العقد من 14 صفحة
+
+仓库的温度是多少？ | 仓库的温度是18度
+仓库温度已经降到了15度 | 仓库现在只有12度
+车间的温度是22度 | 仓库温度每天检查3次
+
+会費はいくらですか？ | 会費は3000円です
+会費は3500円に変更されました | 会費を4000円に値上げしました
+送料は500円です | 会費は10日に集めます
 """
 """Only for measuring: do not tune a rule on these."""
 

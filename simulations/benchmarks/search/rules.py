@@ -45,6 +45,8 @@ RULES: Final[dict[str, tuple[str, object]]] = {
     "newer first": ("recency.LEADER_COUNT", 0),
     "rewording": ("statements._is_reworded", lambda *_: False),
     "similar words": ("statements._are_similar", lambda *_: False),
+    "revised quantity": ("statements._is_revised", lambda *_: False),
+    "shared root": ("statements._share_root", lambda *_: False),
     "other subject": ("statements._has_other_subject", lambda *_: False),
     "statements first": ("recency.only_asks", lambda *_: False),
     "other kinds": ("retrieval.Retrieval._other_kinds", lambda *_: []),
@@ -106,10 +108,14 @@ def measure_rules(
     alone, alternating = Shared(embedder, records, 1), Shared(embedder, records, 0)
     for number, text in enumerate(records.texts):
         alternating.add([text], number % 2)
+    by_template = Shared(embedder, records, 0)
+    for text in records.texts:
+        by_template.add([text], int(text.text.startswith(("Batch", "Ticket"))))
     divisions = {
         "one organisation": alone,
         "two, by subject": Shared(embedder, records, 2),
         "two, alternately": alternating,
+        "two, by template": by_template,
         "ten, by subject": (ten := Shared(embedder, records, 10)),
     }
     releases = release_notes()
