@@ -20,6 +20,7 @@ from tests.architecture.source_tree import PRODUCT, sources
 
 ROOT = Path(__file__).parents[2]
 FLAG = re.compile(r"(?<![\w-])--[a-z][a-z-]*[a-z]\b")
+COMMAND_FILE = r"cli/(?!demo/|mcp/|simulation/).*\.py"
 SETTINGS = {each.name for each in fields(NodeConfig)}
 SETTINGS_OF_OTHER_PROGRAMS = {"synchronous_standby_names"}
 
@@ -67,7 +68,9 @@ def unknown_in_hint(text: str, identifiers: set[str]) -> Iterator[str]:
         yield from flags - flags_of(*commands().values())
     yield from set(re.findall(r"(?<![\w./])[a-z]+(?:_[a-z]+)+\b", text)) - identifiers
     yield from set(re.findall(r"[Ss]et `?(\w+)`? in config\.toml", text)) - SETTINGS
-    yield from (page for page in re.findall(r"docs/[\w-]+\.md", text) if not (ROOT / page).exists())
+    yield from (
+        page for page in re.findall(r"docs/[\w/-]+\.md", text) if not (ROOT / page).exists()
+    )
     for extra in re.findall(r"'\.\[(\w+)\]'", text):
         project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
         yield from {extra} - set(project["optional-dependencies"])
@@ -123,10 +126,10 @@ def test_every_hint_names_what_exists() -> None:
 
 
 def test_a_hint_names_only_flags_of_each_command_that_can_show_it() -> None:
-    """Follows calls by name, within `cli/` and `cli/commands/`."""
+    """Follows calls by name, within `cli/`."""
     functions: dict[str, dict[str, ast.FunctionDef]] = {}
     for source in sources("cli"):
-        for node in source.nodes if re.fullmatch(r"cli/(commands/)?\w+\.py", source.name) else ():
+        for node in source.nodes if re.fullmatch(COMMAND_FILE, source.name) else ():
             if isinstance(node, ast.FunctionDef):
                 functions.setdefault(node.name, {})[source.name] = node
 

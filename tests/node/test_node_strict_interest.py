@@ -110,7 +110,9 @@ def test_audited_reads_do_not_widen_it(tmp_path):
     ward = "home/patients/ward-1"
 
     async def scene():
-        async with living(Home(path), interest=(ward,), strict_interest=True) as small:
+        async with living(
+            Home(path), interest=(ward,), strict_interest=True, udp_port=0, tls_port=0
+        ) as small:
             policy = 'namespace = "home/patients/*"\naudit_reads = true\n'
             await small.call("policy_propose", source=policy, approve=True)
             await until(lambda: small.node.access.policies.audited, "the policy is active")

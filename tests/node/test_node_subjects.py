@@ -13,7 +13,8 @@ from hive.errors import ConfigError, NotFound, Refused, StateError
 from hive.federation.governance_files import CharterFile
 from hive.memory.expiry import expires_at_ms
 from hive.memory.subject_requests import Reply
-from hive.node import clocks, views
+from hive.node import clocks
+from hive.node.facades import retention
 from hive.node.first_node import open_founder
 from hive.node.home import Home, initialise
 from tests.cli.shell import Laptop
@@ -92,7 +93,9 @@ def test_one_selector_finds_exports_and_erases_every_place(home, monkeypatch):
             await node.call("compact")
 
             # Reads take the expiry as passed, while the sweep that removes its body does not.
-            monkeypatch.setattr(views, "has_expired", lambda header, _: bool(expires_at_ms(header)))
+            monkeypatch.setattr(
+                retention, "has_expired", lambda header, _: bool(expires_at_ms(header))
+            )
             listed = await node.call("subject_find", term=NAME)
             assert {x["id"]: (x["state"], x["fields"]) for x in listed["entries"]} == expected
             assert listed["aliases"] == ["ZQ"]

@@ -9,6 +9,7 @@ import trio
 from hive.memory.authoring import Draft
 from hive.memory.bodies import Content, body_for
 from hive.memory.delta import Kind
+from hive.node.facades.all import Facades
 from hive.node.runtime.aggregator import Aggregator
 from hive.policy.grants import RHO_UNITS, Loss
 from hive.protocol import events as ev
@@ -49,6 +50,7 @@ class Private(Governed):
                 self.ask(node, Computed(effect.ticket, Figures((), 0)))
                 return
             driver = SimpleNamespace(peer=node.peer, store=node.store)
+            driver.facades = Facades(driver)
             aggregator = self.aggregators.setdefault(node.peer, Aggregator(driver))
             self.ask(node, Computed(effect.ticket, trio.run(aggregator.compute, effect)))
             return

@@ -101,7 +101,14 @@ def test_no_read_returns_anything_outside_the_prefix(served, agent, ids):
 def test_a_task_calls_only_the_operations_of_its_actions(served, agent):
     with task(served, agent, "remember") as client:
         permitted = client.capabilities()["operations"]
-        assert set(permitted) == {"remember", "remember_many", *ALWAYS_PERMITTED}
+        assert set(permitted) == {
+            "remember",
+            "remember_many",
+            "claim",
+            "claim_renew",
+            "claim_release",
+            *ALWAYS_PERMITTED,
+        }
         for name in operations().keys() - set(permitted):
             with pytest.raises(NotPermitted):
                 client.call(name)

@@ -127,14 +127,14 @@ def test_a_reset_appoints_new_issuers_when_the_others_are_gone():
     founder, heir = hive.nodes
     hive.world.stop(founder)
     hive.run(45)
-    assert hive.ask(heir, write(heir, "bell", "a")).refusal.reason is NOT_FRESH
+    assert hive.ask(heir, write(heir, "commons", "a")).refusal.reason is NOT_FRESH
     federation, last = hive.world.federation, hive.log(heir).ledger.last
     issuers = (federation.orgs["bell"].issuer.record.inception,)
     signed = charter(federation, RESET, last, [heir.identity.record], 0, issuers)
     assert hive.ask(heir, SubmitCharter(signed.to_body())).outcome.ok
     hive.world.stop(heir)
     hive.start(heir)
-    hive.until(lambda: isinstance(hive.ask(heir, write(heir, "bell", "b")), Authored), 11)
+    hive.until(lambda: isinstance(hive.ask(heir, write(heir, "commons", "b")), Authored), 11)
 
 
 def test_a_voter_that_lost_its_disk_and_kept_its_keys_does_not_vote():
