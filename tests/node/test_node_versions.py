@@ -163,6 +163,7 @@ def test_a_cut_off_version_does_not_make_the_one_before_it_current(in_world):
             assert (await call("get", id=middle))["text"] == "middle 3"
         assert (await b("get", **KEY))["state"] == "superseded"
 
+        await world.advance(5)  # acme-1 fetches the cut-off entries, and its 30 days begin
         await world.jump(31)
         await world.settle()
         await assert_erased(world, "last 2")
