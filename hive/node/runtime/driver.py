@@ -408,7 +408,10 @@ class Driver:
         erased = self._rows_to_erase(effect.writes)
         self._unstored_count += delta_count(effect.writes)
         done = partial(self._stored, effect, rest, erased)
-        self._commits.submit(effect.writes, done, clocks.read().monotonic_us)
+        now_us = clocks.read().monotonic_us
+        self._commits.submit(effect.writes, done, now_us)
+        if self._scheduler.has_caller and not self._scheduler.is_concurrent(now_us):
+            self._commits.release()  # a lone client does not wait for the frames of this turn
 
     def _committed(self) -> None:
         """Called in the writer thread."""
