@@ -363,7 +363,7 @@ class TrustState:
                 self._freshness[record.issuer] = cast("Signed[FreshnessRecord]", signed)
                 return None
             case OrgRecord():
-                refusal = self._keep_org(record)
+                refusal = self._keep_org(record, signed.id)
             case _:
                 refusal = self._keep_on_shelf(case)
         if refusal is not None:
@@ -383,12 +383,12 @@ class TrustState:
         self._chains.clear()
         return None
 
-    def _keep_org(self, record: OrgRecord) -> TrustRefusal | None:
+    def _keep_org(self, record: OrgRecord, id: RecordId) -> TrustRefusal | None:
         if self._org_record_count >= self._config.org_count_max:
             return TrustRefusal(Reason.FULL, "org_count_max is reached")
         self._org_record_count += 1
         self._orgs[record.inception] = None
-        self.org_history.add(record)
+        self.org_history.add(record, id)
         if record.generation:
             self._chains.clear()
         return None

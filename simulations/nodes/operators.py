@@ -29,9 +29,9 @@ async def found(machine: Machine, org: str) -> None:
     await _first_start(machine)
 
 
-async def enrol_org(founder: Machine, machine: Machine, org: str) -> None:
+async def enrol_org(founder: Machine, machine: Machine, org: str, **terms: Any) -> None:
     """`hive invite --kind org`, `hive join --up` and `hive org approve`."""
-    text = (await _call(founder, "org_invite", name=org))["invite"]
+    text = (await _call(founder, "org_invite", name=org, **terms))["invite"]
     invite = OrgInvite.from_body_untrusted(read_token(text)[1])
     settings = first_settings(machine.name, "me", machine.listen, "", invite.addresses)
     place = NodePlace("local", ZONE, CELL)

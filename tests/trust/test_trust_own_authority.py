@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 from trust_federation import NOW_MS, admitted, build, key, org_signers, root_signers
 
-from hive.memory.own_authority import is_valid_in
+from hive.memory.own_authority import co_ownership_records, is_valid_in
 from hive.policy.model import Policy
 from hive.policy.table import PolicyTable, Version
 from hive.protocol.state.access_policy import AccessPolicy
@@ -33,7 +33,9 @@ def lapsed(trust):
 
 
 def note_org(trust, at_ms, **changes):
-    trust.org_history.add(replace(FEDERATION.org.record, not_before_ms=at_ms, **changes))
+    record = replace(FEDERATION.org.record, not_before_ms=at_ms, **changes)
+    trust.org_history.add(record, id := sign_record(record, *root_signers()).id)
+    return id
 
 
 def test_a_lapsed_chain_counts_only_where_its_organisation_is_the_sole_owner(trust, lapsed):
@@ -50,6 +52,17 @@ def test_a_later_co_owner_accepts_the_history_only_of_a_renewed_organisation(tru
     note_org(trust, LATER_MS + 3 * DAY_MS)
     assert is_valid_in(trust, lapsed, "acme", LATER_MS)
     assert not is_valid_in(trust, lapsed, "acme", LATER_MS + 2 * DAY_MS)
+
+
+def test_the_record_that_first_shared_a_namespace_is_kept_as_evidence(trust):
+    own = note_org(trust, NOW_MS + 1, namespaces=("acme", "commons"))
+    note_org(trust, NOW_MS, inception=BELL, namespaces=("bell", "commons"))
+    assert co_ownership_records(trust) == []
+    granted, _, newest = (
+        note_org(trust, NOW_MS + day * DAY_MS, inception=BELL, namespaces=("acme/joint",))
+        for day in (1, 60, 120)
+    )
+    assert co_ownership_records(trust) == [FEDERATION.org.id, own, granted, newest]
 
 
 @pytest.mark.parametrize("grant", ["holders", "readers"])

@@ -14,6 +14,7 @@ from typing import Final, TypeAlias
 
 from hive.errors import ConfigError, MalformedFrame
 from hive.lazy_dataclass import dataclass
+from hive.memory.own_authority import co_ownership_records
 from hive.protocol.attestation.freshness_gossip import FreshnessGossip
 from hive.protocol.attestation.revocation_paging import RevocationPaging
 from hive.protocol.commands import AdmitRecords, Command, RecordsTaken
@@ -50,6 +51,7 @@ from hive.trust.chain import Chain
 from hive.trust.checks import begins_ms
 from hive.trust.copies import clones_in, source_revocation
 from hive.trust.envelope import Signed, parse_untrusted
+from hive.trust.links import org_of
 from hive.trust.records import (
     AgentRecord,
     FreshnessRecord,
@@ -478,7 +480,23 @@ class RecordSync(Component):
     def connected(self, peer: PeerId, now: Now) -> Effects:
         self._requests.pop(peer)  # the reply may have been lost with the old stream
         contact = self.core.contacts.get(peer)
-        return [] if contact is None else self.greet(peer, contact.chain, now)
+        if contact is None:
+            return []
+        return self.greet(peer, contact.chain, now) + self._send_co_owners(peer)
+
+    def _send_co_owners(self, peer: PeerId) -> Effects:
+        """Tells a peer since when its namespaces are shared, so that it refuses lapsed writes.
+
+        A node that joined late has seen only renewals, and only of the organisations that it met.
+        """
+        core = self.core
+        ids = co_ownership_records(core.trust, lambda prefix: core.access.may_name(peer, prefix))
+        records = list(filter(None, map(core.trust.signed, ids)))
+        if len({org_of(each) for each in records}) == len(records):
+            return []  # nothing was renewed yet
+        envelopes = [each.to_bytes() for each in records]
+        bytes_max = self._config.record_bytes_per_message
+        return [SendFrame(peer, Records(some).to_body()) for some in portions(envelopes, bytes_max)]
 
     def greet(self, peer: PeerId, shown: Chain, now: Now) -> Effects:
         """Sends a newly connected peer the renewals of the records in its own chain.

@@ -17,6 +17,7 @@ from functools import lru_cache
 from typing import Final
 
 from hive.memory.delta import Delta
+from hive.memory.own_authority import co_ownership_records
 from hive.protocol.core import Core
 from hive.protocol.ports import all_cut_offs
 from hive.protocol.state.namespace_scan import namespaces_under
@@ -118,14 +119,15 @@ class Marking:
         return isinstance(record, OrgRecord | IssuerRecord | SessionRecord)
 
     def _protected_authorities(self) -> dict[RecordId, None]:
-        """The first and the newest record of each key of an organisation or an issuer."""
+        """The first and the newest record of each key of an organisation or an issuer, and the
+        records that granted shared namespaces."""
         trust = self._core.trust
         series: dict[tuple[bytes, int], list[Signed[Record]]] = {}
         for signed in (*trust.records_of(OrgRecord), *trust.records_of(IssuerRecord)):
             assert isinstance(signed.record, OrgRecord | IssuerRecord)
             name = signed.record.inception, signed.record.generation
             series.setdefault(name, []).append(signed)
-        found: dict[RecordId, None] = {}
+        found = dict.fromkeys(co_ownership_records(trust))
         for records in series.values():
             records.sort(key=lambda each: begins_ms(each.record))
             rooted = [each for each in records if trust.chain_of(each.id)]

@@ -15,6 +15,7 @@ from typing import Final
 
 from hive.memory.delta import Delta
 from hive.memory.fork import parse_fork_untrusted
+from hive.memory.own_authority import co_ownership_records
 from hive.memory.receipt import ReceiptProof, parse_receipt_untrusted
 from hive.protocol.core import Core
 from hive.protocol.limits.bounded import BoundedMap, SharedMap
@@ -102,7 +103,7 @@ class RecordRetention:
         if not core.freshness.is_fresh(now) or core.freshness.is_clock_ahead(now):
             return False
         if isinstance(record, OrgRecord | IssuerRecord):
-            return self._is_renewed(record)
+            return self._is_renewed(record) and signed.id not in co_ownership_records(core.trust)
         is_leaf = isinstance(record, NodeRecord | AgentRecord | SessionRecord)
         return is_leaf and not core.custody.holds(keys_of(record)[0].digest)
 
