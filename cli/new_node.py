@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from hive.custody.passphrase import Passphrase
     from hive.node.home import Made
 
+PRIVATE_WAIT_S: Final = 12
+"""How long to wait for the other issuers once private writes work: over one statement interval."""
 READY_WAIT_S: Final = 45
 _OVERRIDES: Final = ("HIVE_LISTEN", "HIVE_ALSO_LISTEN", "HIVE_UDP_PORT", "HIVE_TLS_PORT")
 
@@ -160,8 +162,14 @@ def start_node(session: Session, passphrase: Passphrase | None) -> dict[str, Any
             failure.exit_code = FAILED  # type: ignore[misc]
         raise failure from None
     with session.client() as client, session.explained("Waiting for the federation's issuers."):
+        private_polls = 0
         for _ in range(READY_WAIT_S * 4):
-            if client.call("status")["freshness"]["is_fresh"]:
+            status = client.call("status")
+            if status["freshness"]["is_fresh"]:
+                break
+            private_polls += bool(status["writes"]["accepted_in"])
+            if private_polls > PRIVATE_WAIT_S * 4:
+                session.say("Only private namespaces accept writes for now: see `hive doctor`.")
                 break
             time.sleep(0.25)
         else:

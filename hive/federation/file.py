@@ -7,7 +7,7 @@ from typing import Annotated, Final, TypeVar, cast
 
 from hive.custody.signer import Keyring
 from hive.errors import MalformedFrame, NotPermitted, StateError
-from hive.federation.cards import ISSUER_KEY, ORG_KEY
+from hive.federation.cards import ISSUER_KEY, ORG_KEY, ROOT_KEY
 from hive.federation.seal_files import verified_pages, without_pages
 from hive.lazy_dataclass import dataclass
 from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
@@ -94,6 +94,14 @@ class Founded:
         """The issuers, in the order of the file."""
         return cast("tuple[Signed[IssuerRecord], ...]", self.state.records_of(IssuerRecord))
 
+    @property
+    def current_orgs(self) -> tuple[Signed[OrgRecord], ...]:
+        return current_orgs(self.state)
+
+    @property
+    def current_issuers(self) -> tuple[Signed[IssuerRecord], ...]:
+        return current_issuers(self.state)
+
     def org_of(self, keyring: Keyring) -> Signed[OrgRecord]:
         """The organisation whose key the keyring holds; `StateError` where there is none."""
         own = keyring.signer(ORG_KEY).public
@@ -155,6 +163,24 @@ def orgs_of(trust: TrustState) -> tuple[Signed[OrgRecord], ...]:
 def issuers_of(trust: TrustState) -> tuple[Signed[IssuerRecord], ...]:
     """Every issuer record."""
     return cast("tuple[Signed[IssuerRecord], ...]", trust.records_of(IssuerRecord))
+
+
+def current_orgs(trust: TrustState) -> tuple[Signed[OrgRecord], ...]:
+    """Each organisation's newest record, passing over those that a wrong clock post-dated."""
+    return newest(orgs_of(trust), trust.now_ms)
+
+
+def current_issuers(trust: TrustState) -> tuple[Signed[IssuerRecord], ...]:
+    """Each issuer's newest record, passing over those that a wrong clock post-dated."""
+    return newest(issuers_of(trust), trust.now_ms)
+
+
+def holds_root(trust: TrustState, keyring: Keyring) -> bool:
+    """Whether the root in force names this keyring's root key. Other members have one too."""
+    if trust.root is None or ROOT_KEY not in keyring.names():
+        return False
+    held = keyring.signer(ROOT_KEY).public, keyring.next_signer(ROOT_KEY).public
+    return any(each.key in held for each in trust.root.record.keys)
 
 
 def lineage(

@@ -35,8 +35,9 @@ _Roots = Annotated[tuple[bytes, ...], Array(Octets(1, 16_384), 1_000)]
 
 
 def roots_of(trust: TrustState) -> tuple[bytes, ...]:
-    """Every root record, oldest first."""
-    return tuple(each.to_bytes() for each in trust.records_of(RootRecord))
+    """Every root that was in force, oldest first. One that lost to a rival may be post-dated."""
+    roots = trust.records_of(RootRecord)
+    return tuple(each.to_bytes() for each in roots if trust.reign_ends_ms(each.id))
 
 
 @record("governance-charter-file", 1, bytes_max=SEAL_BYTES_MAX)

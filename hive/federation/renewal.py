@@ -16,6 +16,7 @@ from hive.federation.cards import ISSUER_KEY, ORG_KEY, Card
 from hive.federation.ceremony import write_proposal
 from hive.federation.file import (
     Founded,
+    current_issuers,
     ends_ms,
     issuer_of,
     issuers_of,
@@ -97,7 +98,7 @@ def ending(trust: TrustState, leaf: RecordId, now_ms: int) -> tuple[tuple[Author
 
 def revoked_issuers(trust: TrustState) -> tuple[bytes, ...]:
     """The inceptions of issuers that were revoked, or whose organisation was."""
-    chains = ((each, trust.chain_of(each.id)) for each in newest(issuers_of(trust)))
+    chains = ((each, trust.chain_of(each.id)) for each in current_issuers(trust))
     return tuple(
         each.record.inception for each, chain in chains if chain and trust.is_revoked(chain)
     )
@@ -107,13 +108,13 @@ def renewed_issuer(founded: Founded, keyring: Keyring, now_ms: int) -> Signed[Is
     """The issuer of the keyring's org under new dates, with any rights that were granted since."""
     founded.org_of(keyring)
     own, key = keyring.signer(ORG_KEY), keyring.signer(ISSUER_KEY).public
-    org = next(org for org in reversed(newest(founded.orgs)) if own.public in org.record.keys)
+    org = next(org for org in reversed(founded.current_orgs) if own.public in org.record.keys)
     if org.record.threshold > 1:
         raise NotPermitted(
             f"{org.record.name} requires {org.record.threshold} keys to sign an issuer",
             hint="propose it to its keepers: `hive org propose --renew NAME --issuers-only`",
         )
-    for issuer in newest(founded.issuers):
+    for issuer in founded.current_issuers:
         if issuer.record.key == key and issuer.record.org == org.record.inception:
             wider = with_gains(issuer, org.record, founded.orgs)
             return renew_issuer(org, (own,), wider, not_before_ms=now_ms)
@@ -152,7 +153,7 @@ def propose_issuers(founded: Founded, names: Sequence[str], now_ms: int) -> byte
 
 
 def _named(founded: Founded, names: Sequence[str]) -> list[Signed[OrgRecord]]:
-    orgs = {org.record.name: org for org in newest(founded.orgs)}
+    orgs = {org.record.name: org for org in founded.current_orgs}
     unknown = [name for name in names if name not in orgs]
     if unknown:
         raise StateError(
@@ -168,7 +169,7 @@ def _issuers(founded: Founded, org: Signed[OrgRecord], now_ms: int) -> list[Issu
         renew_issuer(
             org, (), with_gains(issuer, org.record, founded.orgs), not_before_ms=now_ms
         ).record
-        for issuer in newest(founded.issuers)
+        for issuer in founded.current_issuers
         if issuer.record.org == org.record.inception
     ]
 
@@ -234,7 +235,7 @@ def propose_succession(
 
 def _issuer_of(card: Card, founded: Founded) -> bytes:
     """The identity of a member's issuer. After a rotation, the card alone does not give it."""
-    for org in newest(founded.orgs):
+    for org in founded.current_orgs:
         own = org.record.inception
         if org.record.name == card.name and (card.org == own or card.org_key in org.record.keys):
             for issuer in founded.issuers:

@@ -31,7 +31,6 @@ from hive.federation.ceremony import (
 )
 from hive.federation.file import (
     Founded,
-    newest,
     read_envelopes,
     require_living_root,
     what_rests_under,
@@ -50,6 +49,7 @@ from hive.trust.records import DAY_MS, KEY_COUNT_MAX, OrgRecord, RevocationRecor
 from hive.trust.revocation import COMPROMISED, RETIRED
 from hive.trust.roots import Partial
 from hive.trust.rotation import renew_org
+from hive.wire.clock import iso_time
 from hive.wire.codec import Array, Integer, Octets, Text, encode
 from hive.wire.ids import DIGEST_BYTES, Digest, Inception, digest
 from hive.wire.schema import Many, Part, Record, part, record
@@ -141,7 +141,7 @@ def is_same_fingerprint(expected: str, typed: str) -> bool:
 
 def member(founded: Founded, name: str) -> Signed[OrgRecord]:
     """The newest record of the one unrevoked organisation with this name."""
-    orgs = [org for org in newest(founded.orgs) if not founded.state.is_signer_revoked(org.id)]
+    orgs = [org for org in founded.current_orgs if not founded.state.is_signer_revoked(org.id)]
     found = [org for org in orgs if org.record.name == name]
     if len(found) != 1:
         raise ConfigError(
@@ -155,7 +155,7 @@ def owners_of(founded: Founded, namespace: str) -> list[str]:
     """The organisations that own any part of a namespace."""
     return sorted(
         org.record.name
-        for org in newest(founded.orgs)
+        for org in founded.current_orgs
         if any(
             covers_namespace(owned, namespace) or covers_namespace(namespace, owned)
             for owned in org.record.namespaces
@@ -346,7 +346,7 @@ class Tally:
         if len(cards) < self._root.next_threshold or len(added) < len(self.newcomers):
             return b""
         if is_overtaken(request, founded):
-            hint = "try again shortly"
+            hint = f"try again after {iso_time(_latest_org_start_ms(founded))}"
             raise StateError("the new root would predate an organisation's record", hint=hint)
         without = [name for name in self.holders if name not in request.holders]
         return propose_succession(
@@ -439,4 +439,10 @@ def org_of(request: Request, founded: Founded) -> Card | OrgRecord:
 
 def is_overtaken(request: Request, founded: Founded) -> bool:
     """Whether a root of this date would void an organisation record that was signed since."""
-    return any(org.record.not_before_ms >= request.at_ms for org in founded.orgs)
+    return _latest_org_start_ms(founded) >= request.at_ms
+
+
+def _latest_org_start_ms(founded: Founded) -> int:
+    """Leaves out records that are void already, such as those under a post-dated root."""
+    counting = (org for org in founded.orgs if founded.state.chain_of(org.id))
+    return max((org.record.not_before_ms for org in counting), default=0)

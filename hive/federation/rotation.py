@@ -18,7 +18,14 @@ from hive.custody.file import FileKeyring, StoredKey
 from hive.errors import NotPermitted, StateError
 from hive.federation.cards import ISSUER_KEY, ORG_KEY, ROOT_KEY
 from hive.federation.ceremony import write_proposal
-from hive.federation.file import Founded, issuers_of, lineage, newest, orgs_of, require_living_org
+from hive.federation.file import (
+    Founded,
+    issuers_of,
+    lineage,
+    newest,
+    orgs_of,
+    require_living_org,
+)
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.issuing import renew_issuer
 from hive.trust.links import commitment_of, keys_of
@@ -53,7 +60,7 @@ def propose_issuer_rotation(
 ) -> bytes:
     """The issuer's next generations, for the organisation's keepers to sign."""
     org, key = _own_org(founded, keyring), keyring.signer(ISSUER_KEY).public
-    issuer = next((each for each in newest(founded.issuers) if each.record.key == key), None)
+    issuer = next((each for each in founded.current_issuers if each.record.key == key), None)
     if issuer is None:
         hint = "use the keyring that made the organisation's card, and the newest federation file"
         raise StateError("this keyring does not hold the current issuer key", hint=hint)
@@ -109,7 +116,7 @@ def propose_org_rotation(
         asked += [key for key in record.keys if key not in org.record.keys]
         records.append(record)
         org = sign_record(record)
-    for issuer in newest(founded.issuers):
+    for issuer in founded.current_issuers:
         if issuer.record.org == org.record.inception:
             records.append(renew_issuer(org, (), issuer, not_before_ms=now_ms).record)
     return write_proposal(founded.root.record, records, asked)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import field
+from dataclasses import field, replace
 from typing import Protocol
 
 from hive.lazy_dataclass import dataclass
@@ -173,7 +173,10 @@ class Core:
         if any(chain is not None and self.trust.is_revoked(chain) for chain in chains):
             return Refusal(refusals.REVOKED, "a record in this agent's chain was revoked")
         detail = "this node has no valid record and key for this agent"
-        return Refusal(refusals.LEAF_NOT_VALID, detail)
+        reason = refusals.LEAF_NOT_VALID
+        if self.now and self.live_chain(self.own.record, self.now) is None:
+            reason = replace(reason, remedy=refusals.RENEW_NODE_FIRST)
+        return Refusal(reason, detail)
 
 
 Effects = list[Effect]

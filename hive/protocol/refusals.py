@@ -195,6 +195,10 @@ RECEIPT_FOREIGN = _reason(
     "The receipt is for another delta, or was not issued by the delta's writer node.",
     "No action needed: only the node named in the header may admit the delta.",
 )
+RENEW_NODE_FIRST = (
+    "This node's own record is not valid either. Check the clock, and run `hive up` where your "
+    "organisation's issuer node is reachable: both then renew. See `hive doctor` if they do not."
+)
 LEAF_NOT_VALID = _reason(
     "leaf_not_valid",
     6,

@@ -263,6 +263,11 @@ class TrustState:
         shelf = self._shelves.get(org)
         return shelf.node_count(apart_from, enough) if shelf else 0
 
+    @property
+    def now_ms(self) -> int:
+        """The time of the last admission. Records that begin later were dated by a wrong clock."""
+        return self._now_ms
+
     def is_signer_revoked(self, record_id: RecordId) -> bool:
         """Whether the chain of a signing record is unknown or revoked."""
         chain = self.chain_of(record_id)

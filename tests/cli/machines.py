@@ -86,6 +86,9 @@ class Machines:
 
     def found(self, home, org):
         self.ask(home, "init", "--org", org, "--name", home, "--upgraded", *_started())
+        policy = self.folder / "commons.toml"
+        policy.write_text('namespace = "commons"\nrefuse_credentials = true\n')
+        self.ask(home, "policy", "propose", policy, "--approve")
 
     def add_org(self, home, org, inviter, *options):
         invite = self.ask(inviter, "invite", org, "--kind", "org")["invite"]

@@ -130,3 +130,16 @@ def test_a_reboot_that_renumbers_the_disk_stops_no_write(machines, tmp_path):
     machines.until("a", "remember", "hello")
     assert machines.ask("a", "status")["node"]["peer"] == peer
     assert stored_place() != place  # the node did see another number
+
+
+def test_a_founder_that_wrote_under_a_wrong_clock_resumes_as_the_voter(machines, partner):
+    machines.ask("a", "down")
+    machines.set_day(730)
+    machines.ask("a", "remember", "post-dated")
+    machines.set_day(0)
+    follow(machines, "log_ahead", "resume-writes")
+    machines.ask("a", "up", "--detach")
+    for home in "ab":
+        machines.until(home, "remember", "hello", *QUORUM)
+    assert texts(machines, "a") == {"post-dated"}
+    assert machines.ask("a", "org", "holders", "acme", "--threshold", "1")["state"] == "approved"

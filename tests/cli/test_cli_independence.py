@@ -5,6 +5,7 @@ import shutil
 import pytest
 
 from hive.client.client import connect
+from hive.testbed.loopback import free_addresses
 from tests.cli.machines import Machines
 
 pytestmark = pytest.mark.slow
@@ -96,3 +97,15 @@ def test_an_organisation_joins_another_federation_but_not_another_organisation(m
     assert ask("bell-1", "get", id)["namespace"] == "bell"
     machines.until("corp-1", "get", ask("bell-1", "remember", "Hello", "-n", "commons")["id"])
     assert texts(machines, "corp-1") == ["Hello"]
+
+
+def test_a_node_joins_its_organisation_while_the_founder_is_away(machines):
+    machines.add_org("bell-1", "bell", "acme-1")
+    machines.ask("acme-1", "down")
+    machines.ask("bell-1", "down")
+    machines.set_day(1)
+    machines.ask("bell-1", "up", "--detach")
+    invite = machines.ask("bell-1", "invite", "bell-2", "--writer")["invite"]
+    joined = machines.run("bell-2", "join", invite, "--listen", *free_addresses(1), "--up")
+    assert "Only private namespaces accept writes" in joined.stderr
+    machines.until("bell-1", "get", machines.ask("bell-2", "remember", "Hello")["id"])

@@ -20,6 +20,7 @@ def test_partners_work_together_after_their_records_and_then_the_root_expired(tm
             machines.ask("bell-1", "up", "--detach")
             assert machines.ask("bell-1", "recall", "private note")["hits"][0]["id"] == note
             machines.ask("bell-1", "remember", f"alone on day {day}")
+            assert machines.run("bell-1", "doctor").returncode == 0
             machines.ask("acme-1", "up", "--detach")
             machines.until("bell-1", "remember", f"shared on day {day}", *shared)
             assert f"shared on day {day}" in str(machines.ask("acme-1", "recall", "shared"))

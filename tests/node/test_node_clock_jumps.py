@@ -3,6 +3,7 @@
 import pytest
 
 from hive.errors import Refused
+from simulations.nodes import operators
 
 pytestmark = pytest.mark.integration
 DAY_S = 86_400
@@ -102,3 +103,23 @@ def test_a_node_that_is_reverted_to_before_a_wrong_start_rejoins(in_world):
         assert await world.call(
             node, "remember", text="back", namespace="commons", durability="quorum:4"
         )
+
+
+@pytest.mark.parametrize("days", [60, 730])
+def test_the_founder_administers_the_federation_after_a_start_with_a_wrong_clock(in_world, days):
+    @in_world
+    async def scenario(world):
+        founder = world.machines["acme-1"]
+        await founder.set_clock(days, restart=True)
+        await world.advance(70)
+        await founder.set_clock(0, restart=True)
+        await world.settle()
+        draft = await world.call("acme-1", "governance_draft", action="reset")
+        await world.call("acme-1", "governance_apply", charter=draft["charter"])
+        await operators.enrol_org(founder, world.add("dora-1"), "dora")
+        await operators.enrol_node(founder, world.add("acme-3"))
+        await world.revoke_node("acme-2")
+        await world.remove("acme-2")
+        await world.settle()
+        for name in world.names:
+            await world.call(name, "remember", text="x", namespace="commons", durability="quorum:5")

@@ -36,10 +36,12 @@ def test_nobody_is_told_to_wait_for_a_voter_that_cannot_return(in_world, loss):
     @in_world
     async def scenario(world):
         await world.call("acme-1", "policy_propose", source='namespace = "acme"', approve=True)
+        await world.call("bell-1", "policy_propose", source='namespace = "bell"', approve=True)
         await govern(world, "voters", voters=["acme-2"])
         if loss == "restored":
             await restore(world, "acme-2")
             assert "A root holder (acme) must run" in await hint(world, "acme-2")
+            assert "A root holder (acme) must run" in str(await world.call("bell-1", "doctor"))
         else:
             await world.stop("acme-2")
             await world.revoke_node("acme-2")

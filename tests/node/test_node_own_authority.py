@@ -6,6 +6,7 @@ from functools import partial
 import pytest
 
 from hive.errors import HiveError
+from hive.memory.own_authority import is_valid_in
 from hive.trust.records import FreshnessRecord
 from simulations.nodes import operators
 from simulations.nodes.disk import SimulatedHome
@@ -78,6 +79,9 @@ def test_the_own_issuer_keeps_only_private_namespaces_fresh(run):
         world.partition("bell-2")
         await world.advance(45)
         assert await refusal(write(world, "bell-2", "note")) == "not_fresh"
+        with pytest.raises(HiveError, match="the issuer node of bell is enough"):
+            await write(world, "bell-2", "note")
+        assert "the issuer node of bell is enough" in str(await world.call("bell-2", "doctor"))
 
 
 def test_private_memory_outlives_the_organisation_record_and_the_root(run):
@@ -89,6 +93,9 @@ def test_private_memory_outlives_the_organisation_record_and_the_root(run):
             await skip_days(world, days)
             kept |= await use_private_memory(world, f"after {days} days")
             assert await refusal(write(world, "bell-1", "note", "commons"))
+            report = await world.call("bell-2", "doctor")
+            assert not report["refuses_writes"]
+            assert "hive init --move" in report["findings"][0]["remedy"]
         for node in BELL:
             await world.crash(node)
             await world.restart(node)
@@ -194,8 +201,11 @@ def test_the_issuer_sets_the_offline_recall_window(run):
         world.partition("bell-2")
         await world.jump(3)
         assert await texts(world, "bell-2") == {"note"}
+        assert "hive agent renew" not in str(await world.call("bell-2", "doctor"))  # it would fail
         await world.jump(2)
-        assert await refusal(texts(world, "bell-2")) == "leaf_not_valid"
+        with pytest.raises(HiveError, match="leaf_not_valid") as caught:
+            await texts(world, "bell-2")
+        assert "`hive up`" in caught.value.hint
 
 
 def test_a_policy_is_not_activated_while_its_only_owner_is_away(run):
@@ -230,3 +240,30 @@ def test_a_node_with_a_strict_interest_queries_its_own_organisation(run):
         id = await write(world, "bell-1", "lapsed", "bell/large")
         found = await world.call("bell-2", "recall", text="lapsed", reach="federation")
         assert found["hits"][0]["id"] == id
+
+
+@pytest.mark.parametrize("days", [100, 500])
+def test_a_node_that_joins_late_knows_that_a_namespace_was_shared_during_a_lapse(run, days):
+    @run
+    async def scenario(world):
+        await world.remove("bell-2")
+        await world.remove("bell-1")
+        founder = world.machines["acme-1"]
+        await operators.enrol_org(founder, world.add("cora-1"), "cora", shared=["acme/joint"])
+        await world.stop("acme-1")
+        await skip_days(world, days)
+        cora, at_ms = world.node("cora-1"), world.now_ms
+        lapsed = cora.trust.chain_of(cora.own.record)
+        await skip_days(world, 40)
+        await world.restart("acme-1")
+        await world.advance(150)
+        await operators.enrol_node(world.machines["cora-1"], world.add("cora-2"))
+        await world.advance(30)
+        for _ in range(2):
+            trust = world.node("cora-2").trust
+            assert is_valid_in(trust, lapsed, "cora", at_ms)
+            assert not is_valid_in(trust, lapsed, "acme/joint", at_ms)
+            await world.call("cora-2", "compact")
+            world.partition("cora-2")
+            await world.stop("cora-2")
+            await world.restart("cora-2")

@@ -12,10 +12,10 @@ from typing import TypedDict
 from hive.api.call import Call
 from hive.api.operation import operation
 from hive.errors import StateError, StoreError, TransportError
+from hive.federation.file import holds_root
 from hive.memory.bodies import ForgetBody
 from hive.memory.log import Head, Held
 from hive.node import clocks, views
-from hive.node.home import ROOT
 from hive.node.identity.restore import take_new_identity
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.monitoring.writes import logs_ahead
@@ -55,7 +55,7 @@ async def resume_writes(call: Call, dry_run: bool = False) -> views.View:
         "old_identity": call.node.own.inception.hex(),
         "is_voter": is_voter,
         "uses_postgres": node.postgres is not None,
-        "holds_root": ROOT in node.keyring.names(),
+        "holds_root": holds_root(node.trust, node.keyring),
         "is_primary_issuer": node.issuer_service.is_open and not node.store.meta(STANDBY_META),
     }
     if dry_run or not heads:

@@ -13,7 +13,13 @@ from hive.api.admin.agents import admit_own
 from hive.custody.signer import Signer
 from hive.errors import ConfigError, NotPermitted, StateError
 from hive.federation.ceremony import propose_revocation
-from hive.federation.file import issuers_of, newest, orgs_of, what_rests_under
+from hive.federation.file import (
+    current_issuers,
+    current_orgs,
+    issuers_of,
+    orgs_of,
+    what_rests_under,
+)
 from hive.lazy_dataclass import dataclass
 from hive.memory.log import Head
 from hive.node import clocks, signing
@@ -361,7 +367,7 @@ def _issuer_named(node: Node, name: str) -> IssuerRecord:
     trust, own = node.trust, node.own.org
     names = [org.record.name for org in orgs_of(trust) if org.record.inception == own]
     standing = []
-    for issuer in newest(issuers_of(trust)):
+    for issuer in current_issuers(trust):
         chain = trust.chain_of(issuer.id)
         if issuer.record.org == own and chain is not None and not trust.is_revoked(chain):
             standing.append(issuer.record)
@@ -373,7 +379,7 @@ def _issuer_named(node: Node, name: str) -> IssuerRecord:
 
 def _org_named(node: Node, name: str) -> OrgRecord:
     """An organisation of the federation, by name or inception."""
-    orgs = [org.record for org in newest(orgs_of(node.trust))]
+    orgs = [org.record for org in current_orgs(node.trust)]
     found = [org for org in orgs if name in (org.name, org.inception.hex())]
     hint = f"organisations are {', '.join(org.name for org in orgs)}"
     return cast("OrgRecord", _only(found, name, hint))
@@ -412,7 +418,7 @@ def _voice(node: Node, subject: Ended, by: str) -> _Voice:
             "keepers can revoke only within their own organisation",
             hint="only the root holders can revoke another organisation: `--by holders`",
         )
-    org = next(org for org in newest(orgs_of(trust)) if org.record.inception == own)
+    org = next(org for org in current_orgs(trust) if org.record.inception == own)
     _require_living(org)
     return _Voice(org.id, org.record.keys, org.record.threshold)
 

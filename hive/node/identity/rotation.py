@@ -16,7 +16,7 @@ import trio
 
 from hive.custody.signer import CustodyUnavailable, Signer
 from hive.errors import HiveError, NotPermitted, StateError, TransportError
-from hive.federation.file import issuers_of, newest
+from hive.federation.file import current_issuers
 from hive.node import clocks, signing
 from hive.node.config import NodeConfig
 from hive.node.facades.records import Records
@@ -136,7 +136,7 @@ def _letter(record: Member | RevocationRecord, key: Signer) -> RotationLetter:
 def _valid_issuers(node: Rotating) -> list[RecordId]:
     """The newest records of this organisation's issuers that are valid now."""
     now = clocks.read()
-    found = [each for each in newest(issuers_of(node.trust)) if each.record.org == node.own.org]
+    found = [each for each in current_issuers(node.trust) if each.record.org == node.own.org]
     return [each.id for each in found if node.records.live_chain(each.id, now) is not None]
 
 

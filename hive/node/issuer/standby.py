@@ -9,7 +9,7 @@ from typing import Final
 
 from hive.custody.keyfile import Material
 from hive.errors import NotPermitted
-from hive.federation.file import issuers_of, newest
+from hive.federation.file import current_issuers
 from hive.protocol.core import Core
 from hive.trust.keys import SEED_BYTES, Ed25519Key, PublicKey
 
@@ -21,7 +21,7 @@ def require_own_issuer_key(core: Core, seed: Material) -> PublicKey:
     own = core.trust.chain_of(core.own.record)
     if own is None or core.trust.is_revoked(own):
         raise NotPermitted("this node or its issuer was revoked", hint="see `hive doctor`")
-    issuers = (each.record for each in newest(issuers_of(core.trust)))
+    issuers = (each.record for each in current_issuers(core.trust))
     wanted = next(each.key for each in issuers if each.inception == own.issuer)
     if isinstance(seed, bytes):
         is_match = len(seed) == SEED_BYTES and Ed25519Key(seed).public == wanted

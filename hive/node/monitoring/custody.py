@@ -9,7 +9,7 @@ from typing import Final
 from hive.custody.device import device_at, lacks_secret
 from hive.custody.location import Location
 from hive.custody.signer import WrongPin
-from hive.federation.file import issuers_of, newest
+from hive.federation.file import current_issuers
 from hive.node.node import Node
 from hive.node.views import View
 
@@ -61,7 +61,7 @@ def findings(node: Node) -> list[View]:
     ]
     found += _expiring_tokens(node)
     held = node.issuer_service.issuer()
-    for each in newest(issuers_of(node.trust)) if held else ():
+    for each in current_issuers(node.trust) if held else ():
         record = each.record
         if held and record.inception == held[0].record.inception and record.key != held[1].public:
             cause = "The issuer key was rotated, but this node still signs with an older one."

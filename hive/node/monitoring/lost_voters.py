@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hive.node.home import ROOT
+from hive.federation.file import holds_root
 from hive.node.labels import full_label, listed_names
 from hive.node.node import Node
 from hive.protocol.consensus.entries import Voter
@@ -47,7 +47,7 @@ def _reset(node: Node) -> str:
     holders = listed_names(each.holder for each in root.keys)
     if root.threshold > 1:
         return f"Run `hive governance reset -o FILE`, for {root.threshold} of {holders} to sign."
-    if ROOT in node.keyring.names():
+    if holds_root(node.trust, node.keyring):
         return "Run `hive governance reset` here."
     return (
         f"A root holder ({holders}) must run `hive governance reset` on the node with its root "

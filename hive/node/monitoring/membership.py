@@ -68,8 +68,8 @@ def with_findings(node: Node, others: list[View]) -> list[View]:
         "step": 8,
         "severity": "error",
         "cause": f"This node's organisation is revoked: {own}. Its own memories are still here.",
-        "remedy": "Save them with `hive export -o all.jsonl`, and load them into a new home with "
-        "`hive import all.jsonl`. Delete earlier backups, which hold other organisations' data. To "
+        "remedy": "Take them to a new federation with `hive init --move`, or save them with `hive "
+        "export -o all.jsonl`. Delete earlier backups, which hold other organisations' data. To "
         "return, ask for an invite under another name.",
         "detail": detail,
     }

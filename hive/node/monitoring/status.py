@@ -257,12 +257,14 @@ def write_findings(node: Node) -> list[View]:
     outcomes = writes.default_writes(node)
     if not node.network.is_fresh():
         stale = Refusal(refusals.NOT_FRESH, node.network.describe_freshness())
-        detail = writes.with_nodes(node, stale).detail
+        detail = writes.with_nodes(node, stale, node.settings.namespace).detail
         if working := [name for name, refusal in outcomes.items() if refusal is None]:
             detail += f"; writes still work in {', '.join(working)}"
         severity = "warning" if node.settings.namespace in working else "error"
         found.append(_finding(severity, stale.reason, detail))
+    expired_agent = refusals.LEAF_NOT_VALID
     if node.records.live_chain(node.own.record, now) is None:
+        expired_agent = replace(expired_agent, remedy=refusals.RENEW_NODE_FIRST)
         reason = _ended_by(node, node.own.record, refusals.WRITER_NOT_VALID)
         found.append(_finding("error", reason, f"the node {node.own.name}"))
     for inception, record in node.records.local_agents.items():
@@ -271,7 +273,7 @@ def write_findings(node: Node) -> list[View]:
         is_default = node.settings.agent in (name, inception.hex())
         severity = "error" if is_default else "warning"
         if chain is None:
-            reason = _ended_by(node, record, refusals.LEAF_NOT_VALID)
+            reason = _ended_by(node, record, expired_agent)
             found.append(_finding(severity, reason, f"the agent {name}"))
         elif node.history.is_quarantined(chain):
             found.append(_finding(severity, refusals.QUARANTINED, f"the agent {name}"))
@@ -383,22 +385,36 @@ REMEDIES: Final[Mapping[str, str]] = {
         "this node was offline, run `hive up` to receive the renewal."
     ),
 }
+_LAPSE: Final = (
+    "Without this record, shared namespaces cannot be written or replicated, and leave recall "
+    "results after the offline window. Private namespaces do not need it."
+)
+_LAPSE_REMEDY: Final = (
+    "Check this machine's clock first. Root holders whose keys are online renew it once their "
+    "nodes are reachable. {renewal} If they are gone for good, run `hive init --move`."
+)
 
 
 def ending_findings(node: Node, now_ms: int) -> list[View]:
     """Reports the records in this node's trust chain that expire soon."""
     found = []
+    chain = node.trust.chain_of(node.own.record)
+    works_privately = chain is not None and chain.is_valid_within_org_at(now_ms)
     for record, end_ms in ending(node.trust, node.own.record, now_ms):
         remedy = renewals.filled_in(REMEDIES[record.LABEL], record)
         days = (end_ms - now_ms) // DAY_MS
         has_ended = days < 0
+        is_issuer = isinstance(record, IssuerRecord)
+        is_error = has_ended and (is_issuer or not works_privately)
+        cause = "Everything issued under this record expires with it." if is_issuer else _LAPSE
+        if has_ended and not is_issuer:
+            remedy = _LAPSE_REMEDY.format(renewal=remedy)
         found.append(
             {
                 "code": f"{record.LABEL}_ending",
                 "step": 6,
-                "severity": "error" if has_ended else "warning",
-                "cause": "Everything issued under this record expires with it."
-                + renewals.why_not_automatic(node),
+                "severity": "error" if is_error else "warning",
+                "cause": cause + renewals.why_not_automatic(node),
                 "remedy": remedy,
                 "detail": "expired" if has_ended else f"{days} days left",
             }

@@ -113,7 +113,7 @@ def with_nodes(node: Node, refusal: Refusal, namespace: str = "") -> Refusal:
     """Adds to a refusal the names of this node and of the nodes that it is waiting for."""
     match refusal.reason:
         case refusals.NOT_FRESH:
-            nodes = _silent_issuers(node)
+            nodes = _silent_issuers(node) + _own_issuer_note(node, namespace)
         case refusals.NO_LEASE:
             nodes = describe_voters(node)
             remedy = lease_remedy(node, namespace, refusal.reason.remedy)
@@ -140,6 +140,14 @@ def describe_holders(node: Node, namespace: str) -> str:
         name = labels.of(chain) if chain else holder.peer.hex()[:12]
         names.append(name if holder.is_reachable else f"{name} [unreachable]")
     return f"holders besides node {node.own.name}: {listed_names(names)}"
+
+
+def _own_issuer_note(node: Node, namespace: str) -> str:
+    """For a private namespace, names the one issuer that the node must reach (P19)."""
+    own = node.trust.chain_of(node.own.record)
+    if own is None or not node.access.is_private(namespace) or node.network.is_fresh_within_org():
+        return ""
+    return f"; for the private namespace {namespace}, the issuer node of {own.org_name} is enough"
 
 
 def _silent_issuers(node: Node) -> str:
