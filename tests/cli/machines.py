@@ -84,8 +84,10 @@ class Machines:
             time.sleep(1)
         raise AssertionError(done.stdout + done.stderr)
 
-    def found(self, home, org):
+    def found(self, home, org, *, has_policy=True):
         self.ask(home, "init", "--org", org, "--name", home, "--upgraded", *_started())
+        if not has_policy:
+            return
         policy = self.folder / "commons.toml"
         policy.write_text('namespace = "commons"\nrefuse_credentials = true\n')
         self.ask(home, "policy", "propose", policy, "--approve")

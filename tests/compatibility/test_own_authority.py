@@ -15,10 +15,11 @@ pytestmark = [
 
 
 @pytest.fixture
-def nodes(tmp_path):
+def nodes(tmp_path, request):
     """The founder `a`, the partner's issuer `b`, and its second node `b2` with one memory."""
     with Machines(tmp_path) as machines:
-        machines.found("a", "acme")
+        # The README's policy needs protocol 8 on every node.
+        machines.found("a", "acme", has_policy="release" not in request.fixturenames)
         machines.add_org("b", "bell", "a")
         machines.add_writer("b2", "b")
         machines.until("b", "show", machines.until("b2", "remember", "first note")["id"])
@@ -34,7 +35,7 @@ def test_a_partner_keeps_its_private_memory_without_the_founder(nodes):
     nodes.ask("a", "down")
     eventually(lambda: not nodes.ask("b2", "status")["freshness"]["is_fresh"])
     nodes.ask("b2", "remember", "on the second node", "--durability", "quorum:2")
-    assert "not_fresh" in nodes.run("b2", "remember", "shared", "-n", "commons").stderr
+    assert "no_lease" in nodes.run("b2", "remember", "shared", "-n", "commons").stderr
     on_each(nodes, "b b2", "down")
     for day, home in ((9, "b2"), (89, "b2"), (91, "b")):
         nodes.set_day(day)

@@ -163,11 +163,11 @@ def test_a_freshness_refusal_names_the_unreachable_issuer_nodes(tmp_path: Path) 
         async with federation(acme, bell) as (one, two):
             id = (await two.call("remember", text="hello", namespace="commons"))["id"]
             await until(lambda: one.holds(id), "replication")
-        async with living(bell, is_online=False) as node:
+        async with living(bell, is_online=False, namespace="commons") as node:
             assert f"of acme; peer addresses: {realm.bootstrap[0]}" in str(
                 await agreed_refusal(node)
             )
-        async with living(acme, is_online=False) as node:
+        async with living(acme, is_online=False, namespace="commons") as node:
             told = str(await agreed_refusal(node))
             assert "node acme-1 has not heard from the issuer node of bell [bell-1]" in told
 
