@@ -61,6 +61,8 @@ RETRY_S: Final = 2
 UNSAVED_S: Final = 60
 """The pause after a failed snapshot or a model that could not be loaded."""
 SAVE_AFTER_ROWS: Final = 5_000
+SAVE_AFTER_ROWS_MIN: Final = 512
+"""A small index is saved once an eighth of it is new, so that a kill does not cost all of it."""
 SAVE_SHARE: Final = 50
 """The pause between snapshots, as a multiple of the time that the last one took."""
 QUICK_FEED_BYTES: Final = 8_192
@@ -229,7 +231,8 @@ class Indexer(StoreFollower):
             count = FEW_GRAPHED_ROWS
         grown_count = await self._in_thread(projection.grow_graphs, count)
         self._graphed_count += grown_count
-        if max(self._graphed_count, projection.unsaved_count) > SAVE_AFTER_ROWS:
+        unsaved_max = min(SAVE_AFTER_ROWS, max(SAVE_AFTER_ROWS_MIN, self.row // 8))
+        if max(self._graphed_count, projection.unsaved_count) > unsaved_max:
             await self._save(projection)
         return grown_count > 0
 
