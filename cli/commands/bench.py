@@ -51,7 +51,7 @@ BENCHES: Final[dict[str, str]] = {
     "seals": "Rotate a node with 10^4 logs, and measure a receiver's pauses at 10^5.",
     "servers": "Measure the latency that HTTP and MCP add to a call on the control socket.",
     "screening": "Measure the CPU time that credential screening adds to a write.",
-    "startup": "Measure the CPU time of `hive recall` without a running node.",
+    "startup": "Measure the CPU time of `hive recall` without a node, and of `hive up --http`.",
     "storage": "Measure durable writes against raw LMDB with fsync, and disk use per memory.",
     "versions": "Measure reads and puts of a key with 1,000 versions beside one with 10.",
 }

@@ -97,7 +97,7 @@ def _up_s(program: Sequence[str], home: Path) -> float:
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=errors,
-            env=environment(),
+            env=environment() | {"HIVE_UDP_PORT": "0", "HIVE_TLS_PORT": "0"},
         ) as node,
     ):
         try:
