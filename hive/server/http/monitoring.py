@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
@@ -9,6 +11,16 @@ from starlette.routing import Route
 from hive.api.service import Api
 from hive.errors import NotPermitted, ResourceError
 from hive.node.monitoring.prometheus import is_ready
+
+if TYPE_CHECKING:
+    from fastapi import APIRouter
+
+
+def router(api: Api) -> APIRouter:
+    """The routes, for a FastAPI application."""
+    from fastapi import APIRouter
+
+    return APIRouter(routes=[*routes(api)])
 
 
 def routes(api: Api) -> list[Route]:

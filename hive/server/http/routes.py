@@ -31,7 +31,8 @@ def build(
     app.add_middleware(guard.around)
     app.routes.extend(Route(path, mcp, methods=["POST"]) for path in ("/mcp", "/mcp/"))
     app.add_route("/v1/{name}", operation, ["POST"])
-    app.routes.extend((*monitoring.routes(api), *oauth.routes(api)))
+    app.routes.extend(oauth.routes(api))
+    app.include_router(monitoring.router(api))
     app.include_router(changes.router(api))
     app.include_router(reference.router())
     return app

@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 from collections.abc import Sequence
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
 from typing import Final
@@ -30,7 +30,7 @@ class StartupReport:
 
     cpu_s: dict[str, float]
     """A whole `hive recall` process."""
-    up_cpu_s: dict[str, float]
+    up_cpu_s: dict[str, float] = field(default_factory=dict)
     """`hive up --http`, until it has answered a health probe."""
 
     @property
