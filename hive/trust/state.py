@@ -87,7 +87,7 @@ class TrustConfig:
     """Node, agent and session records of one org held at once, about 1 kB each. 100 to 10^6."""
 
     leaf_cache_count: int = 4_096
-    """How many of those may be other nodes' agents, or superseded, in a peer. 1,024 to 16,384."""
+    """How many of those leaves may be evictable: remote agents and old records. 1,024 to 16,384."""
 
     revocation_count_max: int = 10_000
     """Revocations of one org per period, about 1 kB each without seal. 100 to 10^6."""
@@ -457,7 +457,7 @@ class TrustState:
         )
 
     def inline_seal_room(self, revocation: RevocationRecord) -> int:
-        """How many more entries fit into half of the lowest limit on an org's version 1 seals."""
+        """How many more seal entries an org should store inline: up to a quarter of its limit."""
         shelf = self._shelves.get(revocation.org)
         return self._config.seal_entry_count_max // 4 - (shelf.seal_entry_count if shelf else 0)
 
@@ -523,7 +523,7 @@ class TrustState:
         return chain
 
     def accepted_until_ms(self, chain: Chain) -> int:
-        """When this node stops dealing with the chain's holder, unless it is revoked earlier."""
+        """Until when this node accepts the chain's holder, unless it is revoked earlier."""
         return max(chain.not_after_ms, chain.own_not_after_ms if chain.org == self.own_org else 0)
 
     def accepts(self, chain: Chain, at_ms: int) -> bool:
