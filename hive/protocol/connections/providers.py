@@ -389,7 +389,8 @@ class Providers:
                 yield held.delta.header.namespace
 
     def _holds(self, prefix: str) -> bool:
-        return any(covers_namespace(prefix, name) for name in self._held())
+        below = (name for name in self._held() if covers_namespace(prefix, name))
+        return any(map(self._belongs_here, below))
 
     def found(self, found: RecordFound, now: Now) -> tuple[list[PeerId], Effects] | None:
         """Handles a read's result. Returns the peers to locate, and streams to known providers.
