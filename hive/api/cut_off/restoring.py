@@ -129,7 +129,7 @@ class Restoration:
             self.unrestorable[delta.id] = "this forget erased nothing that this node knows"
 
     async def _newer_version(self, delta: Delta, draft: Draft) -> Held | None:
-        """The current version of the same memory or key, if it was written after the cut one."""
+        """The current version of the same memory or key, if written after the cut-off one."""
         call, content = self._call, content_of(draft.body)
         if content is None:
             return None
