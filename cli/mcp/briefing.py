@@ -86,7 +86,7 @@ async def _strong_hits(call: Caller, namespace: str, prompt: str) -> list[Mappin
     for query in dict.fromkeys(each[:QUERY_LENGTH_MAX] for each in (prompt, *ends)):
         if len(query.strip().encode()) >= QUERY_BYTES_MIN:
             hits += (await call("recall", asked | {"text": query}))[0]["hits"]
-    return list({each["text"]: each for each in hits}.values())
+    return list({each["text"]: each for each in hits if _is_latest(each)}.values())
 
 
 async def _ranked(call: Caller, namespace: str, query: str) -> list[Mapping[str, Any]]:
@@ -100,10 +100,15 @@ async def _ranked(call: Caller, namespace: str, query: str) -> list[Mapping[str,
     ranked = [each for each in hits if each.get("match") != "weak"]
     ranked += sorted(recent, key=lambda each: -each["priority"])
     unique: dict[str, Mapping[str, Any]] = {}
-    for each in ranked:
+    for each in filter(_is_latest, ranked):
         if each.get("indexed", True):  # an application's own state, such as a chat session
             unique.setdefault(each["text"], each)
     return list(unique.values())
+
+
+def _is_latest(memory: Mapping[str, Any]) -> bool:
+    """False for a coordinated key's version that another organisation has replaced."""
+    return memory.get("state") != "superseded"
 
 
 def _within(memories: list[Mapping[str, Any]], query: str, room: int, title: str = HEADING) -> str:

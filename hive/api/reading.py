@@ -10,6 +10,7 @@ from typing import Annotated, Final, TypedDict, Unpack, cast
 
 from hive.api.arguments import Cursor, HistoryFilters, Namespace, Offset, Prefix, require_namespace
 from hive.api.call import Call
+from hive.api.coordination.listings import mark_replaced
 from hive.api.cursors import open_cursor, seal_cursor
 from hive.api.drafts import question
 from hive.api.filters import cursor_scope, parse_filter
@@ -189,6 +190,8 @@ async def recollection(
     hits, tokens = await within_budget(found, budget_tokens)
     spare_bytes = None if budget_tokens is None else (budget_tokens - tokens) * BYTES_PER_TOKEN
     links, gap = await add_evidence(call, hits, answer, asked, remote, spare_bytes)
+    if asked.filter.as_of_ms is None and not asked.filter.orgs:
+        await mark_replaced(call, hits)
     result: Recollection = {
         "hits": hits,
         "links": links,
@@ -299,6 +302,8 @@ async def list_memories(
         following = seal_cursor(key, last.delta.header.hlc.to_bytes(8) + last.delta.id)
     memories = await live_memories(call, ids[:count])
     await mark_memories(call, memories, known, prefix)
+    if known.as_of_ms is None and not known.orgs:
+        await mark_replaced(call, memories)
     return {"memories": memories, "cursor": following, "final": then.final}
 
 

@@ -30,7 +30,7 @@ from hive.api.queueing import queued_memory
 from hive.api.reach.gathering import TIMEOUT_S, Reach, Timeout
 from hive.api.results import ConcurrentVersion, Current, Memory, Page, Updated
 from hive.api.schema import Range
-from hive.errors import ConfigError, NotFound, StateError
+from hive.errors import ConfigError, NotFound, NotPermitted, StateError
 from hive.memory.delta import Kind
 from hive.memory.life_cycle import Life
 from hive.memory.log import Held, State
@@ -159,6 +159,11 @@ async def update(
             if if_current or current is None:
                 require_version(keys[0], current, named.delta.id.hex())
             held, memory = _current(call, current or held, None)
+            if memory["foreign"]:
+                raise NotPermitted(
+                    f"cannot update {memory['id'][:12]}: another organisation wrote it",
+                    hint="replace it: use `remember` with its `key` and `if_version`",
+                )
             (life,) = await lives_by_key(call, namespace, keys)
             require_immediate(call, namespace, Kind.SUPERSEDE)
         require_authority(call.node, call.chain.leaf, held, "update")

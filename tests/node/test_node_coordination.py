@@ -6,6 +6,7 @@ from functools import partial
 import pytest
 import trio
 
+from cli.mcp.briefing import _ranked, _strong_hits
 from hive.errors import (
     Conflict,
     NotFound,
@@ -270,3 +271,53 @@ def test_keys_outlive_the_revocation_of_every_replica(coordinated, monkeypatch):
         await world.crash("acme-2")
         await world.revoke_node("acme-2")
         assert (await call("acme-1", "get"))["text"] == "kept"
+
+
+@integration
+def test_listings_mark_a_version_that_another_organisation_replaced(coordinated):
+    @coordinated
+    async def _(world, call):
+        async def states():
+            await world.settle()
+            listed = (await call("cora-1", "list"))["memories"]
+            hits = (await call("acme-1", "recall", text="valve"))["hits"]
+            found = {each["text"]: each["state"] for each in listed}
+            assert found == {each["text"]: each["state"] for each in hits}
+            return found
+
+        async def ask(name, arguments):
+            return await world.call("acme-1", name, **arguments), ""
+
+        first = await call("acme-1", "remember", text="valve repair open", key="k")
+        await call("bell-1", "remember", text="valve repair done", key="k")
+        assert await states() == {"valve repair open": "superseded", "valve repair done": "current"}
+        for hook in (_strong_hits, _ranked):
+            told = await hook(ask, NAMESPACE, "valve repair")
+            assert [each["text"] for each in told] == ["valve repair done"]
+        with pytest.raises(NotPermitted) as caught:
+            await call("acme-1", "update", id=first["id"], text="valve repair late")
+        assert "if_version" in caught.value.hint
+        await call("bell-1", "forget", key="k")
+        assert await states() == {"valve repair open": "superseded"}
+        world.partition("cora-1")
+        began_ms, page = world.now_ms, await call("cora-1", "list")
+        assert world.now_ms - began_ms < 3_000
+        assert len(page["memories"]) == 1
+        assert "may have been replaced" in page["warnings"][0]
+
+
+@integration
+def test_the_hint_to_coordinate_fits_an_existing_or_pending_policy(coordinated):
+    @coordinated
+    async def _(world, call):
+        async def hint():
+            with pytest.raises(StateError) as caught:
+                await call("acme-1", "claim", name="t", namespace="acme/jobs")
+            return caught.value.hint
+
+        await set_policy(world, "refuse_credentials = true")
+        assert "hive policy show acme/jobs" in await hint()
+        source = 'namespace = "acme/jobs"\ncoordinated = true'
+        action = await world.call("acme-1", "policy_propose", source=source)
+        assert any("refuse_credentials" in each for each in action["changes"]["warnings"])
+        assert action["id"][:16] in await hint()

@@ -7,7 +7,7 @@ from typing import Annotated, Final
 import trio
 
 from hive.api.arguments import Namespace
-from hive.api.call import Call
+from hive.api.call import Call, agent_name
 from hive.api.coordination.requests import Ordering, is_coordinated
 from hive.api.drafts import checked_key, refused
 from hive.api.operation import operation
@@ -16,10 +16,12 @@ from hive.api.schema import ECHO_MAX, Range
 from hive.errors import Conflict, StateError
 from hive.node import clocks
 from hive.node.monitoring.writes import with_nodes
+from hive.policy.approvals import policy_of
 from hive.protocol.commands import Declined
 from hive.protocol.coordination.messages import ANY_REVISION, Change, Status, Verb
 from hive.protocol.refusals import NO_LEASE, NOT_FRESH
-from hive.trust.capability import REMEMBER
+from hive.trust.capability import REMEMBER, covers_namespace
+from hive.wire.ids import Inception
 
 TTL_S: Final = 60
 START_WAIT_S: Final = 5
@@ -64,7 +66,8 @@ async def _change(call: Call, name: str, namespace: str, fence: int, ttl_s: int)
         end_ms = entry.until_ms
         return Claim(name=name, namespace=namespace, fence=entry.revision, expires_at_ms=end_ms)
     if not fence:
-        holder = "this agent" if entry.value == call.agent else f"agent {entry.value.hex()[:12]}"
+        other = agent_name(call.node, Inception(entry.value)) or entry.value.hex()[:12]
+        holder = "this agent" if entry.value == call.agent else f"agent {other}"
         left_s = max(1, round(entry.until_ms / 1e3 - clocks.read().wall_us / 1e6))
         raise Conflict(
             f"{shown} is claimed by {holder} for another {left_s} s",
@@ -73,8 +76,9 @@ async def _change(call: Call, name: str, namespace: str, fence: int, ttl_s: int)
     if answer.is_uncertain and not ttl_s:
         raise ordering.unavailable("the claim ended while the orderer changed", True)
     raise Conflict(
-        f"this agent does not hold {shown} with the fencing number {fence}",
-        hint="the claim has expired or was released: stop the work, or claim the name again",
+        f"this agent does not hold {shown} in {namespace} with the fencing number {fence}",
+        hint="if the namespace and number are right, the claim has expired or was released: "
+        "stop the work, or claim the name again",
     )
 
 
@@ -97,6 +101,19 @@ def _require_one_orderer(call: Call, namespace: str) -> None:
     if node.access.holders.of(namespace)[1:] or node.writes.holders(namespace)[1:]:
         raise StateError(
             f"several nodes hold {namespace}, so claims there need a coordinated namespace",
-            hint=f'write the lines `namespace = "{namespace}"` and `coordinated = true` to a file, '
-            "and run `hive policy propose FILE --approve`",
+            hint=_how_to_coordinate(call, namespace),
         )
+
+
+def _how_to_coordinate(call: Call, namespace: str) -> str:
+    for action in call.node.approvals.actions():
+        proposal = action.proposal
+        applies = proposal.source and covers_namespace(proposal.namespace, namespace)
+        if applies and action.is_open(call.now_ms) and policy_of(proposal).coordinated:
+            return f"its policy is not active yet: see `hive policy pending {action.id.hex()[:16]}`"
+    propose = "and run `hive policy propose FILE --approve`"
+    if namespace in call.node.access.policies.prefixes:  # a new file would replace its rules
+        return f"add `coordinated = true` to its policy (`hive policy show {namespace}`), {propose}"
+    return (
+        f'write the lines `namespace = "{namespace}"` and `coordinated = true` to a file, {propose}'
+    )

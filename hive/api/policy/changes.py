@@ -59,6 +59,7 @@ def changes(call: Call, proposal: Proposal) -> Changes:
         "warnings": [
             *(f"{each}; {each.hint}" for each in dead_rules.mistakes(new)),
             *(_retirement if new.retired else _warnings)(call, new),
+            *_dropped_safeguards(old, new),
             *_dependence_on_voters(call, new),
             *_unobtainable(call, new, proposal),
             *_asserted(call, new),
@@ -66,6 +67,13 @@ def changes(call: Call, proposal: Proposal) -> Changes:
             *_unknown_approvers(call, new),
         ],
     }
+
+
+def _dropped_safeguards(old: Policy, new: Policy) -> Iterator[str]:
+    """No later call fails when one of these is left out by accident."""
+    for name in ("refuse_credentials", "coordinated"):
+        if getattr(old, name) and not (getattr(new, name) or new.retired):
+            yield f"this replaces the policy of {new.namespace}, and drops its `{name} = true`"
 
 
 def _retirement(call: Call, new: Policy) -> Iterator[str]:
