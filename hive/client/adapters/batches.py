@@ -16,23 +16,28 @@ from typing import Any, Final
 from hive.api.results import Memory
 from hive.client.client import Client
 from hive.client.requests import to_json
-from hive.errors import Conflict, HiveError, NotFound, NotYetDurable, Refused, TransportError
+from hive.errors import (
+    Conflict,
+    HiveError,
+    NotFound,
+    NotPermitted,
+    NotYetDurable,
+    Refused,
+    StateError,
+    TransportError,
+)
+from hive.memory.parts import PARTS_FIELD
 
 Item = Mapping[str, Any]
 
 REQUEST_BYTES_MAX: Final = 1_536 * 1_024
 """Leaves room in an HTTP request for the encoding of a client that signs its own writes."""
 REQUEST_ITEM_COUNT_MAX: Final = 1_024
-_RESTORED: Final = [
-    "key",
-    "text",
-    "kind",
-    "metadata",
-    "indexed",
-    "verbatim",
-    "created_at_ms",
-    "expires_at_ms",
-]
+_CONTENT: Final = (
+    *("key", "text", "kind", "metadata", "indexed", "verbatim", "source", "tags", "title"),
+    *("priority", "confidence", "valid_from_ms", "valid_until_ms"),
+)
+_RESTORED: Final = (*_CONTENT, "created_at_ms", "expires_at_ms")
 
 
 def requests_of(items: Sequence[Item]) -> list[list[Item]]:
@@ -146,9 +151,36 @@ class Writer:
         """Runs a forget operation. One that must reach replicas does not go to the outbox."""
         return self._client.call(verb, **arguments, **(self._unqueued if self._durability else {}))
 
-    def update(self, id: str, changes: Item) -> None:
-        """Changes the current version at once; raises `StateError` if that is no longer `id`."""
-        self.wait([self._client.update(id, if_current=True, **changes, **self._unqueued)])
+    def update(self, edits: Sequence[tuple[Memory, Item]]) -> None:
+        """Changes those versions that are still current, in order and without the outbox.
+
+        An item that the agent may not change does not stop the others; its error is raised last.
+        """
+        items = [
+            {name: value for name, value in memory.items() if name in _CONTENT}
+            | {**changes, "if_version": memory["id"]}
+            for memory, changes in edits
+        ]
+        # Only the operation `update` extends the expiry of an item's parts.
+        has_parts = any(PARTS_FIELD in memory["metadata"] for memory, _ in edits)
+        if len(edits) == 1:
+            ((memory, changes),) = edits
+            with suppress(StateError):
+                options = {"if_current": True, **changes, **self._unqueued}
+                self.wait([self._client.update(memory["id"], **options)])
+            return
+        if not has_parts and len(requests_of(items)) == 1:
+            with suppress(StateError, NotPermitted):  # one item fails the request: try each half
+                options = {"namespace": self._namespace, "durability": self._durability}
+                self._client.call("remember_many", items=items, **options, **self._unqueued)
+                return
+        first, second = edits[: len(edits) // 2], edits[len(edits) // 2 :]
+        try:
+            self.update(first)
+        except (NotPermitted, NotYetDurable):
+            self.update(second)
+            raise
+        self.update(second)
 
     def _store(self, items: Sequence[Item], once: bool) -> dict[str, Any]:
         options = {"namespace": self._namespace, "durability": self._durability, "once": once}

@@ -100,9 +100,10 @@ class Collection:
         """An empty item that `list` leaves out, and that `forget_all` erases with `key`."""
         return {"key": f"\0{key}", "text": "", "indexed": False, "kind": self._name + PART_SUFFIX}
 
-    def update(self, memory: Memory, **changes: Any) -> None:
-        """Changes fields other than the text; raises `StateError` if `memory` is outdated."""
-        self._writer.update(memory["id"], changes)
+    def update(self, edits: Sequence[tuple[Memory, Item]]) -> None:
+        """Gives items a new `ttl_s` and `metadata`. It skips those that have changed since."""
+        if edits:
+            self._writer.update(edits)
 
     def restore(self, version: Memory, current: Memory) -> None:
         """Makes an earlier version the current one; raises `Conflict`."""

@@ -6,8 +6,9 @@ import json
 import math
 import re
 import sys
+import threading
 import warnings
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
@@ -46,12 +47,32 @@ MERGED_COUNT_MIN: Final = 64
 """Fewer concurrent calls run in parallel threads, and more are merged."""
 SCORE_SCALE: Final = 10**6
 """About the node's score for a good match."""
-REFRESH_SHARE: Final = 0.1
-"""A refresh is a write, so a read makes one only after this share of the TTL has passed."""
+REFRESH_STEP_MS: Final = 10_000
+"""A refresh must move the expiry this far, but by a tenth to a third of the TTL."""
 REFRESHED_VERSION_COUNT: Final = 32
+RECENT_US: Final = 2_000_000
 _VALUE_BYTES_MAX: Final = METADATA_BYTES_MAX - 128
 """Leaves room for the fields of a refresh."""
 _FILTERED_BYTES_MAX: Final = METADATA_BYTES_MAX // 2
+
+
+class _RecentIds:
+    """The ids that any thread added within `RECENT_US`."""
+
+    def __init__(self) -> None:
+        self._lock, self._ends_us = threading.Lock(), OrderedDict[str, int]()
+
+    def __contains__(self, id: str) -> bool:
+        return self._ends_us.get(id, 0) > read_clock().monotonic_us
+
+    def add(self, ids: Iterable[str]) -> list[str]:
+        """Returns those that are new."""
+        with self._lock:
+            while self._ends_us and next(iter(self._ends_us)) not in self:
+                self._ends_us.popitem(last=False)
+            new = [id for id in ids if id not in self._ends_us]
+            self._ends_us.update(dict.fromkeys(new, read_clock().monotonic_us + RECENT_US))
+        return new
 
 
 class HiveStore(BaseStore):
@@ -74,7 +95,7 @@ class HiveStore(BaseStore):
     ) -> None:
         self._items = Collection(client, "langgraph.store", namespace, scope_id, durability)
         self._may_refresh = True
-        self._refreshing: set[str] = set()
+        self._refreshed, self._compared = _RecentIds(), _RecentIds()
         self._waiting: deque[tuple[Op, Future[Result]]] = deque()
         self._fields, self.ttl_config = fields, ttl
 
@@ -83,9 +104,11 @@ class HiveStore(BaseStore):
         ops = list(ops)
         for op in ops:
             validate_op_namespace(op)
-        results = [self._read(op) for op in ops]
+        touched: list[Memory] = []
+        results = [self._read(op, touched) for op in ops]
         puts = {_key(op.namespace, op.key): op for op in ops if isinstance(op, PutOp)}
         stored = [self._memory(key, op) for key, op in puts.items() if op.value is not None]
+        self._refresh([each for each in touched if each["key"] not in puts])
         self._items.put(stored, deleted=[key for key, op in puts.items() if op.value is None])
         return results
 
@@ -133,16 +156,17 @@ class HiveStore(BaseStore):
             for (_, future), result in zip(calls, copies, strict=True):
                 future.set_result(result)
 
-    def _read(self, op: Op) -> Result:
+    def _read(self, op: Op, touched: list[Memory]) -> Result:
+        """Adds the items whose TTL the read restarts to `touched`."""
         if isinstance(op, GetOp):
             memory = self._items.get(_key(op.namespace, op.key))
-            found = self._load([memory] if memory else [], 1, op.refresh_ttl)
+            found = self._load([memory] if memory else [], 1, touched if op.refresh_ttl else [])
             return next((Item(**self._fields_of(each)) for each in found), None)
         if isinstance(op, SearchOp):
-            return self._search(op)
+            return self._search(op, touched if op.refresh_ttl else [])
         return self._namespaces(op) if isinstance(op, ListNamespacesOp) else None
 
-    def _search(self, op: SearchOp) -> list[SearchItem]:
+    def _search(self, op: SearchOp, touched: list[Memory]) -> list[SearchItem]:
         """Hits by relevance, then the other items that pass the filter, newest first."""
         if op.limit <= 0:
             return []
@@ -151,14 +175,14 @@ class HiveStore(BaseStore):
         if not op.query:
             count = min(op.limit, PAGE_COUNT)
             listed = self._items.list(prefix, where=where, offset=op.offset, count=count)
-            page = self._load(listed, op.limit, op.refresh_ttl)
+            page = self._load(listed, op.limit, touched)
             return [SearchItem(**self._fields_of(each)) for each in page]
         stop = op.offset + op.limit
         hits = self._items.recall(op.query, prefix, where=where, count=min(stop, RANKED_COUNT_MAX))
         scores = {hit["key"]: math.tanh(hit["score"] / SCORE_SCALE) for hit in hits}
         listed = self._items.list(prefix, where=where, count=min(2 * stop + 16, PAGE_COUNT))
         others = _indexed_first(memory for memory in listed if memory["key"] not in scores)
-        page = self._load(islice(chain(hits, others), op.offset, None), op.limit, op.refresh_ttl)
+        page = self._load(islice(chain(hits, others), op.offset, None), op.limit, touched)
         return [
             SearchItem(
                 **self._fields_of(each),
@@ -167,29 +191,22 @@ class HiveStore(BaseStore):
             for each in page
         ]
 
-    def _load(self, memories: Iterable[Memory], count: int, refreshes: bool) -> list[Memory]:
+    def _load(self, memories: Iterable[Memory], count: int, touched: list[Memory]) -> list[Memory]:
         """The first `count` whole items. The last is refreshed first, which keeps their order."""
-        page = list(islice(self._items.whole(map(self._latest_put, memories)), count))
-        for memory in reversed(page) if refreshes else ():
-            self._refresh(memory)
+        # Comparing costs a request for each item, so a page reuses recent results.
+        latest = (
+            x if count > 1 and x["id"] in self._compared else self._latest_put(x) for x in memories
+        )
+        page = list(islice(self._items.whole(latest), count))
+        touched += reversed(page)
         return page
 
-    def _refresh(self, memory: Memory) -> None:
-        """Restarts an item's TTL, unless another thread is doing so."""
-        if memory.get("queued") or not (expires_at_ms := memory.get("expires_at_ms")):
-            return
-        ttl_ms = memory["metadata"].get("ttl_ms", expires_at_ms - memory["hlc_ms"])
-        left_ms = expires_at_ms - read_clock().wall_us // 1_000
-        is_due = self._may_refresh and left_ms < (1 - REFRESH_SHARE) * ttl_ms
-        if not is_due or memory["key"] in self._refreshing:
-            return
-        metadata = memory["metadata"] | {"ttl_ms": ttl_ms, "put_at_ms": _put_at_ms(memory)}
-        self._refreshing.add(memory["key"])
-        try:
-            with self._writing_on_read():
-                self._items.update(memory, ttl_s=ttl_ms / 1_000, metadata=metadata)
-        finally:
-            self._refreshing.discard(memory["key"])
+    def _refresh(self, memories: Sequence[Memory]) -> None:
+        """Restarts the TTLs that are due. Of the threads that read one version, one writes."""
+        due = {each["id"]: each for each in memories if self._may_refresh and _is_due(each)}
+        latest = {due[id]["key"]: due[id] for id in self._refreshed.add(due)}
+        with self._writing_on_read():
+            self._items.update([(each, _restarted(each)) for each in latest.values()])
 
     def _latest_put(self, memory: Memory) -> Memory:
         """A refresh on one node must not displace a concurrent put on another."""
@@ -197,7 +214,9 @@ class HiveStore(BaseStore):
             return memory
         versions = self._items.versions(memory["key"], REFRESHED_VERSION_COUNT)
         latest = max((memory, *versions), key=_put_at_ms)
-        if latest is not memory and self._may_refresh:
+        if latest is memory:
+            self._compared.add([memory["id"]])
+        elif self._may_refresh:
             with self._writing_on_read():
                 self._items.restore(latest, memory)
         return latest
@@ -275,6 +294,25 @@ def _with_json_numbers(wanted: Any, operator: str = "") -> Any:
     if isinstance(wanted, float) and math.isnan(wanted):
         return -largest if operator in ("$lt", "$lte") else largest
     return float(max(-largest, min(wanted, largest)))
+
+
+def _is_due(memory: Memory) -> bool:
+    """Whether a refresh would move the item's expiry far enough to be worth a write."""
+    if memory.get("queued") or not memory.get("expires_at_ms"):
+        return False
+    ttl_ms = _ttl_ms(memory)
+    gain_ms = read_clock().wall_us // 1_000 + ttl_ms - memory["expires_at_ms"]
+    return gain_ms > max(ttl_ms / 10, min(REFRESH_STEP_MS, ttl_ms / 3))
+
+
+def _restarted(memory: Memory) -> dict[str, Any]:
+    """The changes that restart an item's TTL."""
+    kept = {"ttl_ms": _ttl_ms(memory), "put_at_ms": _put_at_ms(memory)}
+    return {"ttl_s": kept["ttl_ms"] / 1_000, "metadata": memory["metadata"] | kept}
+
+
+def _ttl_ms(memory: Memory) -> int:
+    return int(memory["metadata"].get("ttl_ms", memory["expires_at_ms"] - memory["hlc_ms"]))
 
 
 def _put_at_ms(memory: Memory) -> int:

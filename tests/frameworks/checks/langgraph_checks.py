@@ -4,6 +4,8 @@ import asyncio
 import sys
 import time
 from random import Random  # noqa: TID251 (seeded)
+from types import SimpleNamespace
+from unittest.mock import patch
 
 from hive_client import connect
 from hive_client.adapters.langgraph import HiveStore
@@ -130,3 +132,31 @@ with connect(sys.argv[1]) as hive:
     assert store.search(("t",))[0].updated_at == item.updated_at
     expiries = {x.get("expires_at_ms") for x in hive.memories(namespace="home/large")} - {None}
     assert min(expiries) > first["expires_at_ms"], "its parts are refreshed too"
+
+    def writes_of(ops, after_s, before_write=lambda: None):
+        """The size of each write request of a batch that runs this long after the first put."""
+        sizes, send = [], hive.call
+
+        def counting(verb, /, **arguments):
+            if verb in ("update", "remember_many"):
+                before_write()
+                sizes.append(len(arguments.get("items", [0])))
+            return send(verb, **arguments)
+
+        now = SimpleNamespace(wall_us=int((start_s + after_s) * 1e6), monotonic_us=0)
+        clock = patch(f"{HiveStore.__module__}.read_clock", lambda: now)
+        with clock, patch.object(hive, "call", counting):
+            store.batch(ops)
+        return sizes
+
+    store, place = HiveStore(hive, "home/ttl"), {"namespace": "home/ttl/langgraph.store"}
+    store.batch([PutOp(("t",), f"{n}", {"n": n}, ttl=1) for n in range(16)])
+    items = store.search((), limit=16, refresh_ttl=False)
+    start_s, reads = items[-1].updated_at.timestamp(), [SearchOp((), limit=16), GetOp(("t",), "3")]
+    assert writes_of(reads, 8) == []
+    assert writes_of(reads, 59) == [16]
+    assert store.search((), limit=16, refresh_ttl=False) == items
+    old = {each["id"] for each in hive.memories(**place)}
+    assert len(writes_of(reads, 59, lambda: hive.forget(key="t..3", **place))) == 9
+    new = {each["id"] for each in hive.memories(**place)}
+    assert len(new) == len(new - old) == 15, "a deleted item stays so, and stops no other refresh"
