@@ -310,7 +310,7 @@ class Call:
             require_namespace(prefix)
         task = self.caller.task
         most = None if task else count_max
-        readable = self.node.recaller.readable_namespaces
+        readable = self.node.storage.recaller.readable_namespaces
         found = self._in_scope(partial(readable, self._agent_chain, prefix, self.now_ms), most)
         return tuple(filter(task.may_read, found))[:count_max] if task else found
 
@@ -363,7 +363,7 @@ class Call:
         if held is None and (queued := self.in_outbox(id)):
             return queued.held
         if held and is_damaged(held.delta):
-            self.node.scrubber.request(id)
+            self.node.storage.scrubber.request(id)
         if held is None or held.delta.header.kind == Kind.READS:
             return None
         return held if self.may_read(held.delta.header.namespace) else None
@@ -545,7 +545,7 @@ class Call:
                 NOT_FRESH.code: ISSUER,
                 LEAF_NOT_VALID.code: AGENT_PREFIX + agent_name(self.node, self.agent),
             }
-            if failure := self.node.devices.failure_of(key.get(error.reason, "")):
+            if failure := self.node.identity.devices.failure_of(key.get(error.reason, "")):
                 error.hint = f"a key cannot sign: {failure}; {failure.hint}"
             raise error
         self.stored += answer.ids

@@ -169,7 +169,7 @@ async def changes(
     key = await call.shared.cursors.key(call.node, "changes", call.caller.agent, prefix)
     if cursor:
         at = _Position.parse(open_cursor(key, cursor), call.now_ms)
-        if (row := call.node.row_epochs.surviving_row(at.epoch, at.row)) is None:
+        if (row := call.node.storage.row_epochs.surviving_row(at.epoch, at.row)) is None:
             raise ConfigError(
                 "the node was reverted to a snapshot from before this cursor, or the cursor is "
                 "too old",
@@ -190,7 +190,7 @@ async def changes(
             await _add_remote(call, watch, only, at, count, page)
             ask_at = trio.current_time() + REMOTE_POLL_S
         if page["changes"] or trio.current_time() >= deadline or call.node.stop.is_set():
-            at.epoch = await call.node.row_epochs.epoch_of(at.row)
+            at.epoch = await call.node.storage.row_epochs.epoch_of(at.row)
             page["cursor"] = seal_cursor(key, at.to_bytes(is_remote=reach == "federation"))
             return page
         await trio.sleep(POLL_S)

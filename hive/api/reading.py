@@ -147,9 +147,11 @@ async def _ranked(
         if reach == "federation":
             recalled, report = await recall_everywhere(call, asked, timeout_s, start)
             return recalled, (report, timeout_s)
-        recalled = await call.node.recaller.recall(asked, namespaces)
+        recalled = await call.node.storage.recaller.recall(asked, namespaces)
         if start:
-            earlier = await call.node.recaller.recall(replace(asked, count=start), namespaces)
+            earlier = await call.node.storage.recaller.recall(
+                replace(asked, count=start), namespaces
+            )
             recalled = next_page(recalled, earlier, asked.count - start)
         return recalled, None
 

@@ -126,7 +126,7 @@ class Api:
             return await self._run(found, arguments, caller, calls.append)
         except HiveError as error:
             is_revoked = isinstance(error, Refused) and error.reason == refusals.REVOKED.code
-            if is_revoked and (departure := self.node.departure.own):
+            if is_revoked and (departure := self.node.identity.departure.own):
                 error.hint = f"{departure}; `hive export -o all.jsonl` saves its own memories"
             if self.node.access.policies.audited and isinstance(arguments, Mapping):
                 call = calls[0] if calls else None

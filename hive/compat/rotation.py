@@ -7,6 +7,7 @@ from types import SimpleNamespace
 from typing import Any, Final
 
 from hive.node.identity.agents import Agents
+from hive.node.identity.services import IdentityServices
 from hive.node.issuer.head_collector import HeadCollector
 
 _RELEASED_NAMES: Final = {
@@ -15,8 +16,9 @@ _RELEASED_NAMES: Final = {
     "has_new_identity": "is_reborn",
 }
 
+desk = property(lambda self: self._desk, lambda self, value: setattr(self, "_desk", value))
 upkeep = property(lambda self: self._upkeep, lambda self, value: setattr(self, "_upkeep", value))
-"""The current protocol has no such member, so a program's subclass stores it here."""
+"""The current protocol has no such members, so a program's subclass stores them here."""
 
 
 def init_agents(init: Callable[..., None], self: Agents, *arguments: Any, **keywords: Any) -> None:
@@ -42,6 +44,8 @@ class _ReleasedNode:
         vars(self)["_node"] = node
 
     def __getattr__(self, name: str) -> Any:
+        if name == "identity":
+            return self
         if name in ("own", "trust", "records"):
             return getattr(self._node.driver.facades, name)
         return getattr(self._node, _RELEASED_NAMES.get(name, name))
@@ -61,5 +65,5 @@ class _ReleasedNode:
 
 
 def with_current_members(function: Callable[..., Any], node: Any, *rest: Any, **named: Any) -> Any:
-    is_current = hasattr(node, "head_collector")
+    is_current = isinstance(getattr(node, "identity", None), IdentityServices)
     return function(node if is_current else _ReleasedNode(node), *rest, **named)

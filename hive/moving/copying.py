@@ -109,7 +109,7 @@ class Copier:
         new, deadline, row = self._new, 0.0, -1
         org = next(x.record for x in orgs_of(new.trust) if x.record.inception == new.own.org)
         while True:
-            found = await new.head_collector.collect(org, RETIRED)
+            found = await new.identity.head_collector.collect(org, RETIRED)
             is_behind = any(covers_namespace(self._plan.into, x.namespace) for x in found.heads)
             if not is_behind and any(each.org == new.own.org for each in found.answered):
                 break

@@ -17,17 +17,15 @@ from hive.node.identity.addresses import WATCH_INTERVAL_S, AdvertisedAddresses, 
 from hive.node.identity.renewal import CHECK_INTERVAL_S
 from hive.node.identity.renewer import Renewer, Renewing
 from hive.node.identity.restore import Copy, await_new_identity
-from hive.node.issuer.copy_watch import CopyWatch
 from hive.node.issuer.server import IssuerServer
 from hive.node.network.fallback import FallbackDatagrams
 from hive.node.network.links import Links, free_port_like
 from hive.node.network.peer_cache import OrgPeers, PeerCache
 from hive.node.network.sockets import SOCKETS, BoundCarrier
 from hive.node.network.trust_lookup import TrustLookup
-from hive.node.orgs.exchange import RequestExchange
 from hive.node.presets import datagram_config, link_config, stream_config
 from hive.node.runtime.replication_lag import sample_lag
-from hive.node.runtime.scrubber import Scrubber
+from hive.node.storage import StorageServices
 from hive.node.workloads.messages import WorkloadRequest
 from hive.node.workloads.service import Workloads
 from hive.protocol.commands import Join, Leave
@@ -48,20 +46,25 @@ GOODBYE_S: Final = 1.5
 RENEWAL_RETRY_S: Final = 2
 
 
+class NetworkServices:
+    """The listener and the known addresses, available as `node.networking`."""
+
+    listener: Listener
+    addresses: AdvertisedAddresses
+    peer_cache: PeerCache
+    org_peers: OrgPeers
+
+
 class Listening(Renewing, Copy, Protocol):
     """The parts of a node that the listener needs."""
 
     facades: Facades
+    networking: NetworkServices
+    storage: StorageServices
     governance: Governance
     network: Network
     records: Records
     renewer: Renewer
-    addresses: AdvertisedAddresses
-    peer_cache: PeerCache
-    org_peers: OrgPeers
-    org_requests: RequestExchange
-    copy_watch: CopyWatch
-    scrubber: Scrubber
     workloads: Workloads
 
 
@@ -100,17 +103,17 @@ class Listener:
                 udp = [carrier.address for carrier in carriers]
                 fixed = node.settings.tls_port
                 places = [(host, fixed or free_port_like(host, port)) for host, port in udp]
-                node.addresses.serve(udp, await nursery.start(links.run, places))
+                node.networking.addresses.serve(udp, await nursery.start(links.run, places))
                 driver.datagrams, driver.links = datagrams, links
-                await node.addresses.announce_changes(driver.ask)
+                await node.networking.addresses.announce_changes(driver.ask)
                 await nursery.start(datagrams.run)
                 self.datagrams = datagrams
                 for carrier in carriers:
                     nursery.start_soon(datagrams.receive, carrier, interfaces, driver.post_and_run)
                     nursery.start_soon(datagrams.flush, carrier)
                 nursery.start_soon(self._maintain, links)
-                nursery.start_soon(node.copy_watch.run)
-                nursery.start_soon(node.scrubber.run)
+                nursery.start_soon(node.identity.copy_watch.run)
+                nursery.start_soon(node.storage.scrubber.run)
                 nursery.start_soon(sample_lag, driver)
                 nursery.start_soon(self._watch_address, links)
                 await self._bootstrap()
@@ -139,7 +142,7 @@ class Listener:
         node = self._node
         self.contexts.trust(TrustLookup(node.trust).issuer_anchors())
         self.streams.trust_changed()
-        if leaf := node.certificate.kept_or_made():
+        if leaf := node.identity.certificate.kept_or_made():
             self.contexts.present(leaf_pem(leaf, software_key(node.keyring.signer(NODE))))
         if node.driver.datagrams is not None:
             node.driver.datagrams.feed(IdentityRenewed(self._own_identity()))
@@ -158,7 +161,10 @@ class Listener:
     def organisation_admitted(self) -> None:
         """Renews at once if a new organisation or issuer record may end an expiry or add rights."""
         node = self._node
-        if not node.records.member_chain(node.own.record) or node.renewal.has_unissued_rights():
+        if (
+            not node.records.member_chain(node.own.record)
+            or node.identity.renewal.has_unissued_rights()
+        ):
             self._maintenance_due.set()
 
     def has_live_record(self, peer: StreamPeer) -> bool:
@@ -187,7 +193,7 @@ class Listener:
             attend=node.driver.post_and_run,
             streams=self.streams,
             hosts=tuple(each.address[0] for each in carriers),
-            own_port=lambda: node.addresses.announced[0].udp_port,
+            own_port=lambda: node.networking.addresses.announced[0].udp_port,
             tls_port_of=self._signed_tls_port,
             log=node.log,
             receive_buffer_bytes=min(each.receive_buffer_bytes for each in carriers),
@@ -207,17 +213,17 @@ class Listener:
         """Answers anonymous workload and organisation requests. An empty reply ends the stream."""
         if label_of_untrusted(untrusted) == WorkloadRequest.LABEL:
             return await self._node.workloads.exchange.answer(untrusted)
-        return await self._node.org_requests.answer(untrusted)
+        return await self._node.identity.org_requests.answer(untrusted)
 
     def _make_links(self) -> Links:
         node = self._node
         server = IssuerServer(
-            node.issuer_service,
+            node.identity.issuer_service,
             node.store,
             node.admit,
             node.log,
             self._answer_request,
-            node.head_collector,
+            node.identity.head_collector,
             node.facades,
         )
         config = link_config(node.settings)
@@ -225,7 +231,7 @@ class Listener:
 
     def _own_identity(self) -> OwnIdentity:
         node, own = self._node, self._node.own
-        chain = node.issuer_service.path_to(own.record)
+        chain = node.identity.issuer_service.path_to(own.record)
         key = datagram_key(node.keyring.signer(DATAGRAM))
         above, versions = tuple(reversed(chain[:-1])), node.network.versions
         return OwnIdentity(own.peer, key, chain[-1], above, own.boot, versions)
@@ -242,13 +248,13 @@ class Listener:
             if watch.has_jumped() or (was_alone and not is_alone):
                 self._maintenance_due.set()
             try:
-                if await node.addresses.announce_changes(node.driver.ask):
+                if await node.networking.addresses.announce_changes(node.driver.ask):
                     links.close_all()
             except (HiveError, OSError) as error:  # such as an unreadable key; the loop retries
                 node.log.write("error", "address_not_followed", reason=str(error))
 
     async def _bootstrap(self, *, is_alone: bool = True) -> None:
-        cache = self._node.peer_cache
+        cache = self._node.networking.peer_cache
         if known := await (cache.gather() if is_alone else cache.gather_anew()):
             await self._node.driver.ask(Join(known))
 
@@ -261,7 +267,7 @@ class Listener:
         while True:
             try:
                 await node.renewer.renew_what_is_due()
-                for kind, days in node.renewal.warnings():
+                for kind, days in node.identity.renewal.warnings():
                     hint = "run `hive doctor` for renewal instructions"
                     node.log.write("warning", f"{kind}_ending", days_left=days, hint=hint)
                 self._save_addresses()
@@ -278,4 +284,6 @@ class Listener:
 
     def _save_addresses(self) -> None:
         node = self._node
-        node.store.submit(node.org_peers.remembered(node.addresses.tls), lambda error: None)
+        node.store.submit(
+            node.networking.org_peers.remembered(node.networking.addresses.tls), lambda error: None
+        )

@@ -45,12 +45,13 @@ from hive.node.identity.records import (
 from hive.node.identity.renewal import RecordRenewal
 from hive.node.identity.renewer import Renewer
 from hive.node.identity.restore import take_new_identity
+from hive.node.identity.services import IdentityServices
 from hive.node.identity.sessions import Sessions
 from hive.node.issuer.copy_watch import CopyWatch
 from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.seal_copies import secure_copy
 from hive.node.issuer.service import IssuerService
-from hive.node.listener import Listener
+from hive.node.listener import Listener, NetworkServices
 from hive.node.lives import Lives
 from hive.node.logs import Log
 from hive.node.metrics import Metrics
@@ -74,6 +75,7 @@ from hive.node.runtime.questions import Questions
 from hive.node.runtime.scrubber import Scrubber
 from hive.node.runtime.vectoriser import Vectoriser
 from hive.node.signers import Signers
+from hive.node.storage import StorageServices
 from hive.node.workloads.service import Workloads
 from hive.policy.durability import ReplicatedDurability
 from hive.policy.epochs import OneEpoch
@@ -123,12 +125,15 @@ class Node:
         self.keyring = keyring
         self.store = store
         self.log = log
+        self.identity = IdentityServices()
+        self.storage = StorageServices()
+        self.networking = NetworkServices()
         self.metrics = Metrics()
         self.signers = Signers(keyring, OutsideKeys(home.keys, ssh_agent))
         boot, kept = next_boot(store)
         marks = [] if store.is_read_only or is_copied(home, store) else home.marks()
         store.apply([kept, *marks])
-        self.row_epochs = RowEpochs(store, log)
+        self.storage.row_epochs = RowEpochs(store, log)
         identity = find(home, store, keyring, boot)
         self.signers.refresh()
         self.is_copy = identity.is_copy or store.is_read_only
@@ -138,29 +143,31 @@ class Node:
         self.federation, self.own = core.federation, core.own
         self.trust, self.access = core.trust, core.access
         vouching = Vouching(core, self.peer.governance.log, settings.offline_recall_days)
-        self.issuer_service = IssuerService(
+        self.identity.issuer_service = IssuerService(
             core.trust, core.own, self.signers, store, self.metrics.counts, vouching
         )
-        self.renewal = RecordRenewal(core, self.signers, keyring)
-        self.renewal.finish_rotations()
+        self.identity.renewal = RecordRenewal(core, self.signers, keyring)
+        self.identity.renewal.finish_rotations()
         records = self.peer.record_sync
-        self.listener = Listener(self)
-        self.renewer = Renewer(self, self.listener.present_identity)
+        self.networking.listener = Listener(self)
+        self.renewer = Renewer(self, self.networking.listener.present_identity)
         self.sessions = Sessions(core, records, self.signers, keyring, self.admits, log)
         self.agents = Agents(
             AgentTable(home.path),
             core,
             records.agents,
             self.signers,
-            self.issuer_service,
-            self.renewal,
+            self.identity.issuer_service,
+            self.identity.renewal,
             self.admit,
             self.renewer.renew,
             log,
         )
-        self.certificate = NodeCertificate(home.leaf, core, self.issuer_service, log)
-        self.peer_cache = PeerCache(home, settings.bootstrap, log)
-        self.org_peers = OrgPeers(self.peer, store, self.peer_cache)
+        self.identity.certificate = NodeCertificate(
+            home.leaf, core, self.identity.issuer_service, log
+        )
+        self.networking.peer_cache = PeerCache(home, settings.bootstrap, log)
+        self.networking.org_peers = OrgPeers(self.peer, store, self.networking.peer_cache)
         reranker = make_reranker(
             settings.rerank_count, cache_folder(), settings.model_folder(home.path)
         )
@@ -176,9 +183,9 @@ class Node:
             metrics=self.metrics,
             log=log,
             on_news=self._on_news,
-            damage_found=lambda: self.scrubber.request(),
-            issuers_changed=self.listener.issuers_changed,
-            evaluate=lambda job: self.questions.serve(job),
+            damage_found=lambda: self.storage.scrubber.request(),
+            issuers_changed=self.networking.listener.issuers_changed,
+            evaluate=lambda job: self.storage.questions.serve(job),
         )
         facades = self.facades = self.driver.facades
         self.approvals, self.budgets = facades.approvals, facades.budgets
@@ -186,63 +193,71 @@ class Node:
         self.network, self.records, self.render = facades.network, facades.records, facades.render
         self.retention, self.writes = facades.retention, facades.writes
         calibration = None if store.is_read_only else home.path / "calibration"
-        self.embedding = Embedding(
+        self.storage.embedding = Embedding(
             settings, home.path, calibration, core.own.org, core.access.rules.regions
         )
-        self.vectoriser = Vectoriser(store, self.indexer, self.embedding, log)
-        if self.embedding.is_deferred:
-            self.driver.followers.add(self.vectoriser)
-        self.recaller = Recaller(self.driver, self.indexer, self.vectoriser)
-        self.head_collector = HeadCollector(
-            self.driver, lambda: self.address is not None, self.peer_cache
+        self.storage.vectoriser = Vectoriser(store, self.indexer, self.storage.embedding, log)
+        if self.storage.embedding.is_deferred:
+            self.driver.followers.add(self.storage.vectoriser)
+        self.storage.recaller = Recaller(self.driver, self.indexer, self.storage.vectoriser)
+        self.identity.head_collector = HeadCollector(
+            self.driver, lambda: self.address is not None, self.networking.peer_cache
         )
-        self.copy_watch = CopyWatch(
-            facades, self.issuer_service, self.admit, log, self.head_collector
+        self.identity.copy_watch = CopyWatch(
+            facades, self.identity.issuer_service, self.admit, log, self.identity.head_collector
         )
-        self.scrubber: Scrubber = Scrubber(store, self.driver)
-        self.devices = DeviceMonitor(self.signers, self.driver, log, self.renewer.renew_what_is_due)
+        self.storage.scrubber = Scrubber(store, self.driver)
+        self.identity.devices = DeviceMonitor(
+            self.signers, self.driver, log, self.renewer.renew_what_is_due
+        )
         self.graph = GraphIndexer(
             None if store.is_read_only else home.graph, store, core.trust, log
         )
         self.lives = Lives(self.graph, self.retention)
         self.indexer.correct = self.graph.corrected
-        self.postgres = self._make_postgres() if settings.postgres_url else None
+        self.storage.postgres = self._make_postgres() if settings.postgres_url else None
         self.editing = trio.Lock()
         """Serialises updates, forgets and approved writes, so that none misses a new version."""
         self.held_review: HeldReview = HeldReview(self)
         self.outbox: Outbox = Outbox(self, self.federation)
         self.outbox_sender: OutboxSender = OutboxSender(self)
-        self.eraser = Eraser(
+        self.storage.eraser = Eraser(
             home,
             store,
             self.driver,
             self.driver.followers,
             settings.erase_within_s,
-            self.postgres,
+            self.storage.postgres,
             self.graph,
             self._drop_erased_drafts,
         )
-        self.graph.erase_bodies = self.eraser.drop_bodies
-        self.questions: Questions = Questions(self.driver, self.graph, self.vectoriser)
-        for follower in filter(None, (self.graph, self.questions.aggregator, self.postgres)):
+        self.graph.erase_bodies = self.storage.eraser.drop_bodies
+        self.storage.questions = Questions(self.driver, self.graph, self.storage.vectoriser)
+        for follower in filter(
+            None, (self.graph, self.storage.questions.aggregator, self.storage.postgres)
+        ):
             self.driver.followers.add(follower)
-        signer, seeds = partial(keyring.signer, NODE), lambda: self.peer_cache.seeds
-        self.addresses = AdvertisedAddresses(settings, core.own, signer, seeds, log)
+        signer, seeds = partial(keyring.signer, NODE), lambda: self.networking.peer_cache.seeds
+        self.networking.addresses = AdvertisedAddresses(settings, core.own, signer, seeds, log)
         ledger = RequestLedger(core, store, self.admit)
-        self.org_requests = RequestExchange(
+        self.identity.org_requests = RequestExchange(
             facades,
-            MemberAddresses(facades, store, self.peer_cache),
+            MemberAddresses(facades, store, self.networking.peer_cache),
             ledger,
             signer,
-            lambda query, sender: self.org_renewal.answer(query, sender),
+            lambda query, sender: self.identity.org_renewal.answer(query, sender),
             log,
             settings.outbound_proxy,
         )
-        self.org_renewal: MembershipRenewal = MembershipRenewal(
-            facades, self.org_requests, RootSigner(ledger.founded, keyring, store), log
+        self.identity.org_renewal = MembershipRenewal(
+            facades, self.identity.org_requests, RootSigner(ledger.founded, keyring, store), log
         )
-        self.departure: DepartureWatch = DepartureWatch(
-            facades.departure, store, self.org_requests, self.eraser.erase_soon, log
+        self.identity.departure = DepartureWatch(
+            facades.departure,
+            store,
+            self.identity.org_requests,
+            self.storage.eraser.erase_soon,
+            log,
         )
         self.workloads = Workloads(
             proxy=settings.outbound_proxy,
@@ -251,7 +266,7 @@ class Node:
             keyring=keyring,
             signers=self.signers,
             own=core.own,
-            issuer=self.issuer_service,
+            issuer=self.identity.issuer_service,
             records=self.records,
             agents=self.agents,
             admit=self.admit,
@@ -274,7 +289,7 @@ class Node:
         """An index in memory with this node's embedder. Call it in a worker thread."""
         from hive.search.index import SearchIndex
 
-        return SearchIndex(None, *self.embedding.for_index())
+        return SearchIndex(None, *self.storage.embedding.for_index())
 
     def _make_postgres(self) -> PostgresFollower:
         require_usable(self.settings.postgres_url)
@@ -286,19 +301,19 @@ class Node:
             self.store,
             self.driver,
             is_copy=self.is_copy,
-            on_stale=lambda: self.eraser.erase_soon(),
+            on_stale=lambda: self.storage.eraser.erase_soon(),
         )
 
     def _on_news(self, news: events.News) -> None:
         match news:
             case events.TrustNews(label=label, outcome="admitted"):
-                self.copy_watch.admitted(label)
+                self.identity.copy_watch.admitted(label)
                 if label == RevocationRecord.LABEL:
-                    self.departure.revocation_admitted()
+                    self.identity.departure.revocation_admitted()
                 elif label in (OrgRecord.LABEL, IssuerRecord.LABEL):
-                    self.listener.organisation_admitted()
+                    self.networking.listener.organisation_admitted()
             case events.RefusedNews(refusal, None, delta) if refusal.reason is BODY_MISMATCH:
-                self.scrubber.request(delta)
+                self.storage.scrubber.request(delta)
             case _:
                 pass
 
@@ -306,11 +321,11 @@ class Node:
         """Opens the search index, and rebuilds one that belongs to another store. Blocks."""
         if self.store.is_read_only:
             return self.empty_index()
-        if self.postgres and self.postgres.searches:
-            return self.postgres.open_index(*self.embedding.for_index())
+        if self.storage.postgres and self.storage.postgres.searches:
+            return self.storage.postgres.open_index(*self.storage.embedding.for_index())
         from hive.search.index import SearchIndex
 
-        made = self.embedding.for_index()
+        made = self.storage.embedding.for_index()
         opened = SearchIndex(self.home.recall, *made)
         if not is_made_from(opened, self.store):
             self.log.write("warning", "projection_rebuilt", reason="it belongs to another store")
@@ -338,10 +353,12 @@ class Node:
                 law=self.settings.rules(),
                 durability=ReplicatedDurability(),
                 is_copy=self.is_copy,
-                erasure_progress=lambda held: self.eraser.progress(held),
-                draft_progress=lambda action: self.eraser.draft_progress(action),
-                has_remnants=lambda: self.eraser.has_remnants,
-                check_edits=lambda *ask: self.nursery.start_soon(self.eraser.check_edits, *ask),
+                erasure_progress=lambda held: self.storage.eraser.progress(held),
+                draft_progress=lambda action: self.storage.eraser.draft_progress(action),
+                has_remnants=lambda: self.storage.eraser.has_remnants,
+                check_edits=lambda *ask: self.nursery.start_soon(
+                    self.storage.eraser.check_edits, *ask
+                ),
                 wake_reviewer=lambda: self.held_review.wake(),
             ),
             seed=clocks.entropy(SEED_BYTES),
@@ -350,16 +367,16 @@ class Node:
     @property
     def address(self) -> tuple[str, int] | None:
         """The advertised UDP address; None while the node is offline."""
-        return self.addresses.udp
+        return self.networking.addresses.udp
 
     @property
     def tls_address(self) -> tuple[str, int] | None:
         """The advertised TLS address; None while the node is offline."""
-        return self.addresses.tls
+        return self.networking.addresses.tls
 
     def org_peer_addresses(self) -> list[str]:
         """TLS addresses to try for the organisation's other nodes: current, saved and bootstrap."""
-        return self.org_peers.addresses(self.tls_address)
+        return self.networking.org_peers.addresses(self.tls_address)
 
     async def admit(self, envelopes: Sequence[bytes]) -> tuple[str, ...]:
         """Submits trust records to the peer. Each outcome is "admitted", "waiting" or a refusal."""
@@ -372,7 +389,9 @@ class Node:
         """Waits until another node has the pages of a paged seal. Returns warnings."""
         if revocation not in self.trust.seal_pages.roots:
             return []
-        addresses = dict.fromkeys((*self.org_requests.addresses.all(), *self.org_peer_addresses()))
+        addresses = dict.fromkeys(
+            (*self.identity.org_requests.addresses.all(), *self.org_peer_addresses())
+        )
         own = format_address(self.tls_address) if self.tls_address else ""
         others = [each for each in addresses if each != own]
         return await secure_copy(self.facades, revocation, others, self.settings.outbound_proxy)
@@ -410,38 +429,38 @@ async def running(
                 await take_new_identity(copy, is_online=is_online)
         async with _driven(_opened(home, settings, keyring, store, log, is_online)) as node:
             node.started_as_copy = started_as_copy
-            if node.postgres:
-                await node.nursery.start(node.postgres.run, is_online)
+            if node.storage.postgres:
+                await node.nursery.start(node.storage.postgres.run, is_online)
             if node.indexer.is_local:
                 await node.indexer.apply_erasures()
             await node.renewer.renew_what_is_due()
             if is_online:
                 node.indexer.start()
-                node.vectoriser.start()
-                await node.nursery.start(node.listener.serve)
+                node.storage.vectoriser.start()
+                await node.nursery.start(node.networking.listener.serve)
                 node.nursery.start_soon(repeat_forgets, node)
-                node.nursery.start_soon(node.departure.run)
-                node.nursery.start_soon(node.org_renewal.run)
-            node.nursery.start_soon(node.eraser.run)
+                node.nursery.start_soon(node.identity.departure.run)
+                node.nursery.start_soon(node.identity.org_renewal.run)
+            node.nursery.start_soon(node.storage.eraser.run)
             node.nursery.start_soon(node.held_review.run)
-            await node.devices.statement_signed()
-            node.nursery.start_soon(node.devices.run)
+            await node.identity.devices.statement_signed()
+            node.nursery.start_soon(node.identity.devices.run)
             if not is_online:
                 await node.outbox_sender.send_due(is_online)
             node.nursery.start_soon(node.outbox_sender.run, is_online)
             try:
                 if not is_online:
-                    await node.departure.erase()
+                    await node.identity.departure.erase()
                 yield node
                 if not is_online:  # the command may have admitted the revocation
-                    await node.departure.erase()
-                if node.postgres:
-                    await node.postgres.finish(is_daemon=is_online)
-                await node.eraser.finish(is_daemon=is_online)
+                    await node.identity.departure.erase()
+                if node.storage.postgres:
+                    await node.storage.postgres.finish(is_daemon=is_online)
+                await node.storage.eraser.finish(is_daemon=is_online)
             finally:
                 with trio.CancelScope(shield=True):
                     if is_online:
-                        await node.listener.leave()
+                        await node.networking.listener.leave()
     finally:
         with trio.CancelScope(shield=True):
             await trio.to_thread.run_sync(store.close)
@@ -485,18 +504,18 @@ async def _driven(node: Node) -> AsyncIterator[Node]:
     try:
         async with trio.open_nursery() as nursery:
             node.nursery = nursery
-            await node.devices.ask_for_secrets()
+            await node.identity.devices.ask_for_secrets()
             await nursery.start(node.driver.run)
             yield node
             nursery.cancel_scope.cancel()
     finally:
         with trio.CancelScope(shield=True):
             await trio.to_thread.run_sync(node.indexer.close)
-            node.embedding.close()
+            node.storage.embedding.close()
             await node.graph.close()
             await node.agents.close()
-            if node.postgres:
-                node.postgres.database.close()
+            if node.storage.postgres:
+                node.storage.postgres.database.close()
 
 
 async def up(

@@ -84,7 +84,7 @@ class UnattendedRunner:
             await world.jump(int(step.options.get("days", 0)))
             await world.restart(guest)
         for _ in range(ERASURE_S_MAX):
-            if not world.node(guest).departure.is_erased:
+            if not world.node(guest).identity.departure.is_erased:
                 await world.advance(1)
         await session.call(guest, "compact")
         files = b"".join(filter(None, machine.home.image().values()))

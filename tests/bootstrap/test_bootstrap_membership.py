@@ -254,7 +254,7 @@ def test_an_organisation_leaves(world, monkeypatch):
     assert world.ask("corp", "org leave --yes")["state"] == "left"
     eventually(lambda: world.ask("corp", "status")["departure"]["announced"], "confirmed", 90)
 
-    acme = world.nodes["acme"].org_requests
+    acme = world.nodes["acme"].identity.org_requests
     genuine, forged_count = acme._evidence_for, []
 
     def forged(signer):

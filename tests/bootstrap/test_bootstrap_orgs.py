@@ -170,7 +170,10 @@ def test_a_joiner_waits_through_a_restart_and_keeps_its_keys(world):
 
 def test_only_a_recent_signature_of_a_member_lists_requests(world, monkeypatch):
     world.start()
-    orgs, (at,) = world.nodes["acme"].org_requests, world.nodes["acme"].addresses.invite_addresses
+    orgs, (at,) = (
+        world.nodes["acme"].identity.org_requests,
+        world.nodes["acme"].networking.addresses.invite_addresses,
+    )
     signed = orgs._signed(b"")
     assert trio.run(exchange, at, signed.to_body())
     with monkeypatch.context() as patch:

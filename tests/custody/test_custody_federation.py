@@ -111,7 +111,7 @@ def test_a_federation_runs_with_root_and_issuer_keys_in_softhsm(softhsm, algorit
                     await replicates(second, bell, agent=name)
                 for node in (second, acme):
                     await node.call("rotate", name="node")
-                    assert node.node.certificate.kept_or_made()
+                    assert node.node.identity.certificate.kept_or_made()
                 count = acme.node.peer.core.trust.revocation_index
                 await acme.call("revoke", name="scout")
                 await until(lambda: bell.node.peer.core.trust.revocation_index > count, "revoked")
@@ -282,7 +282,7 @@ def test_a_node_writes_while_vault_hangs(vault_server):
                     await home.call("remember", text="otter")
             finally:
                 vault_server.process.send_signal(signal.SIGCONT)
-            await until(lambda: not home.node.devices.failure_of("issuer"), "recovery")
+            await until(lambda: not home.node.identity.devices.failure_of("issuer"), "recovery")
             await home.call("agent_issue", name="clerk")
 
     trio.run(run)

@@ -49,7 +49,7 @@ def test_no_receipt_is_signed_until_a_draft_has_left_the_file(monkeypatch):
         await world.advance(1)
         await world.crash("acme-1")
         await world.restart("acme-1")
-        assert world.node("acme-1").eraser.pending_count == 1
+        assert world.node("acme-1").storage.eraser.pending_count == 1
         assert (await one.receipts(id))["acme-1"] == "pending"
         assert not await one.traces()
         assert (await one.receipts(id))["acme-1"] == "erased"
@@ -109,7 +109,7 @@ def test_a_repeat_with_a_relative_time_is_one_action_which_ends_with_the_expiry(
         await one.policy_reject(id=long)
         await world.advance(4)
         assert "expiry has passed" in (await one.policy_action(id=short))["note"]
-        assert world.node("acme-1").eraser.pending_count == 2
+        assert world.node("acme-1").storage.eraser.pending_count == 2
         assert not await one.traces()
 
 

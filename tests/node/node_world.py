@@ -203,7 +203,7 @@ class Living:
         known = [each.chain.name for _, each in node.peer.handshakes.known.items()]
         age_ms = core.freshness.age_us(clocks.read()) // 1_000
         drops = dict(node.driver.links.drops) if node.driver.links else {}
-        ends = dict(node.listener.streams.ends)
+        ends = dict(node.networking.listener.streams.ends)
         return f"{core.own.name}: {known=} {len(core.connected)=} {age_ms=} {drops=} {ends=}"
 
     def holds(self, id: str) -> bool:

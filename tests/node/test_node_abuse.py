@@ -173,19 +173,19 @@ def test_a_replayed_renewal_request_gets_no_new_record(tmp_path: Path, kind: str
     async def main() -> None:
         async with living(home, is_online=False) as one:
             node = one.node
-            own, agent = node.peer.core.own.record, node.renewal.agents()["me"].id
+            own, agent = node.peer.core.own.record, node.identity.renewal.agents()["me"].id
             letters = {
                 "node": lambda: node_renewal(node.keyring, own),
                 "agent": lambda: agent_renewal(node.keyring.signer("agent-me"), agent),
                 "rebirth": lambda: new_identity_request(node.keyring, own, FreshKeys.draw()),
             }
             letter = letters[kind]()
-            reply, record = node.issuer_service.renew(letter)
+            reply, record = node.identity.issuer_service.renew(letter)
             await node.admit(reply.records)
             assert record
             before = records_held(node)
             for _ in range(3):
-                again, record = node.issuer_service.renew(letter)
+                again, record = node.identity.issuer_service.renew(letter)
                 assert again.records[-1] == reply.records[-1]
                 assert again.leaf == reply.leaf
                 assert not record
@@ -206,7 +206,7 @@ def test_a_new_identity_with_an_invalid_key_is_refused(tmp_path: Path) -> None:
             subject = renewal_subject(REBIRTH, own, zero, no_key, zero)
             signature = keyring.signer("node").sign("renewal", subject)
             letter = RenewalLetter(REBIRTH, own, zero, no_key, zero, signature)
-            reply, record = one.node.issuer_service.renew(letter)
+            reply, record = one.node.identity.issuer_service.renew(letter)
             assert "not a valid public key" in reply.refusal
             assert not record
 
@@ -227,7 +227,7 @@ def test_an_impostor_that_answers_with_junk_does_not_block_the_issuer(
             assert one.node.tls_address is not None
             places = [impostor, format_address(one.node.tls_address)]
             letter = agent_renewal(
-                one.node.signers.named("agent-me"), one.node.renewal.agents()["me"].id
+                one.node.signers.named("agent-me"), one.node.identity.renewal.agents()["me"].id
             )
             reply, heard = await ask_for_renewal(places, letter, one.node.admits)
             assert reply is not None
@@ -245,14 +245,14 @@ def test_an_impostor_that_answers_with_an_old_record_does_not_block_the_issuer(
 
     async def main() -> None:
         async with living(home) as one, AsyncExitStack() as stack:
-            node, agents = one.node, one.node.renewal.agents
+            node, agents = one.node, one.node.identity.renewal.agents
             former = agents()["me"]
             skew.ms += 13 * HOUR_MS
             await node.renewer.renew_what_is_due()
             current = agents()["me"]
             assert current.id != former.id
             skew.ms += 13 * HOUR_MS
-            said = node.issuer_service.path_to(former.id)
+            said = node.identity.issuer_service.path_to(former.id)
             assert node.tls_address is not None
             places = [
                 await stack.enter_async_context(living_impostor(said)),
@@ -269,7 +269,7 @@ def test_an_impostor_that_answers_with_an_old_record_does_not_block_the_issuer(
 
 
 def forged_renewal(one: Living) -> tuple[bytes, ...]:
-    record = one.node.renewal.agents()["me"].record
+    record = one.node.identity.renewal.agents()["me"].record
     later = replace(record, not_before_ms=record.not_before_ms + 1)
     return (sign_record(later, Ed25519Key(b"i" * 32)).to_bytes(),)
 
@@ -279,7 +279,7 @@ def test_requests_from_strangers_cause_no_write_and_leave_no_state(tmp_path: Pat
 
     async def main() -> None:
         async with living(home) as one:
-            service = one.node.issuer_service
+            service = one.node.identity.issuer_service
             await one.call("invite", name="second")
             sealed = encode((bytes(32), bytes(24), b"junk"))
             for _ in range(REFUSAL_COUNT_MAX + 10):
@@ -319,17 +319,17 @@ def test_a_replayed_enrolment_request_gets_no_new_record(tmp_path: Path) -> None
                 possession=prove_possession(invite.secret, key),
             )
             letter = EnrolmentLetter(seal_request(invite.secret, request, bytes(NONCE_BYTES)))
-            reply, _, record = node.issuer_service.enrol(letter)
+            reply, _, record = node.identity.issuer_service.enrol(letter)
             await node.admit([record])
             made = open_answer(invite.secret, reply.sealed).records[-1]
             assert made == record
             for _ in range(3):
-                again, _, record = node.issuer_service.enrol(letter)
+                again, _, record = node.identity.issuer_service.enrol(letter)
                 assert open_answer(invite.secret, again.sealed).records[-1] == made
                 assert again.leaf == reply.leaf
                 assert not record
             await one.call("revoke", name="second")
-            refused, _, record = node.issuer_service.enrol(letter)
+            refused, _, record = node.identity.issuer_service.enrol(letter)
             assert "revoked" in open_answer(invite.secret, refused.sealed).refusal
             assert not record
 
@@ -346,10 +346,10 @@ def test_a_stream_closes_when_the_peers_record_expires(tmp_path: Path, skew: Ske
             assert links is not None
             stream = links._links[peer].stream
             assert stream.peer is not None
-            links.close_ended(one.node.listener.has_live_record)
+            links.close_ended(one.node.networking.listener.has_live_record)
             skew.ms = 30 * 24 * HOUR_MS
-            assert not one.node.listener.has_live_record(stream.peer)
-            links.close_ended(one.node.listener.has_live_record)
+            assert not one.node.networking.listener.has_live_record(stream.peer)
+            links.close_ended(one.node.networking.listener.has_live_record)
             skew.ms = 0
             await until(
                 lambda: links._links.get(peer) is None or links._links[peer].stream is not stream,
@@ -373,10 +373,12 @@ def test_a_request_from_a_stranger_does_not_scan_all_members(
     async def main() -> None:
         async with living(laptop(tmp_path), is_online=False) as one:
             monkeypatch.setattr(TrustState, "records_of", watched)
-            reply, _ = one.node.issuer_service.renew(agent_search(FreshKeys.draw().node))
+            reply, _ = one.node.identity.issuer_service.renew(agent_search(FreshKeys.draw().node))
             assert "no agent" in reply.refusal
             assert not {NodeRecord, AgentRecord}.intersection(looked_at)
-            own = one.node.renewal.agents()["me"]
-            assert one.node.issuer_service.newest_of(own.record.key, own.record.org) == own.id
+            own = one.node.identity.renewal.agents()["me"]
+            assert (
+                one.node.identity.issuer_service.newest_of(own.record.key, own.record.org) == own.id
+            )
 
     run(main)

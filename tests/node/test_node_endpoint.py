@@ -45,7 +45,7 @@ async def texts(node, text, **more):
 
 
 async def embedded(node):
-    work = node.node.vectoriser
+    work = node.node.storage.vectoriser
     await until(lambda: work.percent == 100 and not work.failure, "embedding")
 
 
@@ -137,7 +137,7 @@ def test_foreign_and_resident_text_goes_out_only_where_allowed(tmp_path, server)
             assert await texts(acme, "vehicle", **far) == ["A truck is parked outside"]
             assert await texts(acme, "Monday", prefix="acme/ward") == [DOCTOR]
             asked = Query("garage", ("commons/x",), 1)
-            await acme.node.vectoriser.prepare_for_peer(asked, bell.node.own.org)
+            await acme.node.storage.vectoriser.prepare_for_peer(asked, bell.node.own.org)
             assert (await texts(bell, "garage", **far))[0] == CAR
             assert {DOCTOR, CAR, "Monday", "garage"}.isdisjoint(server.texts)
             assert (await acme.call("status"))["recall"]["withheld_count"] == 2

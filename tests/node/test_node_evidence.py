@@ -436,7 +436,7 @@ async def evidence_is_gathered_from_other_holders(acme, bell, corp):
 
 
 async def private_ids_stay_with_their_holders(acme, bell, corp):
-    seen, evaluators = [], bell.living.node.questions.evaluators
+    seen, evaluators = [], bell.living.node.storage.questions.evaluators
     evaluate = evaluators["graph"]
     evaluators["graph"] = lambda job: seen.append(job.untrusted_payload) or evaluate(job)
     secret = await acme.say("Otters live in our basin", "acme/private")

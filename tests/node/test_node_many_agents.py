@@ -72,7 +72,7 @@ def test_start_renewal_and_revocation_cost_the_same_among_more_and_older_agents(
         assert len(node.peer.core.trust.records_of(AgentRecord)) == 1
         letter = agent_renewal(key("agent-1"), newest(node.store, "agent-1").id)
         work.clear()
-        assert await node.admits([node.issuer_service.renew(letter)[1]])
+        assert await node.admits([node.identity.issuer_service.renew(letter)[1]])
         assert (await one.call("revoke", name="agent-0"))["sealed_chains"] == 1
         costs.append((started, dict(work)))
         assert not work["heads"]
@@ -92,7 +92,7 @@ def test_an_agent_that_is_only_on_disk_is_found_and_stays_revoked(tmp_path):
         (line,) = (await one.call("log", author="agent-2"))["entries"]
         assert line["author_name"] == "agent-2"
         letter = agent_renewal(key("agent-1"), newest(one.node.store, "agent-1").id)
-        assert "revoked" in one.node.issuer_service.renew(letter)[0].refusal
+        assert "revoked" in one.node.identity.issuer_service.renew(letter)[0].refusal
 
     on_node(home, lambda one: one.call("revoke", name="agent-1"))
     on_node(home, act)
@@ -136,7 +136,7 @@ def test_records_that_an_earlier_release_adds_to_an_indexed_store_are_found(
     request.getfixturevalue(fixture).hive(f"agent issue later --home {home.path}")
 
     async def act(one):
-        assert "later" in one.node.renewal.agents()
+        assert "later" in one.node.identity.renewal.agents()
         assert RecordArchive(one.node.store).usage(one.node.peer.core.own.org).member_count == 6
 
     on_node(home, act)

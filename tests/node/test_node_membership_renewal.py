@@ -105,7 +105,7 @@ def test_no_rival_root_is_signed_while_a_collector_is_cut_off(in_world, is_compl
         collectors = []
 
         def interrupt(node):
-            ledger = world.node(node).org_requests.ledger
+            ledger = world.node(node).identity.org_requests.ledger
             enact = ledger.enact
 
             async def interrupted(tally):
@@ -144,7 +144,7 @@ def no_collector(monkeypatch):
 def test_a_root_holder_signs_only_due_and_unchanged_records_unattended(in_world, no_collector):
     async def scenario(world):
         async def refusal(kind, name, sender="bell-1", **terms):
-            exchange = world.node(sender).org_requests
+            exchange = world.node(sender).identity.org_requests
             request = replace(exchange.ledger.draft(kind, name), **terms)
             query = RenewalQuery((), (), request.to_body())
             _, answer = await exchange.ask_renewal(world.machines["acme-1"].listen, query)
@@ -186,7 +186,10 @@ def test_expired_root_holders_renew_by_hand_over_the_network(in_world, no_collec
 def test_a_revoked_node_gets_no_records(in_world):
     @in_world
     async def scenario(world):
-        ask, query = world.node("acme-2").org_requests.ask_renewal, RenewalQuery((), (), b"")
+        ask, query = (
+            world.node("acme-2").identity.org_requests.ask_renewal,
+            RenewalQuery((), (), b""),
+        )
         assert (await ask(world.machines["bell-1"].listen, query))[1].records
         await world.revoke_node("acme-2")
         await world.advance(2)

@@ -76,13 +76,13 @@ def test_an_issuer_without_the_organisations_key_is_told_when_to_renew(in_world)
 
     async def scenario(world):
         node = world.node("bell-1")
-        founded = node.org_requests.ledger.founded
+        founded = node.identity.org_requests.ledger.founded
         current = renewed_issuer(founded, node.keyring, world.now_ms)
         records = [each.to_bytes() for each in postdated_issuers(founded, node.keyring, current)]
         assert "hive org renew" not in str(await world.call("bell-1", "doctor"))
         (node.home.keys / "org.key").unlink()
         assert "expires at 2027-01-31" in str(await world.call("bell-1", "doctor"))
-        node.store.apply([node.renewal.check_issuer_schedule(records)])
+        node.store.apply([node.identity.renewal.check_issuer_schedule(records)])
         for days, expected in ((59.9, False), (0.2, True)):
             await world.jump(days)
             await world.settle()

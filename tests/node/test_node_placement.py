@@ -24,7 +24,7 @@ CROWD = NEWCOMERS_MAX + 8
 
 def crowd(one: Living, cell: str, count: int) -> list[bytes]:
     """Records of `count` more nodes in a cell."""
-    found_issuer = one.node.issuer_service.issuer()
+    found_issuer = one.node.identity.issuer_service.issuer()
     assert found_issuer is not None
     issuer, held = found_issuer
     records = []

@@ -159,7 +159,7 @@ def test_a_repair_invalidates_the_marks(in_world, work):
         (head,) = store.heads("acme/users/3")
         with store._file.env.begin(write=True) as txn:
             assert txn.delete(head.author + head.chain, db=store.tables.by_author)
-        assert (await world.node("acme-1").scrubber.scan()).index_fault_count
+        assert (await world.node("acme-1").storage.scrubber.scan()).index_fault_count
         await restart(world, work)
         assert_all_checked(work)
 

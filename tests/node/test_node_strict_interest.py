@@ -97,7 +97,7 @@ def test_revoking_at_such_a_node_keeps_the_writes_that_it_does_not_store(tmp_pat
             ids = [await write(web, OUTSIDE, agent="scribe") for _ in range(3)]
             done = await issuer.call("revoke", name="scribe", reason="retired", wait_s=60)
             assert (done["sealed_chains"], done["holders_unanswered"]) == (1, [])
-            record, trust = web.node.renewal.agent("scribe").id, web.node.trust
+            record, trust = web.node.identity.renewal.agent("scribe").id, web.node.trust
             await until(lambda: trust.is_revoked(trust.chain_of(record)), "web learns of it")
             assert [(await web.call("show", id=id))["state"] for id in ids] == ["live"] * 3
             assert issuer.node.store.namespaces() == ()

@@ -75,7 +75,7 @@ def test_a_server_killed_in_mid_write_loses_no_acknowledged_write(
                 await node.call(
                     "wait_durable", ids=[*acknowledged], durability="audit", timeout_s=1
                 )
-            async with node.node.postgres.paused():
+            async with node.node.storage.postgres.paused():
                 await trio.to_thread.run_sync(postgres_server.start)
                 assert copied(postgres_url) == acknowledged
             await remember(node, "after the outage", durability="quorum:2")
@@ -230,7 +230,7 @@ def test_a_running_node_refills_an_emptied_database_and_passes_on_forgets(home, 
         async with living(home) as node:
             id = await remember(node, "otter")
             await node.call("postgres_sync")
-            async with node.node.postgres.paused():
+            async with node.node.storage.postgres.paused():
                 await trio.to_thread.run_sync(sql, postgres_url, "DROP SCHEMA hive CASCADE")
             await until(lambda: node.logged("postgres_recovered"), "it reconnects")
             assert (copied(postgres_url), await found(node, "otter")) == ({id}, ["otter"])

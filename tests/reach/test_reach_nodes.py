@@ -82,7 +82,7 @@ def test_recall_merges_filters_and_stores_nothing(tmp_path):
             assert tuple(corp.node.store.namespaces()) == ("corp/notes",)
             assert not corp.node.peer.replication.disseminator.wants("commons/a")
 
-            bell.node.questions.evaluators["recall"] = lambda job: trio.Event().wait()
+            bell.node.storage.questions.evaluators["recall"] = lambda job: trio.Event().wait()
             answer = await recall(prefix="commons/b", timeout_s=0.5)
             assert reasons(answer) == {"commons/b": "timeout"}
             for wrong in ({"reach": "world"}, {"timeout_s": -1}, {"prefix": "a//b"}):
@@ -177,7 +177,7 @@ def test_graph_queries_follow_links_across_holders(tmp_path, monkeypatch):
 
 
 async def keeps_private_names(acme, bell, link):
-    seen, evaluators = [], bell.node.questions.evaluators
+    seen, evaluators = [], bell.node.storage.questions.evaluators
     evaluate = evaluators["graph"]
     evaluators["graph"] = lambda job: seen.append(job.untrusted_payload) or evaluate(job)
     await link(acme, "acme/private", "A", "secret plan")

@@ -148,7 +148,7 @@ def test_revocations_cut_off_what_the_issuer_has_not_seen(in_world):
         await world.settle()
         assert world.members == ("acme-1", "bell-1", "cora-1")
         with pytest.raises(TransportError, match="refused the connection"):
-            await revoked.listener.streams.dial(bell.tls_address, bell.own.inception)
+            await revoked.networking.listener.streams.dial(bell.tls_address, bell.own.inception)
 
 
 def test_after_a_jump_records_are_renewed_and_forgotten_text_leaves_the_files(in_world):
@@ -172,8 +172,8 @@ def test_after_a_jump_records_are_renewed_and_forgotten_text_leaves_the_files(in
 def test_a_certificate_of_an_untrusted_issuer_fails_the_handshake(in_world):
     async def scenario(world):
         acme, bell = map(world.node, PAIR)
-        acme.listener.contexts.trust(())
-        await acme.listener.streams.dial(bell.tls_address, bell.own.inception)
+        acme.networking.listener.contexts.trust(())
+        await acme.networking.listener.streams.dial(bell.tls_address, bell.own.inception)
 
     with pytest.raises(TransportError, match=r"handshake .* certificate"):
         in_world(scenario, names=PAIR)

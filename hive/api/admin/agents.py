@@ -78,7 +78,7 @@ def _wanted(node: Node, plain: Sequence[Mapping[str, Any]]) -> tuple[Capability,
     """The requested capabilities; by default all that the issuer may give, without assertions."""
     if plain:
         return capabilities_of(plain)
-    found = node.issuer_service.agent_parent()
+    found = node.identity.issuer_service.agent_parent()
     return without_assertions(issuable_of(found[0].record)) if found else ()
 
 
@@ -97,7 +97,9 @@ def _capability_views(capabilities: Sequence[Capability]) -> list[View]:
 
 def agents(node: Node) -> list[View]:
     """The agents that have a key file."""
-    return [agent_view(node, name, signed) for name, signed in node.renewal.agents().items()]
+    return [
+        agent_view(node, name, signed) for name, signed in node.identity.renewal.agents().items()
+    ]
 
 
 async def agent_page(node: Node, wanted: AgentFilter, count: int) -> View:
@@ -175,7 +177,7 @@ async def issue_for_client(
 ) -> View:
     """Issues an agent whose private key the node never sees."""
     key, next_digest = parse_public_key(public_key)
-    inception = identity_of(AgentRecord, node.issuer_service.org, key, next_digest)
+    inception = identity_of(AgentRecord, node.identity.issuer_service.org, key, next_digest)
     if row := node.agents.table.of(inception):
         hint = "create one key file for each agent"
         raise StateError(f"agent {row.name!r} already has this key", hint=hint)
@@ -198,7 +200,7 @@ async def _issue_with_file(
     custody: str,
 ) -> View:
     wanted = _wanted(node, capabilities)
-    parent, _ = node.issuer_service.require_agent_parent()
+    parent, _ = node.identity.issuer_service.require_agent_parent()
     narrowed(issuable_of(parent.record), wanted)  # raises before a key is made
     node.agents.require_free(name)
     if custody and ssh_keys:
@@ -210,7 +212,7 @@ async def _issue_with_file(
         await open_session(node, name)
         return agent_view(node, name, known)
     made = await signing.run(
-        node.issuer_service.agent,
+        node.identity.issuer_service.agent,
         name=name,
         key=key,
         next_key_digest=following,
@@ -232,7 +234,7 @@ def _issued_before(node: Node, name: str, following: Digest) -> Signed[AgentReco
     A new record would give it every capability of the issuer, and undo its rotations.
     """
     node.signers.refresh()
-    known, trust = node.renewal.agent(name), node.trust
+    known, trust = node.identity.renewal.agent(name), node.trust
     if known is None or (known.record.name, known.record.next_key_digest) != (name, following):
         return None
     chain = trust.chain_of(known.id)

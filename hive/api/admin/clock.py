@@ -54,9 +54,10 @@ async def resume_writes(call: Call, dry_run: bool = False) -> views.View:
         "forgotten": [id.hex() for b in bodies if isinstance(b, ForgetBody) for id in b.targets],
         "old_identity": call.node.own.inception.hex(),
         "is_voter": is_voter,
-        "uses_postgres": node.postgres is not None,
+        "uses_postgres": node.storage.postgres is not None,
         "holds_root": holds_root(node.trust, node.keyring),
-        "is_primary_issuer": node.issuer_service.is_open and not node.store.meta(STANDBY_META),
+        "is_primary_issuer": node.identity.issuer_service.is_open
+        and not node.store.meta(STANDBY_META),
     }
     if dry_run or not heads:
         return report

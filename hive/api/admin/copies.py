@@ -24,7 +24,7 @@ async def revoke(
     wait_s: int = WAIT_S,
 ) -> View:
     """The subject goes first, so that no further copy can enrol. This node is always kept."""
-    async with node.copy_watch.lock:
+    async with node.identity.copy_watch.lock:
         subject = revocations.find_member(node, name)
         kept = [_require_copy(node, subject, reason, each) for each in keep]
         kept += revocations.own_if_copy(node, subject, reason)
@@ -46,7 +46,7 @@ def _copies_of(
     node: Node, subject: AgentRecord | NodeRecord, reason: str, kept: Sequence[bytes]
 ) -> list[NodeRecord]:
     """The unrevoked descendants, each after its source."""
-    known, ended = node.copy_watch.log_new(), [subject]
+    known, ended = node.identity.copy_watch.log_new(), [subject]
     for source in ended:  # grows while it is read
         at = Source(source.inception, source.generation)
         ended += [each for each in known if each not in ended and descends(each, at, reason, kept)]

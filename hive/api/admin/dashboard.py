@@ -115,7 +115,7 @@ async def dashboard_search(call: Call, text: str, prefix: Prefix = "", count: Co
     if not (namespaces and text.strip()):
         return {"memories": []}
     asked = commands.Recall(Inception(b""), text, prefix, count, folds=True, now_ms=call.now_ms)
-    answer = await call.node.recaller.recall(asked, namespaces)
+    answer = await call.node.storage.recaller.recall(asked, namespaces)
     found = await recollection(call, answer, asked, None, final=False)
     if not (found["hits"] or found["links"]):
         return {"memories": []}

@@ -76,7 +76,7 @@ async def dashboard_expiries(call: Call) -> Expiries:
     """List the next 100 expiries of the root, organisations, this node's issuer and tokens."""
     trust, now_ms = call.node.trust, call.now_ms
     ends = list(ends_of(trust, call.node.own.record, now_ms))
-    for org in newest(call.node.org_requests.ledger.founded.orgs, now_ms):
+    for org in newest(call.node.identity.org_requests.ledger.founded.orgs, now_ms):
         chain = trust.chain_of(org.id)
         if chain and chain.org != call.node.own.org and not trust.is_revoked(chain):
             ends.append((org.record, chain.not_after_ms))
@@ -140,7 +140,7 @@ async def dashboard_replication(call: Call) -> Replication:
 @operation(read_only=True)
 async def dashboard_erasure(call: Call) -> Erasure:
     """Report how much forgotten text still awaits an erasure pass on this node."""
-    eraser, report = call.node.eraser, erasure.status(call.node)
+    eraser, report = call.node.storage.eraser, erasure.status(call.node)
     return {
         "total": max(erased_count(call.node.store), report["pending"]),
         "pending": report["pending"],

@@ -66,7 +66,7 @@ async def org_expel(
     wait_s: Wait = WAIT_S,
 ) -> View:
     """Ask the root's holders to expel an organisation, and approve if this node can."""
-    node, ledger = call.node, call.node.org_requests.ledger
+    node, ledger = call.node, call.node.identity.org_requests.ledger
     org = member(ledger.founded, name).record
     require_no_root_key(ledger.founded, name)
     require_sponsoring_holder(ledger.founded, ledger.org_name)
@@ -93,9 +93,9 @@ async def org_leave(
     abandon_forgets: Annotated[bool, "Leave although no member has confirmed a forget."] = False,
 ) -> View:
     """Revoke this node's organisation for good, and erase what this node held for others."""
-    node, ledger = call.node, call.node.org_requests.ledger
+    node, ledger = call.node, call.node.identity.org_requests.ledger
     done: View = {"name": ledger.org_name, "state": "left", "warnings": []}
-    if node.departure.own is None:
+    if node.identity.departure.own is None:
         async with call.shared.editing:  # no forget between the check and the revocation
             if not revocation:
                 drafted = await _draft_departure(node, wait_s, abandon_forgets)
@@ -106,24 +106,24 @@ async def org_leave(
             elif dry_run:
                 raise ConfigError("a dry run takes no revocation", hint="omit one of them")
             await _admit_departure(node, revocation.encode())
-    elif node.departure.own.is_expelled:
+    elif node.identity.departure.own.is_expelled:
         done["state"] = "expelled"
     if not dry_run:
-        await node.departure.announce()
-        if own := node.departure.own:
+        await node.identity.departure.announce()
+        if own := node.identity.departure.own:
             done["warnings"] += await node.secure_seal(own.revocation.id)
-        await node.departure.erase()
-        await node.eraser.erase()
-    if not node.departure.is_announced:
+        await node.identity.departure.erase()
+        await node.storage.eraser.erase()
+    if not node.identity.departure.is_announced:
         done["warnings"].append("no member has confirmed the revocation: keep this node running")
     return done
 
 
 async def _draft_departure(node: Node, wait_s: int, abandon_forgets: bool) -> View:
-    ledger = node.org_requests.ledger
+    ledger = node.identity.org_requests.ledger
     require_no_root_key(ledger.founded, ledger.org_name)
     warnings = _require_dispensable(node, member(ledger.founded, ledger.org_name).record)
-    if not node.org_requests.addresses.live():
+    if not node.identity.org_requests.addresses.live():
         raise StateError(
             "this node reaches no other organisation, so none would learn that it left",
             hint="start it with `hive up`, and try again when `hive peers` lists their nodes",
@@ -167,7 +167,7 @@ async def _await_replication(node: Node, wait_s: int) -> list[str]:
 
 
 async def _signed_here(node: Node, proposal: bytes) -> str:
-    ledger = node.org_requests.ledger
+    ledger = node.identity.org_requests.ledger
     org, name = member(ledger.founded, ledger.org_name).record, ledger.org_name
     if org.threshold > 1:
         raise NotPermitted(
@@ -252,14 +252,14 @@ async def org_forget(
         raise StateError(
             "earlier releases would ignore this forget", hint="run `hive upgrade` first"
         )
-    own = Party(node.own.org, node.org_requests.ledger.org_name)
+    own = Party(node.own.org, node.identity.org_requests.ledger.org_name)
     for namespace, some in targets.items():
         drafts = [for_departed(draft) for _, draft in forgetting(some, reason)]
         orgs = departed_forget_orgs(node.trust, departure, namespace, call.now_ms)
         id = await request_approval(node, signer.chain, namespace, drafts, "", orgs)
         action = next(each for each in node.approvals.actions() if each.id == id)
         may_vote = action.state == "pending" and all(vote.party != own for vote in action.votes)
-        if may_vote and node.issuer_service.is_open:
+        if may_vote and node.identity.issuer_service.is_open:
             done["actions"].append(await policy_approve(call, id.hex()))
         else:
             done["actions"].append(await policy_action(call, id.hex()))

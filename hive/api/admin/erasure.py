@@ -24,10 +24,10 @@ from hive.protocol.persistence.erasure import erasable
 @operation()
 async def compact(call: Call) -> View:
     """Remove forgotten and expired text from this node's files now, while it keeps running."""
-    collected = await call.node.eraser.collect()
+    collected = await call.node.storage.eraser.collect()
     if collected.obstacle:
         call.warnings.append(f"not all unused trust records were deleted: {collected.obstacle}")
-    before, after = await call.node.eraser.erase()
+    before, after = await call.node.storage.eraser.erase()
     return {"bytes_before": before, "bytes": after}
 
 

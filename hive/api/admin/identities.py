@@ -61,7 +61,7 @@ async def invite(
     """An invite, kept in the ledger before it is shown; an empty zone or cell binds nobody."""
     if kind not in ("node", "agent"):
         raise ConfigError(f"{kind!r} cannot be invited", hint="node or agent")
-    if not node.addresses.invite_addresses:
+    if not node.networking.addresses.invite_addresses:
         raise StateError(
             "this node is not listening on any address", hint="start it first: `hive up`"
         )
@@ -74,26 +74,26 @@ async def invite(
     wanted = capabilities_of(capabilities)
     if len(wanted) > CAPABILITY_COUNT_MAX:
         raise ConfigError("too many capabilities", hint=f"give at most {CAPABILITY_COUNT_MAX}")
-    if issuer := node.issuer_service.issuer():
+    if issuer := node.identity.issuer_service.issuer():
         require_region(region, issuer[0].record.regions)
         if writer:
             wanted = wanted or without_assertions(issuer[0].record.capabilities)
             wanted = tuple(replace(each, actions=each.actions | ISSUE_AGENT) for each in wanted)
-    text, ledger = node.issuer_service.invite(
+    text, ledger = node.identity.issuer_service.invite(
         kind=kind,
         name=name,
         region=region,
         zone=zone,
         cell=cell,
         capabilities=wanted,
-        addresses=node.addresses.invite_addresses,
+        addresses=node.networking.addresses.invite_addresses,
         hours=hours,
     )
     await commit_in_order(node.store, [ledger])
     if kind == "node":
         body = with_checkpoint(unarmour(INVITE, text.encode()), node.governance.checkpoint())
         text = write_token(WRITER, body) if writer else armour(INVITE, body).decode("ascii")
-    addresses = list(node.addresses.invite_addresses)
+    addresses = list(node.networking.addresses.invite_addresses)
     return {
         "invite": text,
         "name": name,
@@ -137,7 +137,7 @@ async def rotate(node: Node, name: str, ssh_key: str = "", custody: str = "") ->
     if key_name in node.keyring.names() and node.keyring.rotations_to(key_name, custody) > 1:
         await _rotate_once(node, name, key_name, ssh_key, custody)
     done = await _rotate_once(node, name, key_name, ssh_key, custody)
-    await node.sessions.renew(node.renewal.agents())
+    await node.sessions.renew(node.identity.renewal.agents())
     return done
 
 
@@ -175,8 +175,8 @@ async def _rotate_once(node: Node, name: str, key_name: str, ssh_key: str, custo
     node.signers.refresh()
     if name == NODE:
         node.renewer.adopt(reply.leaf)
-        if await node.certificate.reissue_in_device():
-            node.listener.present_identity()
+        if await node.identity.certificate.reissue_in_device():
+            node.networking.listener.present_identity()
     return await _seal_old_key(node, name, key_name, revealed)
 
 
@@ -210,7 +210,7 @@ def _require_sealable(node: Node, old: Member) -> None:
 async def _seal_old_key(node: Node, name: str, key_name: str, revealed: Signer) -> View:
     collected: dict[str, CollectedHeads] = {}
     standing = await end_former_generations(node, collected)
-    report = node.head_collector.report(collected.get(key_name, NOT_COLLECTED))
+    report = node.identity.head_collector.report(collected.get(key_name, NOT_COLLECTED))
     if (new := member(node, key_name)) and (revocation := end_of(node.trust, new.record)):
         report["warnings"] += await node.secure_seal(revocation)
     return {

@@ -33,7 +33,7 @@ def changing_keys(call: Call, custody: str) -> trio.Lock:
     """
     if is_device(custody):
         parse(custody)
-    return call.node.devices.changing_keys
+    return call.node.identity.devices.changing_keys
 
 
 @operation(read_only=True)
@@ -52,7 +52,7 @@ async def keys_unlock(call: Call, custody: str, secret: str) -> View:
     """Try a device's PIN or token once. If it is accepted, the node keeps it until it stops."""
     async with changing_keys(call, custody):
         await signing.in_thread(device.unlock, custody, secret)
-    await call.node.devices.resume()
+    await call.node.identity.devices.resume()
     return {"devices": status(call.node)}
 
 
@@ -74,13 +74,13 @@ async def org_rotate(
     if own is None or own.issuer in revoked_issuers(node.trust):
         raise NotPermitted("this node's issuer was revoked", hint=ENROL_ANEW)
     async with changing_keys(call, custody):
-        node.renewal.follow_rotations()
+        node.identity.renewal.follow_rotations()
         now_ms = signing.now_ms()
         founded = founded_of(node.federation, lineage(node.trust, node.own.org, now_ms), now_ms)
         records = await signing.in_thread(_rotated, founded, node.keyring, key, custody, now_ms)
         await admit_own(node, records)
-        node.renewal.follow_rotations()
-    await node.devices.resume()
+        node.identity.renewal.follow_rotations()
+    await node.identity.devices.resume()
     return {**device.describe(key, node.keyring.signer(key))}
 
 

@@ -74,12 +74,14 @@ async def org_invite(
     hours: int = 24,
 ) -> View:
     """Invite an organisation to ask the root's holders for membership."""
-    node, ledger = call.node, call.node.org_requests.ledger
-    if not node.addresses.invite_addresses:
+    node, ledger = call.node, call.node.identity.org_requests.ledger
+    if not node.networking.addresses.invite_addresses:
         raise StateError("this node is not listening on any address", hint="start it: `hive up`")
-    if not node.issuer_service.is_open:
+    if not node.identity.issuer_service.is_open:
         hint = "run this on the node that holds your organisation's issuer key"
-        raise node.issuer_service.closed or NotPermitted("this node holds no issuer key", hint=hint)
+        raise node.identity.issuer_service.closed or NotPermitted(
+            "this node holds no issuer key", hint=hint
+        )
     if not 1 <= hours <= INVITE_HOURS_MAX or not 1 <= nodes <= 10**6:
         hint = f"use 1 to {INVITE_HOURS_MAX} hours and 1 to 1000000 nodes"
         raise ConfigError("hours or nodes is out of range", hint=hint)
@@ -94,7 +96,7 @@ async def org_invite(
     require_available(ledger.founded, name, shared, shared, ledger.org_name)
     invite = OrgInvite(
         federation=call.node.federation,
-        addresses=node.addresses.invite_addresses,
+        addresses=node.networking.addresses.invite_addresses,
         name=name,
         namespaces=owned,
         shared=tuple(dict.fromkeys(shared)),
@@ -119,7 +121,7 @@ async def org_invite(
 @operation(read_only=True)
 async def org_list(call: Call, records: Annotated[bool, "Add their records."] = False) -> View:
     """List the federation's organisations and the root's holders."""
-    founded, trust = call.node.org_requests.ledger.founded, call.node.trust
+    founded, trust = call.node.identity.org_requests.ledger.founded, call.node.trust
     root, gone = founded.root.record, departures(trust)
     found: View = {
         "federation": trust.federation.hex(),
@@ -154,8 +156,8 @@ async def org_requests(call: Call, at: At = "", closed: bool = False) -> View:
     node = call.node
     pending, silent = await _pending(node, at)
     shown = [_view(node, each) for each in pending]
-    for entry in () if at else await node.org_requests.ledger.entries():
-        sponsor = node.org_requests.ledger.org_name
+    for entry in () if at else await node.identity.org_requests.ledger.entries():
+        sponsor = node.identity.org_requests.ledger.org_name
         if entry.request and closed and not entry.is_open:
             shown.append(_view(node, Located(entry.request, sponsor)))
         elif entry.invite and not entry.request and (closed or entry.is_open):
@@ -210,7 +212,7 @@ async def org_reject(
     node = call.node
     if not reason.isprintable() or len(reason.encode()) > REASON_BYTES_MAX:
         raise ConfigError("invalid reason", hint=f"use one line of up to {REASON_BYTES_MAX} bytes")
-    if not at and not fingerprint and await node.org_requests.ledger.withdraw(name):
+    if not at and not fingerprint and await node.identity.org_requests.ledger.withdraw(name):
         return {"name": name, "kind": JOIN, "state": "withdrawn", "reason": reason}
     located = await _find(node, name, fingerprint, at)
     vote = Vote(request=located.request.id, reason=reason)
@@ -220,7 +222,7 @@ async def org_reject(
 @operation()
 async def org_extend(call: Call, name: str) -> View:
     """Ask the root's holders to renew an organisation's record, and approve if this node can."""
-    return await open_request(call.node, call.node.org_requests.ledger.draft(RENEW, name))
+    return await open_request(call.node, call.node.identity.org_requests.ledger.draft(RENEW, name))
 
 
 @operation()
@@ -232,7 +234,7 @@ async def org_grant(
     nodes: Annotated[int, Range(0, NODE_QUOTA_MAX), "A higher node quota."] = 0,
 ) -> View:
     """Ask the root's holders to give an organisation more rights, and approve if this node can."""
-    ledger = call.node.org_requests.ledger
+    ledger = call.node.identity.org_requests.ledger
     org = member(ledger.founded, name).record
     if not (assertions or regions or nodes):
         raise ConfigError("no right was given", hint="give an assertion, a region or a node quota")
@@ -252,7 +254,7 @@ async def org_grant(
 @operation(destructive=True)
 async def org_holders(call: Call, holders: Sequence[str], threshold: int) -> View:
     """Ask for a new root with these holders, and approve if this node can."""
-    draft = call.node.org_requests.ledger.draft(ROOT, ROOT)
+    draft = call.node.identity.org_requests.ledger.draft(ROOT, ROOT)
     return await open_request(
         call.node, replace(draft, holders=tuple(sorted(holders)), threshold=threshold)
     )
@@ -260,7 +262,7 @@ async def org_holders(call: Call, holders: Sequence[str], threshold: int) -> Vie
 
 async def open_request(node: Node, request: Request) -> View:
     """Opens a request, or continues a pending one with the same terms."""
-    ledger = node.org_requests.ledger
+    ledger = node.identity.org_requests.ledger
     located = Located(request, ledger.org_name)
     _tally(node, located)
     fingerprint = fingerprint_of(request, ledger.founded)
@@ -308,7 +310,7 @@ async def _approve(node: Node, located: Located) -> Located:
 
 
 async def _send(node: Node, located: Located, vote: Vote, wanted: str = APPROVED) -> Located:
-    after = await node.org_requests.vote(located, vote)
+    after = await node.identity.org_requests.vote(located, vote)
     if after.request.state not in (PENDING, wanted):
         hint = "see `hive org list` and `hive org requests`"
         raise StateError(f"the request is already {after.request.state}", hint=hint)
@@ -319,7 +321,7 @@ async def _send(node: Node, located: Located, vote: Vote, wanted: str = APPROVED
 
 async def _take_up(node: Node, grant: Request) -> None:
     """Waits briefly for our new record and renews the issuer, for the operator's next command."""
-    ledger, rights = node.org_requests.ledger, Rights.from_body_untrusted(grant.card)
+    ledger, rights = node.identity.org_requests.ledger, Rights.from_body_untrusted(grant.card)
     if grant.name != ledger.org_name:
         return
     with trio.move_on_after(GOSSIP_WAIT_S):
@@ -329,16 +331,22 @@ async def _take_up(node: Node, grant: Request) -> None:
 
 
 def _tally(node: Node, located: Located) -> Tally:
-    return Tally(located.request, node.org_requests.ledger.founded, located.sponsor, now_ms())
+    return Tally(
+        located.request, node.identity.org_requests.ledger.founded, located.sponsor, now_ms()
+    )
 
 
 async def _pending(node: Node, at: str) -> tuple[list[Located], list[str]]:
     found, silent = (
-        (await node.org_requests.ask(at), []) if at else await node.org_requests.survey()
+        (await node.identity.org_requests.ask(at), [])
+        if at
+        else await node.identity.org_requests.survey()
     )
-    entries = () if at else await node.org_requests.ledger.entries()
+    entries = () if at else await node.identity.org_requests.ledger.entries()
     own = [
-        Located(each.request, node.org_requests.ledger.org_name) for each in entries if each.request
+        Located(each.request, node.identity.org_requests.ledger.org_name)
+        for each in entries
+        if each.request
     ]
     return [each for each in own + found if each.request.state == PENDING], silent
 
@@ -370,13 +378,13 @@ async def _find(node: Node, name: str, fingerprint: str, at: str) -> Located:
 def _has_fingerprint(node: Node, located: Located, typed: str) -> bool:
     with suppress(HiveError):  # an invalid request has none
         return is_same_fingerprint(
-            fingerprint_of(located.request, node.org_requests.ledger.founded), typed
+            fingerprint_of(located.request, node.identity.org_requests.ledger.founded), typed
         )
     return False
 
 
 def _view(node: Node, located: Located) -> View:
-    request, founded = located.request, node.org_requests.ledger.founded
+    request, founded = located.request, node.identity.org_requests.ledger.founded
     view: View = {"name": request.name, "kind": request.kind, "state": request.state}
     view |= {"sponsor": located.sponsor} | ({"at": located.address} if located.address else {})
     if request.rejected_by or request.reason:

@@ -78,7 +78,7 @@ async def postgres_restore(
 @operation(destructive=True)
 async def postgres_detach(call: Call) -> View:
     """Declare that the node's database was dropped, so that erasure stops waiting for it."""
-    if call.node.postgres is not None:
+    if call.node.storage.postgres is not None:
         raise StateError(
             "this node still uses Postgres",
             hint="unset postgres_url and HIVE_POSTGRES_URL, restart the node and drop the database",
@@ -135,9 +135,9 @@ def _missing(store: StoreReader, page: list[tuple[Position, bool, bytes]]) -> tu
 
 
 def _follower(call: Call) -> PostgresFollower:
-    if call.node.postgres is None:
+    if call.node.storage.postgres is None:
         raise ConfigError(
             "this node does not use Postgres",
             hint="set postgres_url in config.toml or HIVE_POSTGRES_URL, and restart the node",
         )
-    return call.node.postgres
+    return call.node.storage.postgres

@@ -38,20 +38,20 @@ async def repair(
         raise ConfigError(f"cannot wait for {wait_s} s", hint=f"give 0 to {WAIT_S_MAX}")
     node = call.node
     has_peers = node.address is not None and bool(
-        node.network.connected_count or node.peer_cache.greeted
+        node.network.connected_count or node.networking.peer_cache.greeted
     )
     with ExitStack() as stack:
         with blaming_backup():
             source = stack.enter_context(opened_backup(Path(backup))) if backup else None
-        scan = await node.scrubber.scan(is_dry_run=dry_run)
+        scan = await node.storage.scrubber.scan(is_dry_run=dry_run)
         found, index_count = set(_ids(scan.damage)), scan.index_fault_count
         if catch_up and has_peers:
             await _catch_up(node, wait_s)
-            scan = scan if scan.damage.checked_count else await node.scrubber.scan()
+            scan = scan if scan.damage.checked_count else await node.storage.scrubber.scan()
             found |= _ids(scan.damage).keys()
         while scan.damage and not dry_run:
             await _fetch(node, source, wait_s if has_peers else QUIET_S)
-            before, scan = _ids(scan.damage), await node.scrubber.scan()
+            before, scan = _ids(scan.damage), await node.storage.scrubber.scan()
             found |= _ids(scan.damage).keys()
             index_count += scan.index_fault_count
             if _ids(scan.damage).keys() <= before.keys():
@@ -82,12 +82,14 @@ async def _fetch(node: Node, source: LmdbReader | None, patience_s: int) -> None
     """Returns when nothing is left, or nothing has arrived for a while."""
     least = None
     with trio.move_on_after(patience_s) as scope:
-        while count := len((left := await node.scrubber.progress()).entries) + len(left.records):
+        while count := len((left := await node.storage.scrubber.progress()).entries) + len(
+            left.records
+        ):
             if least is None or count < least:
                 least, scope.deadline = count, trio.current_time() + patience_s
             if source is not None:
                 await node.admit([*filter(None, map(source.record, left.records))])
-                for id in node.scrubber.damaged_ids():
+                for id in node.storage.scrubber.damaged_ids():
                     if (held := source.delta(id)) and not is_damaged(held.delta):
                         await node.driver.ask(Import((held.delta.to_bytes(),)))
             await trio.sleep(POLL_S)

@@ -95,10 +95,10 @@ async def revoke(
     _require_reason(reason)
     subject = find_member(node, name)
     signer_for(node, subject)  # raises before anybody is asked
-    collected = await node.head_collector.collect(subject, reason, wait_s, kept)
+    collected = await node.identity.head_collector.collect(subject, reason, wait_s, kept)
     subject = find_member(node, subject.inception.hex())  # it may have rotated meanwhile
     signer, held = signer_for(node, subject)
-    collector = node.head_collector
+    collector = node.identity.head_collector
     seal = [*await collector.seal(subject, collected), *keeping(kept)]
     revocation, pages = await sized(
         len(seal), lambda: collector.fitted(_revocation(subject, signer.id, reason, seal))
@@ -106,7 +106,7 @@ async def revoke(
     shown = {
         **_shown(subject, revocation),
         "stops_here": _what_stops_here(node, subject) + _unseen(node, collected),
-        **node.head_collector.report(collected),
+        **node.identity.head_collector.report(collected),
     }
     shown["warnings"] += await sized(len(seal), lambda: _unreplicated(node, subject, collected))
     if is_dry_run:
@@ -150,7 +150,7 @@ def _what_stops_here(node: Node, subject: AgentRecord | NodeRecord) -> list[str]
     """What this home needs the subject for."""
     if subject.inception == node.own.inception:
         stops = ["writes on this node, by any agent"]
-        if node.issuer_service.is_open:
+        if node.identity.issuer_service.is_open:
             stops.append(
                 "issuing and renewing records on this node for the organisation's other nodes"
             )
@@ -163,9 +163,9 @@ def signer_for(
     node: Node, subject: AgentRecord | NodeRecord
 ) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], Signer]:
     """Who ends a member here; raises `NotPermitted` where nobody does."""
-    found = node.issuer_service.signer_for(subject)
+    found = node.identity.issuer_service.signer_for(subject)
     if found is None:
-        raise node.issuer_service.closed or NotPermitted(
+        raise node.identity.issuer_service.closed or NotPermitted(
             "this node holds no valid issuer key",
             hint="run this on the node that holds your organisation's issuer key; if there is "
             "none, the keepers can revoke jointly with `hive org revoke`",
@@ -222,8 +222,8 @@ async def propose_after_asking(
     subject, _ = _subject_and_voice(node, name, kind, reason, by)
     collected, seal = NOT_COLLECTED, list[SealEntry]()
     if not keep_nothing:
-        collected = await node.head_collector.collect(subject, reason, wait_s)
-        seal = await node.head_collector.seal(subject, collected)
+        collected = await node.identity.head_collector.collect(subject, reason, wait_s)
+        seal = await node.identity.head_collector.seal(subject, collected)
     write = _proposal_writer(node, name, kind, reason, by, seal, collected)
     return await sized(len(seal), write)
 
@@ -273,11 +273,11 @@ def _proposal_writer(
     subject, voice = _subject_and_voice(node, name, kind, reason, by)
     seal = [*seal, *keeping(own_if_copy(node, subject, reason))]
     evidence = what_rests_under(node.trust, [voice.record, _record_of(subject)])
-    report = node.head_collector.report(collected)
+    report = node.identity.head_collector.report(collected)
 
     def write() -> View:
         draft = _revocation(subject, voice.record, reason, seal)
-        revocation, pages = node.head_collector.fitted(draft)
+        revocation, pages = node.identity.head_collector.fitted(draft)
         proposal = propose_revocation(revocation, voice.keys, evidence, pages)
         return {
             "proposal": proposal.decode("ascii"),

@@ -188,7 +188,7 @@ async def admit_records(call: Call, records: Sequence[Encoded]) -> View:
 @operation()
 async def issuer_schedule(call: Call, records: Sequence[str]) -> View:
     """Replace the post-dated issuer records that this node admits when they are due."""
-    write = call.node.renewal.check_issuer_schedule(
+    write = call.node.identity.renewal.check_issuer_schedule(
         [_decoded(record, "a record") for record in records]
     )
     await trio.to_thread.run_sync(call.node.store.apply, [write])
@@ -207,18 +207,18 @@ async def issuer_standby(call: Call, key: str, custody: Custody = "", label: str
         public = PublicKey(ED25519 if len(octets) == SEED_BYTES else P256, octets)
         material = DeviceKey(custody, check_label(label), public)
     async with changing_keys(call, custody):
-        public = call.node.renewal.check_issuer_key(material)
+        public = call.node.identity.renewal.check_issuer_key(material)
         if isinstance(material, DeviceKey):
             await signing.in_thread(DeviceSigner(material, node.home.keys).check)
-        node.renewal.follow_rotations()
+        node.identity.renewal.follow_rotations()
         unused = clocks.entropy(SEED_BYTES)  # the issuer's real successor is not needed here
         if ISSUER not in node.keyring.names():
             await trio.to_thread.run_sync(node.store.apply, [PutMeta(STANDBY_META, b"1")])
             node.keyring.create(ISSUER, material, unused)
         elif public != node.keyring.signer(ISSUER).public:
             node.keyring.supplant(ISSUER, material, unused)
-    await node.devices.resume()
-    return {"node": call.node.own.name, "issues": node.issuer_service.is_open}
+    await node.identity.devices.resume()
+    return {"node": call.node.own.name, "issues": node.identity.issuer_service.is_open}
 
 
 def _decoded(text: str, what: str) -> bytes:

@@ -306,7 +306,7 @@ def _entry(node: Node, caller: Caller, agent: Inception | None, operation: str) 
 
 
 async def _record(node: Node, command: RecordReads, *, was_carried_out: bool = False) -> None:
-    if node.departure.is_erased:
+    if node.identity.departure.is_erased:
         return  # a former member can sign no log, and must be able to export its own data
     if node.store.is_read_only:
         cause, remedy = "this home is read-only", "make it writable, or ask another node"

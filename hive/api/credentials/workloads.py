@@ -126,7 +126,7 @@ async def workload_list(call: Call) -> RuleList:
         await workloads.sync()
     listed = [each for each in rules.all if not each.is_removed]
     call.warnings += [text for each in listed for text in open_rule_warnings(each)]
-    if workloads.sync_failure and not call.node.issuer_service.is_open:
+    if workloads.sync_failure and not call.node.identity.issuer_service.is_open:
         call.warnings.append(f"the rules may be out of date: {workloads.sync_failure}")
     if listed and not rules.active:
         call.warnings.append(

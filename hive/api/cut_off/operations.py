@@ -176,7 +176,7 @@ async def _drop_everywhere(call: Call, selected: Sequence[CutOff], dry_run: bool
     ]
     for namespace, draft in forgetting(targets, "dropped after a cut"):
         await call.write(namespace, (draft,))
-    await call.node.eraser.sweep_cut_off()
+    await call.node.storage.eraser.sweep_cut_off()
 
 
 async def _select(

@@ -120,9 +120,9 @@ class Erasure:
     async def remove_bytes(self) -> None:
         """Runs an erasure pass now, instead of within `erase_within_s`."""
         await self._call.node.held_review.drop_forgotten()
-        if self._call.node.eraser.pending_count:
+        if self._call.node.storage.eraser.pending_count:
             with self._recording("the text is forgotten, but still in this node's files"):
-                await self._call.node.eraser.erase()
+                await self._call.node.storage.eraser.erase()
 
     @contextmanager
     def _recording(self, what: str) -> Iterator[None]:

@@ -105,7 +105,7 @@ async def collect_receipts(
     """
     writers = {each.delta.id: each.delta.header.writer for each in pending_writes}
     # A saved receipt of this node can become untrue, as after a failover or a late edit.
-    unerased = {x.delta.id for x in erased if await call.node.eraser.needs_pass(x)}
+    unerased = {x.delta.id for x in erased if await call.node.storage.eraser.needs_pass(x)}
     erased = [*erased, *pending_writes]
     names, labels = org_names(call), NodeLabels(call.node.trust)
     limiter, silent = trio.CapacityLimiter(ASKED_AT_ONCE), set[Member]()

@@ -290,7 +290,7 @@ async def subject_cases(call: Call) -> Cases:
 @operation()
 async def subject_certificate(call: Call, case: Id, wait_s: Wait = 5) -> Certified:
     """Collect every holder's erasure receipts for a case, in one signed certificate."""
-    store, eraser = call.node.store, call.node.eraser
+    store, eraser = call.node.store, call.node.storage.eraser
     cases = await trio.to_thread.run_sync(stored_cases, store)
     found = _find("case", case, cases, lambda each: each.id)
     ids, drafts = _ids(found.ids), []

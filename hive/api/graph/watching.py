@@ -74,7 +74,7 @@ class Watch:
         watch = cls(call, query, prefix, state or WatchState())
         if state is None:
             watch._state.blind_until_row = call.node.store.last_row() if is_resumed else 0
-            asked, _ = await call.node.vectoriser.prepare(
+            asked, _ = await call.node.storage.vectoriser.prepare(
                 Query(query, call.namespaces(prefix), SEED_COUNT)
             )
             hits, _ = await call.node.indexer.rank(asked)
@@ -89,7 +89,9 @@ class Watch:
         events = list(filter(None, await paced_map(self._event, arrived)))
         about = {id: self._text(id) for each in events for id in each.targets}
         texts = list(filter(None, {*about.values(), *(each.text for each in events)}))
-        verdicts = await self._call.node.vectoriser.matches(self._query, texts) if texts else []
+        verdicts = (
+            await self._call.node.storage.vectoriser.matches(self._query, texts) if texts else []
+        )
         strong = {text for text, is_strong in zip(texts, verdicts, strict=True) if is_strong}
         found, matched = [], self._state.matched
         for each in events:

@@ -247,7 +247,7 @@ def signing_chain(call: Call) -> Chain:
     if call.acts_as_agent:
         call.require_key_on_node("sign a proposal or vote")
         return call.chain
-    issuer = call.node.issuer_service.issuer()
+    issuer = call.node.identity.issuer_service.issuer()
     chain = call.node.trust.chain_of(issuer[0].id) if issuer else None
     if chain is None:
         raise NotPermitted(

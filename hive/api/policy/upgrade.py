@@ -62,7 +62,7 @@ class UpgradeCharter(TypedDict):
 async def upgrade_status(call: Call, wait_s: _Wait = WAIT_S) -> UpgradeStatus:
     """Ask every node whether it can read the new formats."""
     node, ends_at = call.node, trio.current_time() + wait_s
-    await node.head_collector.await_peers(wait_s / 2)
+    await node.identity.head_collector.await_peers(wait_s / 2)
     left_us = int((ends_at - trio.current_time()) * SECOND_US) if node.driver.links else 0
     surveyed = await node.driver.ask(SurveyVersions(left_us))
     if not isinstance(surveyed, Surveyed):

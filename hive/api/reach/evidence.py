@@ -106,7 +106,7 @@ class RemoteEvidence:
         rest = tuple(name for name, _ in scope.namespaces if name not in searched)
         if rest and source:
             job = Evaluate(0, question.LABEL, question.to_body(), rest, self._call.chain)
-            findings.append(await self._call.node.questions.evaluators[job.kind](job))
+            findings.append(await self._call.node.storage.questions.evaluators[job.kind](job))
         await self._add(graph, question.lookups, (x for each in findings for x in each.deltas))
 
     async def _add(

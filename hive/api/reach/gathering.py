@@ -76,7 +76,7 @@ class Gathering:
         call.authorise()
         job = Evaluate(0, question.LABEL, payload, self.local_namespaces, call.chain)
         began = trio.current_time()
-        found = [await node.questions.evaluators[job.kind](job)]
+        found = [await node.storage.questions.evaluators[job.kind](job)]
         self._deadline += trio.current_time() - began  # a first query builds the local index
         found += [each.findings for each in gathered.outcomes if STATUS_OF[each.reason] == ANSWERED]
         self.is_truncated |= any(each.is_truncated for each in found)

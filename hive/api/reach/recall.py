@@ -75,8 +75,8 @@ async def with_vectors(
     call: Call, query: Query, lists: list[list[Entry]], held: dict[bytes, Held]
 ) -> tuple[Query, list[list[Entry]], str]:
     """Runs a model that the index does not run itself. The last result is a warning."""
-    entries, vectoriser = [entry for each in lists for entry in each], call.node.vectoriser
-    if not (entries and call.node.embedding.is_deferred):
+    entries, vectoriser = [entry for each in lists for entry in each], call.node.storage.vectoriser
+    if not (entries and call.node.storage.embedding.is_deferred):
         return query, lists, ""
     namespaces = tuple(sorted({entry.namespace for entry in entries}))
     query, warning = await vectoriser.prepare(replace(query, namespaces=namespaces))

@@ -14,15 +14,12 @@ from hive.custody.file import FileKeyring
 from hive.errors import HiveError, NotPermitted
 from hive.node import clocks, signing
 from hive.node.facades.network import Network
-from hive.node.identity.certificate import NodeCertificate
 from hive.node.identity.records import (
     datagram_renewed,
 )
-from hive.node.identity.renewal import RecordRenewal
 from hive.node.identity.rotation import Rotating, end_former_generations
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.messages import RENEW_AGENT, RenewalLetter, RenewalReply
-from hive.node.network.peer_cache import PeerCache
 from hive.protocol.core import OwnNode
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import NodeRecord
@@ -41,10 +38,7 @@ class Renewing(Rotating, Protocol):
     own: OwnNode
     trust: TrustState
     keyring: FileKeyring
-    renewal: RecordRenewal
-    certificate: NodeCertificate
     network: Network
-    peer_cache: PeerCache
     is_copy: bool
 
     @property
@@ -64,8 +58,8 @@ class Renewer:
         """One pass over every record for which this node is responsible."""
         node = self._node
         try:
-            node.renewal.follow_rotations()
-            await node.admit(await signing.run(node.renewal.renew_parent_records))
+            node.identity.renewal.follow_rotations()
+            await node.admit(await signing.run(node.identity.renewal.renew_parent_records))
         except HiveError as error:
             node.log.write("error", "household_not_renewed", reason=str(error), hint=error.hint)
         if node.is_copy:
@@ -74,25 +68,25 @@ class Renewer:
             node.signers.refresh()
         await node.admit(self._unused_records())
         is_online = node.address is not None
-        if await node.certificate.reissue_in_device() and is_online:
+        if await node.identity.certificate.reissue_in_device() and is_online:
             self._present_identity()
-        for letter in await node.renewal.searches() if is_online else ():
+        for letter in await node.identity.renewal.searches() if is_online else ():
             await self.renew(letter)
-        lacks_certificate = is_online and not node.certificate.kept_or_made()
-        former, service = node.own.record, node.issuer_service
+        lacks_certificate = is_online and not node.identity.certificate.kept_or_made()
+        former, service = node.own.record, node.identity.issuer_service
         lacks_tag = bool(
             service.vouching and service.vouching.is_own_tag_outdated() and service.is_open
         )
         is_due = lacks_certificate or lacks_tag or (is_online and self._tries_new_key())
-        for letter in await node.renewal.due_letters(is_leaf_missing=is_due):
+        for letter in await node.identity.renewal.due_letters(is_leaf_missing=is_due):
             await self.renew(letter)
         if node.own.record != former:  # the agents that this node issued may now last longer
-            for letter in await node.renewal.due_letters():
+            for letter in await node.identity.renewal.due_letters():
                 if letter.kind == RENEW_AGENT:
                     await self.renew(letter)
-        await node.sessions.renew(node.renewal.agents())
+        await node.sessions.renew(node.identity.renewal.agents())
         await node.agents.maintain()
-        if is_online or node.issuer_service.is_open:
+        if is_online or node.identity.issuer_service.is_open:
             await end_former_generations(node)
 
     def _tries_new_key(self) -> bool:
@@ -105,7 +99,7 @@ class Renewer:
         if not node.network.is_alone:
             self._new_keys_left = 0
         is_late = clocks.read().monotonic_us - self._started_us >= UNANSWERED_US
-        tries = bool(is_late and self._new_keys_left and node.peer_cache.greeted)
+        tries = bool(is_late and self._new_keys_left and node.networking.peer_cache.greeted)
         self._new_keys_left -= tries
         return tries
 
@@ -116,8 +110,8 @@ class Renewer:
         """
         node = self._node
         try:
-            await node.admit(await signing.run(node.renewal.renew_parent_records))
-            for letter in await node.renewal.due_letters(is_leaf_missing=False):
+            await node.admit(await signing.run(node.identity.renewal.renew_parent_records))
+            for letter in await node.identity.renewal.due_letters(is_leaf_missing=False):
                 if letter.kind == RENEW_AGENT and (
                     reply := (await self.request(letter, is_online=False))[0]
                 ):
@@ -138,7 +132,7 @@ class Renewer:
         self, letter: RenewalLetter, *, is_online: bool = True
     ) -> tuple[RenewalReply | None, list[HiveError]]:
         """The first reply that grants the request, if any, and the errors of the other issuers."""
-        node, service = self._node, self._node.issuer_service
+        node, service = self._node, self._node.identity.issuer_service
         refusals: list[HiveError] = []
         if service.may_renew(letter.kind):
             reply, _ = await signing.run(service.renew, letter)
@@ -186,7 +180,7 @@ class Renewer:
         assert isinstance(signed.record, NodeRecord)
         datagram_renewed(node.keyring, signed.record)
         node.signers.refresh()
-        node.certificate.take(leaf)
+        node.identity.certificate.take(leaf)
         self._present_identity()
 
     def _unused_records(self) -> list[bytes]:
@@ -196,7 +190,7 @@ class Renewer:
         """
         node, own = self._node, self._node.own
         used = {own.record, *node.records.local_agents.values()}
-        newest = node.issuer_service.newest_of(own.key, own.org) or own.record
-        current = (newest, *(each.id for each in node.renewal.agents().values()))
+        newest = node.identity.issuer_service.newest_of(own.key, own.org) or own.record
+        current = (newest, *(each.id for each in node.identity.renewal.agents().values()))
         found = (node.trust.signed(each) for each in current if each not in used)
         return [signed.to_bytes() for signed in found if signed is not None]

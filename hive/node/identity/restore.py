@@ -83,7 +83,7 @@ async def _holds_its_record(node: Copy, *, is_online: bool) -> bool:
     old, held = member(node, NODE), node.keyring.signer(NODE)
     if old is None or old.record.key == held.public:
         return True
-    if not is_online and not node.issuer_service.is_open:
+    if not is_online and not node.identity.issuer_service.is_open:
         return False
     make = partial(
         next_generation,
@@ -105,8 +105,8 @@ async def _holds_its_record(node: Copy, *, is_online: bool) -> bool:
 async def _granted(node: Copy, letter: RenewalLetter, *, is_online: bool) -> RenewalReply | None:
     """The reply of this or another issuer of the organisation; None if none grants it."""
     heard = ["this process is offline; run `hive up`"]
-    if node.issuer_service.is_open:
-        reply, _ = await signing.run(node.issuer_service.renew, letter)
+    if node.identity.issuer_service.is_open:
+        reply, _ = await signing.run(node.identity.issuer_service.renew, letter)
         if not reply.refusal:
             return reply
         heard = [reply.refusal]

@@ -22,12 +22,11 @@ from hive.node.config import NodeConfig
 from hive.node.facades.records import Records
 from hive.node.home import AGENT_PREFIX, NODE
 from hive.node.identity.agents import Agents
+from hive.node.identity.services import IdentityServices
 from hive.node.identity.sessions import Sessions
 from hive.node.issuer.client import ask_for_renewal, not_granted_error
 from hive.node.issuer.cosigning import end_of
-from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.messages import RenewalReply, RotationLetter
-from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
 from hive.node.runtime.driver import Driver
 from hive.node.seals import sized
@@ -63,9 +62,8 @@ class Rotating(Protocol):
     trust: TrustState
     records: Records
     store: LmdbStore
-    issuer_service: IssuerService
     driver: Driver
-    head_collector: HeadCollector
+    identity: IdentityServices
     signers: Signers
     sessions: Sessions
     agents: Agents
@@ -93,14 +91,16 @@ async def signed_by_issuer(
     `pages` are those of a paged revocation. Raises `NotPermitted` on a refusal, and
     `TransportError` if no issuer is reachable.
     """
-    here = node.issuer_service.signer_for(subject)
+    here = node.identity.issuer_service.signer_for(subject)
     if here is not None:
         record = make(here[0].id)
         signers = (here[1],) if isinstance(record, RevocationRecord) else (here[1], key)
         signed = await signing.in_thread(sign_record, record, *signers)
         carried = await trio.to_thread.run_sync(page_envelopes, signed.id, pages) if pages else []
         return RenewalReply((signed.to_bytes(), *carried), b"", "")
-    heard: list[HiveError] = [node.issuer_service.closed] if node.issuer_service.closed else []
+    heard: list[HiveError] = (
+        [node.identity.issuer_service.closed] if node.identity.issuer_service.closed else []
+    )
     for issuer in _valid_issuers(node):
         record = make(issuer)
         letter = await signing.in_thread(_letter, record, key)
@@ -229,7 +229,7 @@ async def _end_former(node: Rotating, name: str, new: Signed[Member]) -> Collect
         await node.sessions.open(name.removeprefix(AGENT_PREFIX), agent)
     if name == NODE:
         await node.agents.follow_node_rotation()
-    collected = await node.head_collector.collect(new.record, ROTATED)
+    collected = await node.identity.head_collector.collect(new.record, ROTATED)
     await node.driver.wait_for_writes()
     seals = node.driver.facades.seals
     seal = await seals.make(new.record, collected)

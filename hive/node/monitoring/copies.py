@@ -31,7 +31,7 @@ def findings(node: Node) -> list[View]:
         since_ms = getattr(first.record if first else copy, "not_before_ms", 0)
         is_own = copy.inception == node.own.inception
         if is_own and (absent := _absent_holders(node)):
-            keep = "" if node.issuer_service.is_open else f" --keep {new}"
+            keep = "" if node.identity.issuer_service.is_open else f" --keep {new}"
             found.append(_incomplete(old, keep, absent))
             continue
         found.append(

@@ -60,7 +60,7 @@ def findings(node: Node) -> list[View]:
         if each["error"]
     ]
     found += _expiring_tokens(node)
-    held = node.issuer_service.issuer()
+    held = node.identity.issuer_service.issuer()
     for each in current_issuers(node.trust) if held else ():
         record = each.record
         if held and record.inception == held[0].record.inception and record.key != held[1].public:

@@ -24,9 +24,9 @@ UNCOVERED_PERCENT_MIN: Final = 10
 
 def embedder_status(node: Node) -> View:
     """The progress of a model that runs in the background; empty for the default model."""
-    if not node.embedding.is_deferred:
+    if not node.storage.embedding.is_deferred:
         return {}
-    vectoriser = node.vectoriser
+    vectoriser = node.storage.vectoriser
     return {
         "embedder": node.settings.embedder,
         "embedded_percent": vectoriser.percent,
@@ -37,10 +37,10 @@ def embedder_status(node: Node) -> View:
 
 async def embedder_findings(node: Node) -> list[View]:
     """Tries an endpoint or a folder's model. A built-in model is not downloaded for this."""
-    failure = node.vectoriser.failure
+    failure = node.storage.vectoriser.failure
     if failure is None and node.settings.embedder in CUSTOM:
         try:
-            await node.vectoriser.check()
+            await node.storage.vectoriser.check()
         except ModelUnavailable as error:
             failure = error
     if failure is None:
@@ -60,7 +60,7 @@ async def embedder_findings(node: Node) -> list[View]:
 async def embedder_advice(node: Node) -> list[str]:
     """Says which memories are found only by their words, and what would change that."""
     advice = await trio.to_thread.run_sync(_language_advice, node)
-    if count := node.vectoriser.withheld_count:
+    if count := node.storage.vectoriser.withheld_count:
         advice.append(
             f"Memories that may not go to the embeddings endpoint ({count}) are found by words "
             "only. See `embedder_allow_foreign` and `embedder_allow_residency`."
@@ -78,7 +78,7 @@ def _language_advice(node: Node) -> list[str]:
         entries = (entry_of(each, lambda leaf: None) for each in held)
         if entry := next((each for each in entries if each and each.text), None):
             codes[entry.row_id] = detect(entry.text).code
-    embedder, _ = node.embedding.for_index()
+    embedder, _ = node.storage.embedding.for_index()
     uncovered = Counter(code for code in codes.values() if not covers(embedder, code))
     if (percent := 100 * uncovered.total() // max(1, len(codes))) < UNCOVERED_PERCENT_MIN:
         return []

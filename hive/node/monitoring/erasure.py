@@ -10,7 +10,7 @@ def status(node: Node) -> View:
     """How many erased deltas may still be on disk, the erasure deadline, and the size of the
     cut-off deltas."""
     return {
-        "pending": node.eraser.pending_count,
+        "pending": node.storage.eraser.pending_count,
         "within_s": node.settings.erase_within_s,
         "cut_off_bytes": sum(node.store.cut_off_bytes().values()),
     }
@@ -18,7 +18,7 @@ def status(node: Node) -> View:
 
 def findings(node: Node) -> list[View]:
     """A warning while automatic erasure passes fail."""
-    if (failure := node.eraser.failure) is None:
+    if (failure := node.storage.eraser.failure) is None:
         return []
     return [
         {

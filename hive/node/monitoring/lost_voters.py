@@ -58,7 +58,7 @@ def _reset(node: Node) -> str:
 def _restored_issuer_remedy(node: Node, namespace: str) -> str:
     """Until its former identity is revoked, that one could have confirmed a policy in its place."""
     own, access = node.trust.signed(node.own.record), node.access
-    if not (own and isinstance(own.record, NodeRecord) and node.issuer_service.is_open):
+    if not (own and isinstance(own.record, NodeRecord) and node.identity.issuer_service.is_open):
         return ""
     if not access.is_private(namespace) or access.policies.of(namespace).active.needs_lease:
         return ""

@@ -43,11 +43,11 @@ def departure_view(departure: Departure | None) -> View | None:
 
 def status(node: Node) -> View:
     """The `departure` entry of `hive status`; empty on a member's node."""
-    view = departure_view(node.departure.own)
+    view = departure_view(node.identity.departure.own)
     if view is None:
         return {}
     view |= {
-        "announced": node.departure.is_announced,
+        "announced": node.identity.departure.is_announced,
         "to_erase": node.facades.departure.held_count(),
     }
     return {"departure": view}
@@ -55,13 +55,13 @@ def status(node: Node) -> View:
 
 def with_findings(node: Node, others: list[View]) -> list[View]:
     """Adds the findings about membership, and drops the ones that a departure explains."""
-    own = node.departure.own
+    own = node.identity.departure.own
     if own is None:
-        return [*others, _UNISSUED] if node.renewal.has_unissued_rights() else others
+        return [*others, _UNISSUED] if node.identity.renewal.has_unissued_rights() else others
     count = node.facades.departure.held_count()
     erasure = f"{count} deltas of other organisations are still to be erased"
     detail = f"{iso_time(own.at_ms)}; {erasure if count else 'it holds nothing for others'}"
-    if not node.departure.is_announced:
+    if not node.identity.departure.is_announced:
         detail += "; no member has confirmed the revocation yet, so keep this node running"
     found = {
         "code": DEPARTED,

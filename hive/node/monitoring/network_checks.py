@@ -43,7 +43,7 @@ def paths(node: Node) -> dict[str, int]:
 def _live_paths(node: Node) -> list[tuple[str, str]]:
     """The name and path of each live peer."""
     live = [each for each in node.network.contacts() if each.is_reached and not each.is_dead]
-    return [(each.chain.name, node.listener.path_of(each.peer)) for each in live]
+    return [(each.chain.name, node.networking.listener.path_of(each.peer)) for each in live]
 
 
 def _udp_blocked(node: Node) -> list[View]:
@@ -66,7 +66,7 @@ def _udp_blocked(node: Node) -> list[View]:
 
 
 def _proxy_failed(node: Node) -> list[View]:
-    if (error := node.listener.streams.proxy_error) is None:
+    if (error := node.networking.listener.streams.proxy_error) is None:
         return []
     return [
         {
@@ -89,7 +89,7 @@ def _alone(node: Node) -> list[View]:
     is_online = node.driver.datagrams is not None
     if not (counts and is_online and node.network.is_alone):
         return []
-    greeted = node.peer_cache.greeted
+    greeted = node.networking.peer_cache.greeted
     if not greeted and not _knows_others(node):
         return []
     remedy = (
@@ -100,7 +100,7 @@ def _alone(node: Node) -> list[View]:
     )
     hosts = [each.rpartition(":")[0].strip("[]") for each in greeted]
     hosts = list(filter(is_numeric, hosts)) or hosts
-    is_proxied = any(map(node.listener.streams.is_proxied, hosts))
+    is_proxied = any(map(node.networking.listener.streams.is_proxied, hosts))
     if not is_proxied and (reason := isolation(node.settings.hosts, hosts)):
         remedy = (
             f"The node cannot send to these addresses, because {reason}. Change `listen` in "
@@ -126,7 +126,7 @@ def _knows_others(node: Node) -> bool:
 
 
 def _unresolved(node: Node) -> list[View]:
-    if not (reason := node.addresses.lookup_error):
+    if not (reason := node.networking.addresses.lookup_error):
         return []
     return [
         {

@@ -55,7 +55,7 @@ def findings(node: Node) -> list[View]:
 
 def advice(node: Node) -> list[str]:
     """Names a sole root holder or voter, if there are other organisations to share the role."""
-    if node.departure.own or not _partners(node, clocks.read().wall_us // 1_000):
+    if node.identity.departure.own or not _partners(node, clocks.read().wall_us // 1_000):
         return []
     found = []
     if len(holders := _root_holders(node)) == 1:

@@ -10,7 +10,7 @@ from hive.store.postgres.progress import is_attached
 
 def status(node: Node) -> View | None:
     """How much of the store has been copied to Postgres; None if the node has no database."""
-    if (follower := node.postgres) is None:
+    if (follower := node.storage.postgres) is None:
         return None
     return {
         "last_row": node.store.last_row(),
@@ -23,8 +23,8 @@ def status(node: Node) -> View | None:
 
 def findings(node: Node) -> list[View]:
     """Warnings while the database cannot be used or erased."""
-    failure = node.postgres.failure if node.postgres else None
-    if node.postgres is None and is_attached(node.store):
+    failure = node.storage.postgres.failure if node.storage.postgres else None
+    if node.storage.postgres is None and is_attached(node.store):
         failure = ConfigError(
             "this node copied its memories to Postgres, but postgres_url is no longer set",
             hint="set it again, or drop the database and run `hive postgres detach`",
@@ -33,11 +33,11 @@ def findings(node: Node) -> list[View]:
     if failure is not None:
         cause = "Postgres is not receiving this node's writes and erasures."
         found.append(_finding("postgres_failed", "warning", cause, failure.hint, str(failure)))
-    if node.postgres is None:
+    if node.storage.postgres is None:
         return found
     from hive.store.postgres.database import OWNER_HINT
 
-    if not node.postgres.may_rewrite:
+    if not node.storage.postgres.may_rewrite:
         cause = "Forgotten text stays in Postgres's files, so this node signs no erasure receipts."
         detail = "hive's role may not vacuum its tables"
         found.append(_finding("postgres_cannot_erase", "warning", cause, OWNER_HINT, detail))

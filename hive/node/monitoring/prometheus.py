@@ -404,7 +404,7 @@ def _transport(node: Node) -> Iterator[MetricFamily]:
         "counter",
         "Accepted streams that ended early, by reason.",
         "reason",
-        {end.value: node.listener.streams.ends[end] for end in StreamEnd},
+        {end.value: node.networking.listener.streams.ends[end] for end in StreamEnd},
     )
 
 

@@ -26,14 +26,14 @@ def filled_in(remedy: str, record: Authority) -> str:
 
 def why_not_automatic(node: Node) -> str:
     """A sentence to append to a finding's cause, or ""."""
-    failure = node.org_renewal.failure
+    failure = node.identity.org_renewal.failure
     return f" Automatic renewal failed: {failure}." if failure else ""
 
 
 def _manual_issuer_end_ms(node: Node, now_ms: int) -> int:
     """When the issuer expires, if this node has its key but cannot renew it; otherwise 0."""
     keys, ends = node.keyring.names(), ends_of(node.trust, node.own.record, now_ms)
-    if ISSUER not in keys or node.departure.own:
+    if ISSUER not in keys or node.identity.departure.own:
         return 0
     if ORG in keys and all(x.threshold == 1 for x, _ in ends if isinstance(x, OrgRecord)):
         return 0

@@ -86,7 +86,7 @@ def status(node: Node, held: Digest) -> View:
             "record_ends_ms": record.not_after_ms if isinstance(record, NodeRecord) else 0,
             "address": format_address(node.address) if node.address else "",
             "is_copy": node.is_copy,
-            "issues": node.issuer_service.is_open,
+            "issues": node.identity.issuer_service.is_open,
         },
         **membership.status(node),
         "federation": {
@@ -122,7 +122,7 @@ def status(node: Node, held: Digest) -> View:
         },
         **({"custody": devices} if (devices := custody.status(node)) else {}),
         "erasure": erasure.status(node),
-        **({"postgres": postgres.status(node)} if node.postgres else {}),
+        **({"postgres": postgres.status(node)} if node.storage.postgres else {}),
         "policy": node.facades.diagnostics.policy_status(),
         "recall": {"row": node.indexer.followed_row, **embedder_status(node)},
         "peers": {"connected": node.network.connected_count, "known": len(node.network.contacts())},
@@ -170,7 +170,7 @@ def peers(node: Node) -> list[View]:
                 "region": known.chain.region,
                 "state": state_of(node, peer),
                 "address": format_address((known.endpoint.host, known.endpoint.port)),
-                "path": node.listener.path_of(peer),
+                "path": node.networking.listener.path_of(peer),
                 "version": known.version,
                 "stream": node.network.is_connected(peer),
                 "health_permille": budget.health_permille,
@@ -195,9 +195,11 @@ def metrics(node: Node) -> View:
     if node.driver.datagrams is not None:
         drops = node.driver.datagrams.machine.drops
         found["datagram_drops"] = {reason.value: count for reason, count in drops.items()}
-    if (datagrams := node.listener.datagrams) is not None:
+    if (datagrams := node.networking.listener.datagrams) is not None:
         found["tunnel_drops"] = dict(datagrams.tunnels.drops)
-    found["stream_ends"] = {end.value: count for end, count in node.listener.streams.ends.items()}
+    found["stream_ends"] = {
+        end.value: count for end, count in node.networking.listener.streams.ends.items()
+    }
     return found
 
 
@@ -347,7 +349,7 @@ def _agent_findings(node: Node) -> list[View]:
 
 def agent_remedy(node: Node) -> str:
     """The hint for getting an agent, which depends on whether this node may issue one."""
-    if node.issuer_service.agent_parent() is not None:
+    if node.identity.issuer_service.agent_parent() is not None:
         return "issue one: `hive agent issue NAME`"
     return (
         "invite one: run `hive invite NAME --kind agent --allow PREFIX=remember,recall -o FILE` on "
@@ -438,7 +440,7 @@ def _store_findings(node: Node) -> list[View]:
     except UNREADABLE as error:
         disagreeing, records = (Finding("index", f"it does not decode: {error}"),), {}
     if disagreeing or records:
-        node.scrubber.request()
+        node.storage.scrubber.request()
     faults = [each.text for each in disagreeing if each.table == "log"]
     found += _damage_findings(faults + [f"trust record {id.hex()}" for id in records])
     found += [

@@ -174,5 +174,5 @@ def _silent_issuers(node: Node) -> str:
         who.append(f"an organisation that the root names (its holders: {holders})")
     text = f"node {node.own.name} has not heard from the issuer node of {listed_names(who)}"
     # Other nodes' records are not stored until those nodes write, so the names may be incomplete.
-    addresses = node.peer_cache.greeted
+    addresses = node.networking.peer_cache.greeted
     return f"{text}; peer addresses: {listed_names(addresses)}" if addresses else text

@@ -37,7 +37,7 @@ class Scene:
 
     @property
     def scribe(self):
-        return self.node.renewal.agents()["scribe"].record
+        return self.node.identity.renewal.agents()["scribe"].record
 
     async def write(self, verb="remember", **arguments):
         return (await self.call(verb, agent="scribe", **arguments))["id"]
@@ -47,7 +47,7 @@ class Scene:
 
     async def revoke(self):
         subject = self.scribe
-        signer, key = self.node.issuer_service.signer_for(subject)
+        signer, key = self.node.identity.issuer_service.signer_for(subject)
         revocation = make_revocation(
             federation=subject.federation,
             org=subject.org,
@@ -215,7 +215,7 @@ def test_forgetting_either_an_original_or_its_reissue_erases_both(home):
             entries = (await scene.call("cut_off_restore", ids=ids))["entries"]
             targets = tuple(map(bytes.fromhex, (ids[0], entries[1]["restored_as"])))
             draft = Draft(Kind.FORGET, ForgetBody(bytes(32), targets, ""))
-            agent = scene.node.renewal.agents()[scene.node.settings.agent].record.inception
+            agent = scene.node.identity.renewal.agents()[scene.node.settings.agent].record.inception
             await scene.node.driver.ask(Author(agent, entries[0]["namespace"], (draft,)))
             assert not await scene.is_on_disk("amber")
             assert not await scene.is_on_disk("basalt")

@@ -209,10 +209,10 @@ def test_a_revoked_agent_key_is_not_renewed_by_another_signer(
                     await two.call("revoke", name="ann")
                 await one.call("revoke", name="ann")
                 await two.call("agent_issue", name="bob")
-                bob = two.node.renewal.agents()["bob"]
-                await one.node.admit(two.node.issuer_service.path_to(bob.id))
+                bob = two.node.identity.renewal.agents()["bob"]
+                await one.node.admit(two.node.identity.issuer_service.path_to(bob.id))
                 letter = agent_renewal(two.node.signers.named("agent-bob"), bob.id)
-                refused, made = one.node.issuer_service.renew(letter)
+                refused, made = one.node.identity.issuer_service.renew(letter)
                 assert ("acme-2 issued it" in refused.refusal, made) == (True, b"")
                 await two.call("agent_renew", name="bob")
                 await two.call("revoke", name="bob")

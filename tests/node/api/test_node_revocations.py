@@ -115,11 +115,11 @@ def test_the_issuer_refuses_keys_of_another_organisation(tmp_path: Path) -> None
 
     async def main() -> None:
         async with federation(realm.member("acme"), realm.member("bell")) as (acme, bell):
-            service, keys = acme.node.issuer_service, bell.node.keyring
+            service, keys = acme.node.identity.issuer_service, bell.node.keyring
             record = bell.node.peer.core.own.record
             known = acme.node.peer.core.trust
             await until(lambda: known.signed(record), "acme knows bell's node")
-            agent = bell.node.renewal.agents()["me"]
+            agent = bell.node.identity.renewal.agents()["me"]
             await acme.node.admit([agent.to_bytes()])
             await until(lambda: known.signed(agent.id), "acme knows bell's agent")
             letters = [
@@ -152,8 +152,8 @@ def test_foreign_revocations_of_a_local_agent_do_not_crash_the_node(
     async def main() -> None:
         async with federation(realm.member("acme"), realm.member("bell")) as (one, other):
             trust = one.node.peer.core.trust
-            subject = Inception(one.node.renewal.agents()["me"].record.inception)
-            issuer = other.node.issuer_service.issuer()
+            subject = Inception(one.node.identity.renewal.agents()["me"].record.inception)
+            issuer = other.node.identity.issuer_service.issuer()
             assert issuer is not None
 
             async def write_on() -> None:

@@ -71,7 +71,11 @@ def test_a_copy_listed_in_keep_stays_valid_and_a_copy_found_later_is_revoked(
             invite = (await a.call("invite", name="b"))["invite"]
             b = Home(tmp_path / "b")
             await trio.to_thread.run_sync(lambda: join(b.path, invite, listen=address()))
-            core, service, keyring = a.node.peer.core, a.node.issuer_service, b.open_keyring(None)
+            core, service, keyring = (
+                a.node.peer.core,
+                a.node.identity.issuer_service,
+                b.open_keyring(None),
+            )
             original = revocations.find_member(a.node, "b")
             record = RecordId(original.id_of(original.to_body()))
             kept, missed = (
@@ -90,7 +94,7 @@ def test_a_copy_listed_in_keep_stays_valid_and_a_copy_found_later_is_revoked(
             done = await a.call("revoke", name=hint[1], reason="retired", keep=[hint[2]])
             assert (done["copies"], done["sealed_chains"]) == ([], 0)
 
-            async with a.node.copy_watch.lock:
+            async with a.node.identity.copy_watch.lock:
                 await a.node.admit([missed])
                 letter = node_renewal(keyring, parse_untrusted(missed).id)
                 assert "copy of a revoked node" in service.renew(letter)[0].refusal

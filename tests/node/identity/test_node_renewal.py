@@ -73,7 +73,7 @@ def test_doctor_warns_of_an_expiring_issuer_and_renewing_it_takes_effect_at_once
 
     async def renewed() -> None:
         async with living(home, is_online=False) as node:
-            assert not node.node.issuer_service.is_open
+            assert not node.node.identity.issuer_service.is_open
             first = (await node.call("doctor"))["findings"][0]
             assert (first["code"], first["severity"]) == ("issuer_ending", "error")
             await renew(node, realm)
@@ -313,7 +313,7 @@ def test_renewal_does_not_scan_the_records_of_other_nodes(tmp_path: Path) -> Non
         async with living(other, is_online=False) as bell, living(home, is_online=False) as acme:
             before = looks(acme)
             for number in range(20):
-                made = bell.node.issuer_service.agent(
+                made = bell.node.identity.issuer_service.agent(
                     name=f"agent-{number}",
                     key=Ed25519Key(bytes([number]) * 32).public,
                     next_key_digest=Digest(bytes(32)),
@@ -338,7 +338,7 @@ def looks(node: Living) -> int:
 
     sys.setprofile(count)
     try:
-        assert node.node.renewal.agents()
+        assert node.node.identity.renewal.agents()
     finally:
         sys.setprofile(None)
     return calls
@@ -372,7 +372,7 @@ def test_a_client_with_an_evicted_record_is_given_the_newest_one(
 
     async def main() -> None:
         async with living(home, is_online=False) as node:
-            trust, renewal = node.node.peer.core.trust, node.node.renewal
+            trust, renewal = node.node.peer.core.trust, node.node.identity.renewal
             trust._config = TrustConfig(leaf_count_max=4)
             first = renewal.agents()["me"].id
             for day in range(1, 5):
@@ -380,7 +380,7 @@ def test_a_client_with_an_evicted_record_is_given_the_newest_one(
                 await node.node.renewer.renew_what_is_due()
             assert trust.signed(first) is None
             letter = agent_renewal(node.node.signers.named("agent-me"), first)
-            reply, _ = node.node.issuer_service.renew(letter)
+            reply, _ = node.node.identity.issuer_service.renew(letter)
             assert parse_untrusted(reply.records[-1]).id == renewal.agents()["me"].id
 
     run(main)

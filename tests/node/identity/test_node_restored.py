@@ -68,9 +68,9 @@ def test_writes_cut_off_by_a_revocation_are_not_restored(tmp_path: Path) -> None
 
     async def revoke_all_of(node: Living, agent: str) -> None:
         """Revokes the agent and all that it wrote."""
-        issuer = node.node.issuer_service.issuer()
+        issuer = node.node.identity.issuer_service.issuer()
         assert issuer is not None
-        subject = node.node.renewal.agents()[agent].record
+        subject = node.node.identity.renewal.agents()[agent].record
         word = make_revocation(
             federation=node.node.peer.core.federation,
             org=Inception(subject.org),

@@ -119,17 +119,19 @@ def test_an_old_key_is_revoked_later_if_the_issuer_went_down_meanwhile(
 ) -> None:
     async def main() -> None:
         async with invited(tmp_path) as (one, two, _):
-            granting = one.node.issuer_service.answer
+            granting = one.node.identity.issuer_service.answer
 
             def once(kind: str, make: Callable[[], tuple[RenewalReply, bytes]]) -> object:
-                monkeypatch.setattr(one.node.issuer_service, "answer", lambda *_: (refused, b""))
+                monkeypatch.setattr(
+                    one.node.identity.issuer_service, "answer", lambda *_: (refused, b"")
+                )
                 return granting(kind, make)
 
             refused = RenewalReply((), b"", "later")
-            monkeypatch.setattr(one.node.issuer_service, "answer", once)
+            monkeypatch.setattr(one.node.identity.issuer_service, "answer", once)
             assert not (await two.call("rotate", name="scout"))["is_old_key_ended"]
             assert two.logged("former_key_stands")
-            monkeypatch.setattr(one.node.issuer_service, "answer", granting)
+            monkeypatch.setattr(one.node.identity.issuer_service, "answer", granting)
             await two.node.renewer.renew_what_is_due()
             new = member(two.node, "agent-scout")
             assert new is not None
@@ -151,7 +153,7 @@ def test_an_impostor_that_answers_with_another_revocation_cannot_keep_an_old_key
             async with living_impostor((word.to_bytes(),)) as impostor:
                 assert one.node.tls_address is not None
                 places = [impostor, format_address(one.node.tls_address)]
-                monkeypatch.setattr(two.node.org_peers, "addresses", lambda own: places)
+                monkeypatch.setattr(two.node.networking.org_peers, "addresses", lambda own: places)
                 for name in ("scout", "node"):
                     assert (await two.call("rotate", name=name))["is_old_key_ended"]
 
@@ -215,7 +217,7 @@ class Thief:
     """An attacker with the whole keyring of the agent `scout`, who sends requests to the issuer."""
 
     def __init__(self, one: Living, two: Living) -> None:
-        self.issuer_service = one.node.issuer_service
+        self.issuer_service = one.node.identity.issuer_service
         self.ring = two.node.keyring
         self.trust = one.node.peer.core.trust
         old = member(two.node, "agent-scout")
@@ -295,7 +297,7 @@ def test_a_newly_rotated_key_can_revoke_only_its_predecessor_and_only_once(
         async with invited(tmp_path) as (one, two, _):
             thief = Thief(one, two)
             now_ms = clocks.read().wall_us // 1_000
-            me = one.node.renewal.agents()["me"].record
+            me = one.node.identity.renewal.agents()["me"].record
             early = end_of_former(thief.issuer, thief.next(), (), now_ms)
             assert "no member" in thief.ask(early)[0].refusal
             await one.node.admit([thief.ask(thief.next())[1]])
@@ -338,8 +340,8 @@ def test_a_foreign_revocation_of_an_old_key_does_not_prevent_the_real_one(
 
     async def main() -> None:
         async with federation(realm.member("acme"), realm.member("bell")) as (one, other):
-            old, trust = one.node.renewal.agents()["me"], one.node.peer.core.trust
-            found_issuer = other.node.issuer_service.issuer()
+            old, trust = one.node.identity.renewal.agents()["me"], one.node.peer.core.trust
+            found_issuer = other.node.identity.issuer_service.issuer()
             assert found_issuer is not None
             issuer, held = found_issuer
             word = make_revocation(

@@ -168,7 +168,7 @@ def test_a_seal_includes_only_log_heads_that_are_verified_or_confirmed_by_a_seco
             assert len((await db.call("log"))["entries"]) == 23
 
     async def check_answers(issuer, web, db):
-        scribe = web.node.renewal.agents()["scribe"].record
+        scribe = web.node.identity.renewal.agents()["scribe"].record
 
         async def sealed(lie, liars=(db,), reason="compromised"):
             with monkeypatch.context() as patch:
@@ -176,7 +176,7 @@ def test_a_seal_includes_only_log_heads_that_are_verified_or_confirmed_by_a_seco
                     patch.setattr(
                         part, "_page", lambda *a, honest=part._page: (lie(honest(*a)[0]), b"")
                     )
-                collected = await issuer.node.head_collector.collect(scribe, reason, 60)
+                collected = await issuer.node.identity.head_collector.collect(scribe, reason, 60)
             seal = seal_of(issuer.node.store, [], collected)
             states = [each.state for each in collected.unanswered]
             return sorted(each.last_sequence for each in seal), states, collected.unconfirmed_count

@@ -26,17 +26,17 @@ def laptop(tmp_path: Path) -> Home:
 
 def bounded(node: Node, **bounds: int) -> None:
     """Changes the issuer's limits."""
-    node.issuer_service.allowance = IssuanceLimit(
+    node.identity.issuer_service.allowance = IssuanceLimit(
         node.peer.core.trust, IssuanceLimitConfig(**bounds)
     )
 
 
 async def renewed(node: Node, name: str, times: int) -> tuple[int, str]:
     """How many renewals a stolen agent key gets, and the reason for the first refusal."""
-    newest = node.renewal.agents()[name].id
+    newest = node.identity.renewal.agents()[name].id
     for granted in range(times):
         letter = agent_renewal(node.signers.named(f"agent-{name}"), newest)
-        reply, record = node.issuer_service.renew(letter)
+        reply, record = node.identity.issuer_service.renew(letter)
         if not record:
             return granted, reply.refusal
         await node.admit([record])
@@ -48,7 +48,7 @@ async def copied(node: Node, times: int) -> tuple[int, str]:
     """How many new identities a stolen node key gets, and the reason for the first refusal."""
     own = node.peer.core.own.record
     for granted in range(times):
-        reply, record = node.issuer_service.renew(
+        reply, record = node.identity.issuer_service.renew(
             new_identity_request(node.keyring, own, FreshKeys.draw())
         )
         if not record:
@@ -91,7 +91,9 @@ def test_without_the_limit_a_stolen_key_is_renewed_for_ever(tmp_path: Path) -> N
 
     async def main() -> None:
         async with living(home, is_online=False) as one:
-            one.node.issuer_service.allowance = IssuanceLimit(one.node.peer.core.trust, ENDLESS)
+            one.node.identity.issuer_service.allowance = IssuanceLimit(
+                one.node.peer.core.trust, ENDLESS
+            )
             many = 2 * IssuanceLimitConfig().identity_count_max
             assert await renewed(one.node, "me", many) == (many, "")
             many = 4 * IssuanceLimitConfig().rebirth_count_max

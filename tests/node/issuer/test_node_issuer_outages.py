@@ -206,7 +206,7 @@ def test_the_issuer_renews_unattended_until_the_organisation_expires(tmp_path, s
         assert not (await hive_org("renew", realm.founder("acme"), home, "--unattended")).exit_code
         assert "org" not in home.open_keyring(None).names()
         async with living(home, is_online=False) as node:
-            issuer, key = node.node.issuer_service.issuer()
+            issuer, key = node.node.identity.issuer_service.issuer()
             forged = sign_record(
                 replace(issuer.record, not_after_ms=issuer.record.not_after_ms - 1), key
             )
@@ -223,6 +223,6 @@ def test_the_issuer_renews_unattended_until_the_organisation_expires(tmp_path, s
                 assert round(left["issuer"] / 86_400) == days_left
         skew.ms = 91 * DAY_MS
         async with living(home, is_online=False) as node:
-            assert not node.node.issuer_service.is_open
+            assert not node.node.identity.issuer_service.is_open
 
     run(main)

@@ -14,13 +14,13 @@ def block_udp(patch):
 
 
 def tunnels(one):
-    return one.node.listener.datagrams.tunnels.open
+    return one.node.networking.listener.datagrams.tunnels.open
 
 
 async def reach_each_other(one, two, path):
     def is_reached():
         pairs = (one.node, two.node), (two.node, one.node)
-        return all(near.listener.path_of(far.own.peer) == path for near, far in pairs)
+        return all(near.networking.listener.path_of(far.own.peer) == path for near, far in pairs)
 
     await until(is_reached, f"both use {path}")
 

@@ -42,7 +42,11 @@ def test_a_write_on_a_resting_link_is_delivered_at_once(tmp_path: Path) -> None:
                 await until_at_rest(nodes)
                 assert all(each.is_settled for each in nodes)
                 await until(
-                    lambda: not any(each.node.listener.streams.accepted_count for each in nodes),
+                    lambda: (
+                        not any(
+                            each.node.networking.listener.streams.accepted_count for each in nodes
+                        )
+                    ),
                     "nobody has a stream open here",
                 )
                 told = await writer.call("remember", text="otters", namespace="commons")

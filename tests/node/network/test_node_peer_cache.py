@@ -170,12 +170,12 @@ def test_a_wildcard_listener_announces_the_interface_that_reaches_its_named_seed
     async def main() -> None:
         trio.socket.set_custom_hostname_resolver(names)
         async with living(home, is_online=False, **settings) as one:
-            addresses = one.node.addresses
+            addresses = one.node.networking.addresses
             addresses.serve([("0.0.0.0", 7440)], [7440])
             await addresses.announce_changes(one.node.driver.ask)
             assert len(addresses.announced) == 1, "before the name is resolved, the usual way out"
             names.known["seed.example"] = ["127.0.0.9"]
-            await one.node.peer_cache.gather()
+            await one.node.networking.peer_cache.gather()
             await addresses.announce_changes(one.node.driver.ask)
             assert addresses.udp == ("127.0.0.1", 7440)
 
@@ -214,7 +214,7 @@ def test_a_node_killed_soon_after_its_first_contact_finds_its_peers_again(tmp_pa
         async with living(first) as one, living(second) as other:
             await settled([one, other])
             await until(first.peers.exists, "the first node keeps whom it met")
-            assert one.node.peer_cache.remembered() == [other.node.address]
+            assert one.node.networking.peer_cache.remembered() == [other.node.address]
 
     run(main)
 
@@ -263,7 +263,7 @@ def test_one_forged_dns_answer_does_not_isolate_a_node_for_ever(
             assert one.node.peer.core.own.peer in third.node.peer.core.connected
             names.known["seed.example"] = ["127.0.0.1"]
             await settled([one, other, third])
-            assert third.node.peer_cache.seeds == (("127.0.0.5", port),)
+            assert third.node.networking.peer_cache.seeds == (("127.0.0.5", port),)
 
     run(main)
 
@@ -289,8 +289,8 @@ def test_the_peer_cache_prefers_live_peers_and_covers_every_organisation(
                 known = KnownPeer(PeerId(host.encode()), chain, Endpoint(host, 7440), b"", True)
                 known.record, known.is_dead = record, are_old_ones_dead and host != late[0]
                 peer.handshakes.known.put(chain.org, known.peer, known)
-            one.node.org_peers.remembered(None)
-            assert late in one.node.peer_cache.remembered()
+            one.node.networking.org_peers.remembered(None)
+            assert late in one.node.networking.peer_cache.remembered()
 
     run(main)
 

@@ -1,0 +1,27 @@
+"""The services that issue, renew and end identities, available as `node.identity`."""
+
+from __future__ import annotations
+
+from hive.node.identity.certificate import NodeCertificate
+from hive.node.identity.devices import DeviceMonitor
+from hive.node.identity.renewal import RecordRenewal
+from hive.node.issuer.copy_watch import CopyWatch
+from hive.node.issuer.head_collector import HeadCollector
+from hive.node.issuer.service import IssuerService
+from hive.node.orgs.departure import DepartureWatch
+from hive.node.orgs.exchange import RequestExchange
+from hive.node.orgs.renewal import MembershipRenewal
+
+
+class IdentityServices:
+    """`Node` sets each attribute while it is built."""
+
+    issuer_service: IssuerService
+    renewal: RecordRenewal
+    certificate: NodeCertificate
+    head_collector: HeadCollector
+    copy_watch: CopyWatch
+    devices: DeviceMonitor
+    org_requests: RequestExchange
+    org_renewal: MembershipRenewal
+    departure: DepartureWatch

@@ -1,0 +1,28 @@
+"""The services that maintain and search the store, available as `node.storage`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from hive.node.embedding import Embedding
+    from hive.node.recall import Recaller
+    from hive.node.row_epochs import RowEpochs
+    from hive.node.runtime.eraser import Eraser
+    from hive.node.runtime.postgres_follower import PostgresFollower
+    from hive.node.runtime.questions import Questions
+    from hive.node.runtime.scrubber import Scrubber
+    from hive.node.runtime.vectoriser import Vectoriser
+
+
+class StorageServices:
+    """`Node` sets each attribute while it is built."""
+
+    row_epochs: RowEpochs
+    scrubber: Scrubber
+    eraser: Eraser
+    embedding: Embedding
+    vectoriser: Vectoriser
+    recaller: Recaller
+    questions: Questions
+    postgres: PostgresFollower | None
