@@ -10,11 +10,11 @@ from typing import Any, Final
 
 import click
 
-from .command import SETTINGS
-from .output import open_streams
+from .common.command import SETTINGS
+from .common.output import open_streams
 
 SECTIONS: Final[dict[str, tuple[str, ...]]] = {
-    "Start": ("demo", "init", "invite", "join", "up", "down", "mcp"),
+    "Start": ("demo", "init", "invite", "join", "up", "down", "mcp", "completion"),
     "Memory": (
         "remember",
         "update",
@@ -26,11 +26,21 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
         "forget",
         "export",
         "verify",
+        "dispute",
+        "confirm",
+        "watch",
+        "list",
+        "get",
+        "history",
+        "namespaces",
+        "show",
+        "log",
+        "changes",
+        "kg",
+        "lineage",
+        "aggregate",
+        "budget",
     ),
-    "Evidence": ("dispute", "confirm", "watch"),
-    "Browse": ("list", "get", "history", "namespaces", "show", "log", "changes"),
-    "Knowledge graph": ("kg", "lineage"),
-    "Private statistics": ("aggregate", "budget"),
     "Operate": (
         "status",
         "dashboard",
@@ -47,14 +57,13 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
         "compact",
         "purge",
         "postgres",
-        "bench",
     ),
-    "Simulate": ("simulate",),
-    "Permissions and keys": ("agent", "token", "workload", "capabilities", "keys", "revoke"),
+    "Access": ("agent", "token", "workload", "capabilities", "keys", "revoke"),
     "Federation": ("found", "org", "governance", "policy", "upgrade"),
     "Compliance": ("audit", "subject"),
-    "Shell": ("completion",),
+    "Simulation": ("simulate", "bench"),
 }
+"""Each section's commands are in the folder of the same name."""
 EVERYDAY: Final = {
     "init": "Create a home for memories on this machine.",
     "remember": "Store a memory.",
@@ -82,7 +91,7 @@ _LOCATIONS: Final = {
     **{name: f"browse:{name}" for name in ("get", "history", "namespaces", "changes")},
     "capabilities": "token:capabilities",
 }
-"""`module:attribute` in `commands/`, for each command that is not at `NAME:NAME`."""
+"""`module:attribute` in the section's folder, for each command that is not at `NAME:NAME`."""
 GC_THRESHOLD: Final = 10_000
 """Allocations between collections. At the default, start-up scans its imports many times over."""
 _FIRST_GC_THRESHOLD: Final = 500_000
@@ -90,7 +99,7 @@ _FIRST_GC_THRESHOLD: Final = 500_000
 
 
 class LazyGroup(click.Group):
-    """Loads `commands/<name>.py` when the command is asked for."""
+    """Loads `<section>/<name>.py` when the command is asked for."""
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         """Runs as a program, with process-wide settings that a library must leave alone."""
@@ -106,10 +115,11 @@ class LazyGroup(click.Group):
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """The command, from its own module."""
-        if cmd_name not in self.list_commands(ctx):
+        section = next((title for title, names in SECTIONS.items() if cmd_name in names), None)
+        if section is None:
             return None
         module, attribute = _LOCATIONS.get(cmd_name, f"{cmd_name}:{cmd_name}").split(":")
-        found = getattr(import_module(f".commands.{module}", __package__), attribute)
+        found = getattr(import_module(f".{section.lower()}.{module}", __package__), attribute)
         assert isinstance(found, click.Command)
         return found
 

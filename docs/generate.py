@@ -11,11 +11,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import click
+from hive.cli.common.output import EXIT_CODES  # noqa: TID251 - a script sees the installed name
 from hive.cli.main import main  # noqa: TID251 - a script sees the installed name
-from hive.cli.output import EXIT_CODES  # noqa: TID251 - a script sees the installed name
 
+from hive.api.calls.schema import Schema
 from hive.api.registry import operations
-from hive.api.schema import Schema
 from hive.node.config import NodeConfig
 from hive.server.mcp import catalogue
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from hive.client.client import connect
 from hive.errors import MalformedFrame
-from hive.memory.bundle import verify_bundle
+from hive.memory.proofs.bundle import verify_bundle
 from hive.node import clocks
 from hive.node.home import initialise
 from hive.wire.ids import Digest

@@ -17,7 +17,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from hive.custody.file import create_keyring
-from hive.trust.secrets_at_rest import RANDOM_PASSPHRASE
+from hive.trust.crypto.secrets_at_rest import RANDOM_PASSPHRASE
 from simulations.benchmarks.fixtures.postgres import find_programs, temporary_server
 from tests.compatibility import release as releases
 from tests.postgres.postgres_world import sql

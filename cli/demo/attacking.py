@@ -16,7 +16,7 @@ import trio
 from hive.federation.cards import ISSUER_KEY, make_card
 from hive.federation.ceremony import combine_ceremony, propose_founding, sign_ceremony
 from hive.federation.file import Founded, issuer_for, read_federation
-from hive.memory.delta import Delta
+from hive.memory.deltas.delta import Delta
 from hive.node import clocks
 from hive.node.first_node import open_founder
 from hive.node.issuer.enrolment import join

@@ -14,11 +14,11 @@ from typing import Final
 
 import trio
 
-from hive.memory.authoring import Draft, Pen, attach, compose
-from hive.memory.bodies import MemoryBody
-from hive.memory.delta import SALT_BYTES, Delta, Kind
-from hive.memory.log import Head, head_after
-from hive.memory.receipt import Receipt, receipt_proofs
+from hive.memory.deltas.authoring import Draft, Pen, attach, compose
+from hive.memory.deltas.bodies import MemoryBody
+from hive.memory.deltas.delta import SALT_BYTES, Delta, Kind
+from hive.memory.deltas.log import Head, head_after
+from hive.memory.deltas.receipt import Receipt, receipt_proofs
 from hive.node import clocks, config
 from hive.node.home import NODE, Home
 from hive.node.logs import Log
@@ -27,9 +27,9 @@ from hive.policy.epochs import FIRST_EPOCH, NO_LEASE
 from hive.protocol.messages import Deltas, Records
 from hive.testbed.member import DemoFailed
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, Capability
+from hive.trust.crypto.keys import SEED_BYTES, Ed25519Key, SigningKey
 from hive.trust.envelope import Signed
-from hive.trust.issuing import issue_agent
-from hive.trust.keys import SEED_BYTES, Ed25519Key, SigningKey
+from hive.trust.identity.issuing import issue_agent
 from hive.trust.records import AgentRecord, IssuerRecord
 from hive.wire import merkle
 from hive.wire.clock import Hlc

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from hive.errors import MalformedFrame
 from hive.federation.file import read_federation
-from hive.memory.bundle import verify_bundle
+from hive.memory.proofs.bundle import verify_bundle
 from hive.node import clocks
 from hive.testbed.federation import Federation
 from hive.wire.ids import Digest

@@ -13,8 +13,8 @@ import click
 from hive.errors import HiveError, StateError
 from hive.testbed.federation import Federation
 
-from ..interrupts import interruptible
-from ..output import as_json, plain
+from ..common.interrupts import interruptible
+from ..common.output import as_json, plain
 from . import (
     attacking,
     boundaries,

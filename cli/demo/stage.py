@@ -15,7 +15,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from hive.testbed.member import DemoFailed
 
-from ..output import plain
+from ..common.output import plain
 
 PATIENCE_S: Final = 180.0
 """The timeout of every wait. It is long enough for a busy machine."""

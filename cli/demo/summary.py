@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..output import table
+from ..common.output import table
 from .stage import Figure, Stage
 
 _LABELS = {

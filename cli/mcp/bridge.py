@@ -18,7 +18,7 @@ from hive.server.mcp.catalogue import recorded
 from hive.server.mcp.hints import FOR_THE_USER
 from hive.server.mcp.server import Toolbox
 
-from ..session import Session
+from ..common.session import Session
 from .connection import LocalNode as LocalNode
 from .connection import agent_client, own_token
 

@@ -13,7 +13,7 @@ from hive.server.mcp.fitting import BYTES_PER_TOKEN, to_json
 from hive.server.mcp.lean_results import LISTED_LENGTH, WARNING, LeanView
 from hive.server.mcp.tools import Caller, full_namespace
 
-from ..session import Session
+from ..common.session import Session
 from .connection import LocalNode, agent_client
 
 RECENT_COUNT: Final = 500

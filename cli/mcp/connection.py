@@ -12,9 +12,9 @@ from hive.errors import TransportError
 from hive.node.layout import CONFIG_FILE, absent, control_socket
 from hive.system import exists
 
-from ..detached import start
-from ..output import Failure
-from ..session import Session
+from ..common.detached import start
+from ..common.output import Failure
+from ..common.session import Session
 
 
 def own_token() -> str | None:

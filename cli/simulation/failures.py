@@ -10,7 +10,7 @@ import click
 
 from hive.errors import StateError
 
-from ..progress import bar
+from ..common.progress import bar
 from .options import module
 
 SHRINK_S: Final = 30

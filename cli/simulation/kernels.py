@@ -8,10 +8,10 @@ from typing import Any, Final, TypeVar
 
 import click
 
-from ..command import command, group
-from ..flags import warn_ignored
-from ..output import FAILED
-from ..session import Session
+from ..common.command import command, group
+from ..common.flags import warn_ignored
+from ..common.output import FAILED
+from ..common.session import Session
 from .options import (
     at_most,
     cell_option,

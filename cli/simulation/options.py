@@ -11,8 +11,8 @@ import click
 
 from hive.errors import ConfigError
 
-from ..flags import typed_flags
-from ..session import Session
+from ..common.flags import typed_flags
+from ..common.session import Session
 
 SEED_END: Final = 1 << 64
 """Simulation seeds have 64 bits."""

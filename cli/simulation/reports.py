@@ -9,11 +9,11 @@ from typing import Final
 
 import click
 
-from ..command import command
-from ..flags import warn, warn_ignored
-from ..output import FAILED, plain
-from ..progress import bar
-from ..session import Session
+from ..common.command import command
+from ..common.flags import warn, warn_ignored
+from ..common.output import FAILED, plain
+from ..common.progress import bar
+from ..common.session import Session
 from .options import SEED_END, module
 
 FILES_LISTED: Final = 10

@@ -9,11 +9,11 @@ import click
 
 from hive.errors import ConfigError
 
-from ..command import command
-from ..files import write_once
-from ..inputs import NEW_FILE
-from ..output import table
-from ..session import Session
+from ..common.command import command
+from ..common.files import write_once
+from ..common.inputs import NEW_FILE
+from ..common.output import table
+from ..common.session import Session
 from .options import module
 
 

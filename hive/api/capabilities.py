@@ -5,20 +5,20 @@ from __future__ import annotations
 from contextlib import suppress
 
 from hive.api.admin.monitoring import becomes_fresh
-from hive.api.arguments import ITEM_COUNT_MAX
-from hive.api.call import Call
-from hive.api.operation import operation
-from hive.api.reading import RECALL_COUNT_MAX
+from hive.api.calls.arguments import ITEM_COUNT_MAX
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.calls.results import Capabilities
+from hive.api.memories.reading import RECALL_COUNT_MAX
 from hive.api.registry import operations
-from hive.api.results import Capabilities
 from hive.errors import NotFound, Refused
-from hive.memory.bodies import KEY_BYTES_MAX, TAG_COUNT_MAX, TEXT_BYTES_MAX
-from hive.memory.metadata import METADATA_BYTES_MAX
+from hive.memory.deltas.bodies import KEY_BYTES_MAX, TAG_COUNT_MAX, TEXT_BYTES_MAX
+from hive.memory.deltas.metadata import METADATA_BYTES_MAX
 from hive.memory.namespaces import COMMONS
 from hive.node.monitoring.writes import await_first_lease, write_refusal
 from hive.system import version as version
 from hive.trust.capability import REMEMBER
-from hive.trust.issuing import names_of
+from hive.trust.identity.issuing import names_of
 
 
 @operation(agents=True, read_only=True, tool="memory_capabilities")

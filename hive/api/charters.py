@@ -19,8 +19,8 @@ from hive.protocol.consensus.charter import (
     check_voters,
 )
 from hive.protocol.consensus.entries import Voter
-from hive.trust.chain import Chain
 from hive.trust.records import KEY_COUNT_MAX, IssuerRecord, NodeRecord, OrgRecord
+from hive.trust.verification.chain import Chain
 from hive.wire.schema import Record
 
 ID_DIGITS_MIN: Final = 8

@@ -9,21 +9,21 @@ from typing import Annotated, Any, Final, cast
 
 import trio
 
-from hive.api.admission import require_repeatable
-from hive.api.arguments import DURABILITY_TIMEOUT_S, ITEM_COUNT_MAX, Durability, Id, Timeout
-from hive.api.call import Call
-from hive.api.drafts import refused
-from hive.api.idempotency import LOOK_BACK_COUNT
-from hive.api.operation import Operation, operation
-from hive.api.pacing import paced_map
-from hive.api.queueing import QUEUED_WARNING
-from hive.api.results import Receipts, WrittenIds
-from hive.api.schema import Range
+from hive.api.calls.admission import require_repeatable
+from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, ITEM_COUNT_MAX, Durability, Id, Timeout
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import refused
+from hive.api.calls.idempotency import LOOK_BACK_COUNT
+from hive.api.calls.operation import Operation, operation
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.queueing import QUEUED_WARNING
+from hive.api.calls.results import Receipts, WrittenIds
+from hive.api.calls.schema import Range
 from hive.errors import NotYetDurable
-from hive.memory.bundle import needed_records
-from hive.memory.delta import ACTION_OF, Header, Kind
-from hive.memory.log import Head, Held, State
-from hive.memory.storage_receipts import DurabilityProof
+from hive.memory.deltas.delta import ACTION_OF, Header, Kind
+from hive.memory.deltas.log import Head, Held, State
+from hive.memory.proofs.bundle import needed_records
+from hive.memory.proofs.storage_receipts import DurabilityProof
 from hive.node.monitoring.writes import describe_holders
 from hive.node.views import View
 from hive.protocol.commands import Declined

@@ -8,10 +8,13 @@ from typing import Final
 
 import trio
 
-from hive.api.pacing import paced_map, to_base64
+from hive.api.calls.pacing import paced_map, to_base64
 from hive.errors import ConfigError, StateError
 from hive.lazy_dataclass import dataclass
-from hive.memory.bundle import (
+from hive.memory.deltas.audit import is_read_log
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import Held, State
+from hive.memory.proofs.bundle import (
     DELTA_COUNT_MAX,
     FILE_BYTES_MAX,
     cited_records,
@@ -20,9 +23,6 @@ from hive.memory.bundle import (
     parse_bundle_untrusted,
     write_bundle,
 )
-from hive.memory.delta import Delta
-from hive.memory.log import Held, State
-from hive.memory.reads import is_read_log
 from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol.ports import StoreReader, binding_forgets

@@ -7,7 +7,7 @@ from typing import Final
 
 import trio
 
-from hive.api.call import Call
+from hive.api.calls.call import Call
 from hive.api.charters import draft_charter
 from hive.errors import QuorumNotMet, StateError
 from hive.node import clocks, signing

@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from importlib import import_module
 from typing import Final
 
-from hive.api.operation import DECLARED, Operation
+from hive.api.calls.operation import DECLARED, Operation
 
 TOPICS: Final = (
-    "writing",
-    "reading",
-    "versions",
-    "forgetting",
-    "log",
+    "memories.writing",
+    "memories.reading",
+    "memories.versions",
+    "erasure.forgetting",
+    "memories.log",
     "durability",
     "capabilities",
     "coordination.claims",
@@ -26,7 +26,7 @@ TOPICS: Final = (
     "credentials.signing",
     "admin.monitoring",
     "admin.data",
-    "admin.erasure",
+    "erasure.compaction",
     "erasure.subjects",
     "cut_off.operations",
     "admin.postgres",

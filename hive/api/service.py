@@ -10,20 +10,20 @@ from weakref import WeakKeyDictionary
 
 import trio
 
-from hive.api.arguments import DURABILITY_TIMEOUT_S, MUST_SEE_TIMEOUT_S
 from hive.api.audit.recording import record_answer, record_failure
-from hive.api.bounds import is_small
-from hive.api.call import OPERATOR, Call, Caller, SharedState, find_agent
+from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, MUST_SEE_TIMEOUT_S
+from hive.api.calls.bounds import is_small
+from hive.api.calls.call import OPERATOR, Call, Caller, SharedState, find_agent
+from hive.api.calls.mistakes import namespace_warnings, require_unambiguous, time_warnings
+from hive.api.calls.operation import Operation
+from hive.api.calls.queueing import NO_OUTBOX, OutboxUse, refusal_warnings
+from hive.api.calls.schema import ECHO_MAX
+from hive.api.calls.strict_interest import interest_notice
+from hive.api.calls.tokens import token_hash
+from hive.api.calls.visibility import await_writes
 from hive.api.durability import acknowledge, conclude_write, require_still_allowed
 from hive.api.memories.scoping import resolve_aliases, resolve_scope
-from hive.api.mistakes import namespace_warnings, require_unambiguous, time_warnings
-from hive.api.operation import Operation
-from hive.api.queueing import NO_OUTBOX, OutboxUse, refusal_warnings
 from hive.api.registry import find_operation, operations
-from hive.api.schema import ECHO_MAX
-from hive.api.strict_interest import interest_notice
-from hive.api.tokens import token_hash
-from hive.api.visibility import await_writes
 from hive.errors import (
     ConfigError,
     DeltaTooLarge,

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any, Self, Unpack, cast
 
 import anyio
 
-from hive.api import results
 from hive.api.aggregates.results import Aggregates, Budgets
+from hive.api.calls import results
 from hive.client import shapes
 from hive.client.client import PAGE_COUNT, Client, connect
 from hive.client.faults import closed, forked, silent

@@ -9,8 +9,8 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self, Unpack, cast
 
-from hive.api import results
 from hive.api.aggregates.results import Aggregates, Budgets
+from hive.api.calls import results
 from hive.client import shapes
 from hive.client.faults import forked
 from hive.client.graph import GraphMethods

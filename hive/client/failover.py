@@ -17,7 +17,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Final, Generic, TypeVar
 
-from hive.api.arguments import ITEM_COUNT_MAX, MUST_SEE_TIMEOUT_S
+from hive.api.calls.arguments import ITEM_COUNT_MAX, MUST_SEE_TIMEOUT_S
 from hive.client.http import AsyncHttpLink, HttpLink, NotSent, http_options
 from hive.client.operations import READS, WRITES
 from hive.client.requests import Token

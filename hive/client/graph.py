@@ -7,11 +7,11 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final, cast
 
 if TYPE_CHECKING:
+    from hive.api.calls.results import Change, Written
     from hive.api.graph.entities import EntitiesFound
     from hive.api.graph.lineage import Dependents, LineageFound
     from hive.api.graph.links import BatchWritten, LinkItem
     from hive.api.graph.queries import Contradictions, Links, Paths
-    from hive.api.results import Change, Written
 
 WATCH_WAIT_S: Final = 10
 

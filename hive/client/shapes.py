@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, TypedDict
 
-from hive.api.arguments import (
+from hive.api.calls.arguments import (
     Filters,
     HistoryFilters,
     MemoryChanges,

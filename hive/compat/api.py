@@ -6,15 +6,15 @@ from collections.abc import Callable, Mapping, Sequence
 from inspect import signature
 from typing import Any, Final, cast, get_type_hints
 
-from hive.api.arguments import Item
-from hive.api.drafts import checked_content, memory_draft
-from hive.api.idempotency import LOOK_BACK_COUNT, recent_memories, statement_of
+from hive.api.calls.arguments import Item
+from hive.api.calls.drafts import checked_content, memory_draft
+from hive.api.calls.idempotency import LOOK_BACK_COUNT, recent_memories, statement_of
+from hive.api.calls.schema import Invalid, compile_type, object_type
 from hive.api.registry import operations
-from hive.api.schema import Invalid, compile_type, object_type
 from hive.errors import ConfigError
-from hive.memory.authoring import Draft
-from hive.memory.bodies import Body, content_of
-from hive.memory.log import Held
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import Body, content_of
+from hive.memory.deltas.log import Held
 from hive.node.views import Expiries
 from hive.protocol.ports import StoreReader
 from hive.wire.ids import Digest

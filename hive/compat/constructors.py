@@ -23,9 +23,9 @@ from hive.protocol.connections.providers import Providers
 from hive.protocol.core import Core
 from hive.protocol.directory import Directory
 from hive.protocol.dispatch import Dispatcher
+from hive.protocol.gc.record_retention import RecordRetention
 from hive.protocol.ingress.verdicts import View
 from hive.protocol.limits.bounded import SharedMap
-from hive.protocol.persistence.record_retention import RecordRetention
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.reach.routing import Routing
 from hive.protocol.replication import Replication

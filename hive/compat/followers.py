@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from hive.node.runtime.follower import StoreFollower
-from hive.node.runtime.indexer import Indexer
+from hive.node.runtime.followers.follower import StoreFollower
+from hive.node.runtime.followers.indexer import Indexer
 
 
 async def run(self: StoreFollower) -> None:

@@ -15,7 +15,7 @@ import tantivy
 from numpy.typing import NDArray
 
 from hive.errors import StoreError
-from hive.memory.ranking import inverse_document_frequency
+from hive.memory.queries.ranking import inverse_document_frequency
 from hive.search.analysis import query_terms, terms  # noqa: F401 (released names)
 from hive.search.columns import FORGOTTEN_TERM, Candidates
 from hive.search.index import FullTextConfig

@@ -9,8 +9,8 @@ from typing import Final
 from hive.errors import MalformedFrame
 from hive.importers.files import read_all
 from hive.importers.model import Item
-from hive.memory.run import Run, decode_run_typed
-from hive.store.backup import _MARK
+from hive.memory.deltas.run import Run, decode_run_typed
+from hive.store.backups.backup import _MARK
 from hive.wire.codec import decode_untrusted
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from hive.compat.recall import RecallCommands
-from hive.memory.delta import Header
+from hive.memory.deltas.delta import Header
 from hive.policy.table import PolicyTable
 from hive.protocol import refusals
 from hive.protocol.attestation.fork_proofs import ForkProofs

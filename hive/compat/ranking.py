@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from hive.memory.ranking import FIRST_PAGE_COUNT, Candidate, RankingConfig, reciprocal
+from hive.memory.queries.ranking import FIRST_PAGE_COUNT, Candidate, RankingConfig, reciprocal
 
 
 def fair_page(ranked: Sequence[Candidate], count: int) -> list[Candidate]:

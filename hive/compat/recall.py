@@ -8,14 +8,14 @@ from importlib import import_module
 from typing import Any, Final, cast
 
 from hive.errors import HiveError
-from hive.memory.filters import NO_FILTER, RecallFilter
-from hive.memory.ranking import Candidate
+from hive.memory.queries.filters import NO_FILTER, RecallFilter
+from hive.memory.queries.ranking import Candidate
 from hive.protocol import recall
 from hive.protocol.commands import Declined, Recall, Recalled, Subscribe
 from hive.protocol.component import Component
 from hive.protocol.core import Core
+from hive.protocol.erasure.expiry import Expiry
 from hive.protocol.events import Reply, RequestId
-from hive.protocol.persistence.expiry import Expiry
 from hive.protocol.ports import StoreReader
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import DeltaId, Inception, RecordId

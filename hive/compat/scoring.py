@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.ranking import Candidate
+from hive.memory.queries.ranking import Candidate
 from hive.search.analysis import QueryTerms
 from hive.search.catalogue import Integers
 from hive.search.scoring import STRONG_SIMILARITY, Corpus, WordScores

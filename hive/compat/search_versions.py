@@ -9,7 +9,7 @@ from hive.search.backend import Role
 from hive.wire.ids import DeltaId
 
 if TYPE_CHECKING:
-    from hive.node.runtime.indexer import Indexer
+    from hive.node.runtime.followers.indexer import Indexer
     from hive.search.catalogue import Catalogue, Mask
     from hive.search.index import SearchIndex
     from hive.search.postgres.index import PostgresIndex

@@ -9,7 +9,7 @@ from heapq import nlargest
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.ranking import inverse_document_frequency
+from hive.memory.queries.ranking import inverse_document_frequency
 from hive.search.columns import Columns
 from hive.search.postgres.conditions import Condition
 from hive.search.postgres.shortlist import Shortlist

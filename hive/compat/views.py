@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from hive.memory.bodies import Content, content_of
-from hive.memory.log import Held
+from hive.memory.deltas.bodies import Content, content_of
+from hive.memory.deltas.log import Held
 from hive.node.views import View, body_of, body_view, memory_view
 from hive.protocol.core import Core
 

@@ -16,7 +16,7 @@ from typing import Final
 
 from hive.custody.signer import CustodyUnavailable, MissingKey, require_genuine
 from hive.lazy_dataclass import dataclass
-from hive.trust.keys import ED25519, SIGNATURE_BYTES, PublicKey, is_sound, signing_bytes
+from hive.trust.crypto.keys import ED25519, SIGNATURE_BYTES, PublicKey, is_sound, signing_bytes
 from hive.wire.ids import Digest
 
 DEADLINE_S: Final = 10.0

@@ -15,7 +15,7 @@ from typing import Final
 
 from hive.custody.signer import HeldKey
 from hive.lazy_dataclass import dataclass
-from hive.trust.keys import Ed25519Key
+from hive.trust.crypto.keys import Ed25519Key
 
 SEEDS: Final = "seeds"
 SHARED_SEED: Final = "workload-seed"

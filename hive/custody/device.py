@@ -42,7 +42,7 @@ from hive.custody.signer import (
 )
 from hive.errors import ConfigError, HiveError, StoreError
 from hive.lazy_dataclass import dataclass
-from hive.trust.keys import ED25519, P256, PublicKey, from_point, low_s, signing_bytes
+from hive.trust.crypto.keys import ED25519, P256, PublicKey, from_point, low_s, signing_bytes
 from hive.wire.ids import ZERO_DIGEST, Digest
 
 ALGORITHMS: Final = {ED25519: "ed25519", P256: "p256"}

@@ -52,8 +52,8 @@ from hive.custody.signer import (
     not_staged,
 )
 from hive.errors import StateError, StoreError
-from hive.trust.keys import ED25519, SEED_BYTES, PublicKey
-from hive.trust.secrets_at_rest import (
+from hive.trust.crypto.keys import ED25519, SEED_BYTES, PublicKey
+from hive.trust.crypto.secrets_at_rest import (
     INTERACTIVE,
     NONCE_BYTES,
     RANDOM_PASSPHRASE,

@@ -19,9 +19,9 @@ from hive.custody.location import URI_BYTES_MAX
 from hive.custody.signer import CorruptKeyFile, ExposedKeys, WrongPassphrase
 from hive.errors import MalformedFrame, StateError, StoreError
 from hive.lazy_dataclass import dataclass
-from hive.trust.armour import ARMOUR_BYTES_MAX, armour, unarmour
-from hive.trust.keys import ED25519, P256, SEED_BYTES, PublicKey
-from hive.trust.secrets_at_rest import (
+from hive.trust.crypto.armour import ARMOUR_BYTES_MAX, armour, unarmour
+from hive.trust.crypto.keys import ED25519, P256, SEED_BYTES, PublicKey
+from hive.trust.crypto.secrets_at_rest import (
     NONCE_BYTES,
     SALT_BYTES,
     PassphraseCost,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hive.custody.signer import HeldKey, KeyExists, check_name, key_of, missing, not_staged
 from hive.lazy_dataclass import dataclass
-from hive.trust.keys import ED25519, PublicKey
+from hive.trust.crypto.keys import ED25519, PublicKey
 
 
 @dataclass(slots=True)

@@ -24,8 +24,8 @@ from hive.custody.signer import (
 )
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.trust.armour import armour, unarmour
-from hive.trust.keys import PublicKey
+from hive.trust.crypto.armour import armour, unarmour
+from hive.trust.crypto.keys import PublicKey
 from hive.wire.codec import Text
 from hive.wire.ids import Digest
 from hive.wire.schema import Record, record

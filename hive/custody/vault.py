@@ -17,7 +17,7 @@ import httpx2
 from hive.custody.location import Location
 from hive.custody.signer import CustodyUnavailable, Lifetime, Throttled, WrongPin
 from hive.errors import ConfigError
-from hive.trust.keys import point_of_pem
+from hive.trust.crypto.keys import point_of_pem
 
 _REPLY_BYTES_MAX: Final = 65_536
 RETRY_AFTER_S_MAX: Final = 300

@@ -14,7 +14,6 @@ from hive.custody.signer import Entropy, Keyring
 from hive.errors import ConfigError, MalformedFrame
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
-from hive.trust.armour import armour, unarmour
 from hive.trust.capability import (
     ASSERTION_COUNT_MAX,
     CAPABILITY_COUNT_MAX,
@@ -22,8 +21,9 @@ from hive.trust.capability import (
     NAMESPACE_BYTES_MAX,
     REGION_COUNT_MAX,
 )
-from hive.trust.issuing import NODE_QUOTA, identity_of, org_inception
-from hive.trust.keys import SEED_BYTES, PublicKey
+from hive.trust.crypto.armour import armour, unarmour
+from hive.trust.crypto.keys import SEED_BYTES, PublicKey
+from hive.trust.identity.issuing import NODE_QUOTA, identity_of, org_inception
 from hive.trust.records import KEY_COUNT_MAX, RECORD_BYTES_MAX, IssuerRecord, RootRecord
 from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, Inception

@@ -33,11 +33,10 @@ from hive.federation.file import (
 )
 from hive.federation.seal_files import read_pages, without_pages, write_pages
 from hive.lazy_dataclass import dataclass
-from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
+from hive.trust.crypto.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
+from hive.trust.crypto.keys import PublicKey, SigningKey
 from hive.trust.envelope import ENVELOPE_BYTES_MAX, Signed, parse_body_untrusted, sign_record
-from hive.trust.head_tree import HeadPage
-from hive.trust.issuing import make_org
-from hive.trust.keys import PublicKey, SigningKey
+from hive.trust.identity.issuing import make_org
 from hive.trust.links import commitment_of, keys_of
 from hive.trust.records import (
     KEY_COUNT_MAX,
@@ -57,7 +56,8 @@ from hive.trust.roots import (
     propose,
     sign_proposal,
 )
-from hive.trust.state import TrustConfig, TrustState
+from hive.trust.seals.head_tree import HeadPage
+from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.codec import Array, Integer, Octets
 from hive.wire.ids import DIGEST_BYTES, FederationId, RecordId
 from hive.wire.schema import Record, record

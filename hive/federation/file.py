@@ -10,12 +10,11 @@ from hive.errors import MalformedFrame, NotPermitted, StateError
 from hive.federation.cards import ISSUER_KEY, ORG_KEY, ROOT_KEY
 from hive.federation.seal_files import verified_pages, without_pages
 from hive.lazy_dataclass import dataclass
-from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, Capability
-from hive.trust.checks import precedence
+from hive.trust.crypto.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
+from hive.trust.crypto.keys import PublicKey, SigningKey
 from hive.trust.envelope import ENVELOPE_BYTES_MAX, Signed, page_envelopes, parse_untrusted
-from hive.trust.issuing import make_issuer
-from hive.trust.keys import PublicKey, SigningKey
+from hive.trust.identity.issuing import make_issuer
 from hive.trust.links import previous_id_of, signer_id_of
 from hive.trust.records import (
     SEAL_BYTES_MAX,
@@ -27,8 +26,9 @@ from hive.trust.records import (
     RootRecord,
 )
 from hive.trust.roots import federation_of
-from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import Admitted, Reason, TrustRefusal
+from hive.trust.verification.checks import precedence
+from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.codec import Array, Octets
 from hive.wire.ids import Digest, FederationId, RecordId
 from hive.wire.schema import Record, record

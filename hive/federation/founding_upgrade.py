@@ -15,7 +15,7 @@ from hive.federation.cards import ROOT_KEY
 from hive.federation.ceremony import read_ceremony
 from hive.federation.file import ODD, Founded
 from hive.protocol.consensus.charter import UPGRADE_ACTION, Charter, SignedCharter, verify_upgrade
-from hive.trust.armour import armour, unarmour
+from hive.trust.crypto.armour import armour, unarmour
 from hive.trust.envelope import sign_record
 from hive.trust.records import RootRecord
 from hive.trust.roots import federation_of

@@ -19,9 +19,9 @@ from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.certificates import ChainVerifier
 from hive.protocol.consensus.charter import SignedCharter
 from hive.protocol.consensus.entries import Certified, Number
-from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
+from hive.trust.crypto.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.records import SEAL_BYTES_MAX, RootRecord
-from hive.trust.state import TrustState
+from hive.trust.verification.state import TrustState
 from hive.wire.codec import Array, Octets
 from hive.wire.ids import RecordId
 from hive.wire.schema import Record, label_of_untrusted, record

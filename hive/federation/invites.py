@@ -12,15 +12,16 @@ from typing import Annotated, Final
 from hive.errors import MalformedFrame
 from hive.federation.cards import Card
 from hive.lazy_dataclass import dataclass
-from hive.trust.armour import unarmour
 from hive.trust.capability import (
     CAPABILITY_COUNT_MAX,
     NAME_BYTES_MAX,
     NAMESPACE_BYTES_MAX,
     REGION_COUNT_MAX,
 )
+from hive.trust.crypto.armour import unarmour
+from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
-from hive.trust.invite import (
+from hive.trust.identity.invite import (
     ADDRESS_COUNT_MAX,
     ANSWER_BYTES_MAX,
     INVITE,
@@ -28,7 +29,6 @@ from hive.trust.invite import (
     invite_id,
     split_checkpoint,
 )
-from hive.trust.keys import SIGNATURE_BYTES
 from hive.trust.records import RECORD_BYTES_MAX
 from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, Digest, digest

@@ -27,7 +27,8 @@ from hive.federation.file import (
 from hive.federation.rights import with_gains
 from hive.trust.capability import FOREVER_MS
 from hive.trust.envelope import Signed, sign_record
-from hive.trust.issuing import identity_of, renew_issuer
+from hive.trust.identity.issuing import identity_of, renew_issuer
+from hive.trust.identity.rotation import renew_org
 from hive.trust.records import (
     DAY_MS,
     ISSUER_LIFE_MS,
@@ -38,8 +39,7 @@ from hive.trust.records import (
     RootRecord,
 )
 from hive.trust.roots import Proposable, next_root
-from hive.trust.rotation import renew_org
-from hive.trust.state import TrustState
+from hive.trust.verification.state import TrustState
 from hive.wire.ids import Inception, RecordId
 from hive.wire.schema import Record
 

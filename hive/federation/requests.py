@@ -40,15 +40,15 @@ from hive.federation.renewal import propose_succession, require_committed, requi
 from hive.federation.rights import Rights
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
-from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.capability import NAME_BYTES_MAX, covers_namespace
+from hive.trust.crypto.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
+from hive.trust.crypto.keys import SIGNATURE_BYTES, is_sound, verify
 from hive.trust.envelope import Signed
-from hive.trust.issuing import org_inception
-from hive.trust.keys import SIGNATURE_BYTES, is_sound, verify
+from hive.trust.identity.issuing import org_inception
+from hive.trust.identity.rotation import renew_org
 from hive.trust.records import DAY_MS, KEY_COUNT_MAX, OrgRecord, RevocationRecord, RootRecord
 from hive.trust.revocation import COMPROMISED, RETIRED
 from hive.trust.roots import Partial
-from hive.trust.rotation import renew_org
 from hive.wire.clock import iso_time
 from hive.wire.codec import Array, Integer, Octets, Text, encode
 from hive.wire.ids import DIGEST_BYTES, Digest, Inception, digest

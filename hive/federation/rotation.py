@@ -27,12 +27,12 @@ from hive.federation.file import (
     require_living_org,
 )
 from hive.trust.envelope import Signed, sign_record
-from hive.trust.issuing import renew_issuer
+from hive.trust.identity.issuing import renew_issuer
+from hive.trust.identity.rotation import renew_org
 from hive.trust.links import commitment_of, keys_of
 from hive.trust.records import OrgRecord
 from hive.trust.roots import Proposable, next_root
-from hive.trust.rotation import renew_org
-from hive.trust.state import TrustState
+from hive.trust.verification.state import TrustState
 
 CHAIN_COUNT_MAX: Final = 40
 """A handshake carries every generation, in at most 64 records. The rest is for roots and nodes."""

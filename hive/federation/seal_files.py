@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from typing import Final
 
 from hive.errors import MalformedFrame
-from hive.trust.armour import PAGED_ARMOUR_BYTES_MAX, armour, unarmour
-from hive.trust.head_tree import DEPTH_MAX, HeadPage, PagedHeads
-from hive.trust.paged_seals import root_of
+from hive.trust.crypto.armour import PAGED_ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.records import PagedRevocation
+from hive.trust.seals.head_tree import DEPTH_MAX, HeadPage, PagedHeads
+from hive.trust.seals.paged_seals import root_of
 from hive.wire.codec import Array, Octets, decode_untrusted, encode
 from hive.wire.schema import Record
 

@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from hive.graph.index import GraphIndex
 from hive.graph.lives import ALL, LifeReader
-from hive.memory.filters import NO_CORRECTIONS, Corrections, RecallFilter
+from hive.memory.queries.filters import NO_CORRECTIONS, Corrections, RecallFilter
 
 
 class CorrectionCache:

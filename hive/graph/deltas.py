@@ -9,10 +9,10 @@ from functools import lru_cache, partial
 from typing import Final, Protocol
 
 from hive.errors import MalformedFrame
-from hive.memory.authority import org_in
-from hive.memory.bodies import Body, ForgetBody, parse_body_untrusted
-from hive.memory.delta import Delta, Kind, commitment_of
-from hive.memory.log import Held, State
+from hive.memory.deltas.authority import org_in
+from hive.memory.deltas.bodies import Body, ForgetBody, parse_body_untrusted
+from hive.memory.deltas.delta import Delta, Kind, commitment_of
+from hive.memory.deltas.log import Held, State
 from hive.memory.reissue import drop_target
 from hive.protocol.ports import StoreReader, binding_forgets
 from hive.wire.ids import DeltaId

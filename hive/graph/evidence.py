@@ -21,11 +21,11 @@ from hive.graph.marks import Mark, MarkKind, in_turns
 from hive.graph.model import Scope
 from hive.graph.view import VERSION_COUNT_MAX, View
 from hive.lazy_dataclass import dataclass
-from hive.memory.bodies import Content, ForgetBody, content_of
-from hive.memory.delta import Kind
-from hive.memory.expiry import has_expired, replaced_by
+from hive.memory.deltas.bodies import Content, ForgetBody, content_of
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.expiry import has_expired, replaced_by
+from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import Invalidation, Life, Version
-from hive.memory.log import Held, State
 from hive.memory.reissue import cited_parents
 from hive.wire.ids import DeltaId
 

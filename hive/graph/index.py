@@ -29,10 +29,10 @@ from hive.graph.model import OPEN_END, Fact, Origin, fact_of
 from hive.graph.versions import SCHEMA as VERSIONS_SCHEMA
 from hive.graph.versions import VersionTable
 from hive.graph.words import ID, key_of, link_terms, spelling
-from hive.memory.authority import org_in
-from hive.memory.bodies import EntityBody, InvalidateBody, LinkBody, LinkBodyV2, content_of
-from hive.memory.delta import Delta, Header, Kind
-from hive.memory.log import Held, State
+from hive.memory.deltas.authority import org_in
+from hive.memory.deltas.bodies import EntityBody, InvalidateBody, LinkBody, LinkBodyV2, content_of
+from hive.memory.deltas.delta import Delta, Header, Kind
+from hive.memory.deltas.log import Held, State
 from hive.memory.reissue import cited_parents
 from hive.protocol.ports import StoreReader, replaced_by, standing_for
 

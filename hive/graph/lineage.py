@@ -8,7 +8,7 @@ from typing import Final, Literal, NamedTuple
 
 from hive.graph.deltas import Deltas, StoredDeltas
 from hive.graph.index import GraphIndex
-from hive.memory.log import Held
+from hive.memory.deltas.log import Held
 from hive.memory.reissue import cited_parents, origins_of
 from hive.protocol.ports import StoreReader
 from hive.wire.ids import DeltaId

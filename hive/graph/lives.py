@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from hive.graph.index import GraphIndex
+from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Invalidation, Life, Version, only_version, resolve
-from hive.memory.log import Held
 from hive.memory.reissue import origins_of
 from hive.wire.ids import DeltaId
 

@@ -10,9 +10,9 @@ from typing import Final, NamedTuple, TypeVar
 
 from hive.graph.model import OPEN_END, OPEN_START, Fact, Origin
 from hive.graph.words import ID
-from hive.memory.bodies import Content
-from hive.memory.delta import Delta
-from hive.memory.expiry import replaced_by
+from hive.memory.deltas.bodies import Content
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.expiry import replaced_by
 from hive.memory.reissue import cited_parents
 
 T = TypeVar("T")

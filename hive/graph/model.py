@@ -11,7 +11,7 @@ from typing import Final, Literal, NamedTuple
 
 from hive.errors import ConfigError, DeltaTooLarge
 from hive.lazy_dataclass import dataclass
-from hive.memory.bodies import NAME_TEXT_BYTES_MAX, LinkBody, LinkBodyV2
+from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX, LinkBody, LinkBodyV2
 
 Direction = Literal["out", "in", "both"]
 

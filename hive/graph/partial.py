@@ -19,9 +19,9 @@ from hive.graph.model import Link, Origin, Scope
 from hive.graph.paging import Page, Pager, Query
 from hive.graph.view import End, Naming, View, WorkLimitReached
 from hive.graph.words import ID
-from hive.memory.delta import Delta
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import Version
-from hive.memory.log import Held, State
 
 T = TypeVar("T")
 

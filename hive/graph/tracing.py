@@ -10,9 +10,9 @@ from hive.graph.deltas import intact_body
 from hive.graph.evidence import EvidenceReader, Flaw, Standing
 from hive.graph.lineage import Relative
 from hive.graph.model import fact_of, format_time
-from hive.memory.bodies import LinkBody, LinkBodyV2, content_of
-from hive.memory.expiry import replaced_by
-from hive.memory.log import Held
+from hive.memory.deltas.bodies import LinkBody, LinkBodyV2, content_of
+from hive.memory.deltas.expiry import replaced_by
+from hive.memory.deltas.log import Held
 from hive.memory.reissue import cited_parents
 
 VISIT_COUNT_MAX: Final = 20_000

@@ -13,12 +13,12 @@ from typing import Any, Final
 
 from hive.graph.deltas import Deltas, intact_body, is_intact
 from hive.graph.marks import MarkKind
-from hive.memory.bodies import ForgetBody, content_of
-from hive.memory.delta import Kind
+from hive.memory.deltas.bodies import ForgetBody, content_of
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held, State
+from hive.memory.deltas.version_hints import FIRST_BYTES
 from hive.memory.life_cycle import VERSION_KINDS, BodyState, Version, extend, resolve, version_of
-from hive.memory.log import Held, State
 from hive.memory.reissue import origins_of
-from hive.memory.version_hints import FIRST_BYTES
 from hive.wire.ids import DIGEST_BYTES, DeltaId
 
 MARKED_COUNT_MAX: Final = 256

@@ -15,8 +15,8 @@ from hive.graph.lives import LifeReader
 from hive.graph.marks import LANES_PER_ORG, Mark, MarkKind
 from hive.graph.model import Link, Origin, Scope
 from hive.graph.words import ID, key_of, spelling
+from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Version
-from hive.memory.log import Held
 from hive.wire.ids import DeltaId
 
 STEP_COUNT_MAX: Final = 500_000

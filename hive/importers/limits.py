@@ -6,8 +6,8 @@ import unicodedata
 from collections.abc import Iterator
 from typing import Any, Final
 
-from hive.memory.bodies import NAME_TEXT_BYTES_MAX, TAG_BYTES_MAX, TAG_COUNT_MAX
-from hive.memory.metadata import METADATA_BYTES_MAX, encode_metadata
+from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX, TAG_BYTES_MAX, TAG_COUNT_MAX
+from hive.memory.deltas.metadata import METADATA_BYTES_MAX, encode_metadata
 
 _BYTES_MAX: Final = {
     "title": NAME_TEXT_BYTES_MAX,

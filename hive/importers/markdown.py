@@ -17,7 +17,7 @@ from hive.errors import ConfigError
 from hive.importers.model import Document, located
 from hive.importers.text import lines_of, pieces
 from hive.importers.values import tags_of
-from hive.memory.metadata import METADATA_BYTES_MAX
+from hive.memory.deltas.metadata import METADATA_BYTES_MAX
 
 FRONT_MATTER_CHARACTERS_MAX: Final = 16_384
 HEADING_CHARACTERS_MAX: Final = 300

@@ -12,8 +12,8 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import Any, Final, cast
 
-from hive.api import arguments
-from hive.api.drafts import checked_content
+from hive.api.calls import arguments
+from hive.api.calls.drafts import checked_content
 from hive.errors import ConfigError, LocalError
 from hive.graph.model import Fact
 from hive.importers.dates import DateReader
@@ -21,9 +21,9 @@ from hive.importers.limits import fit
 from hive.importers.text import pieces
 from hive.importers.values import time_of
 from hive.lazy_dataclass import dataclass
-from hive.memory.attributes import ATTRIBUTES
-from hive.memory.bodies import Content
-from hive.memory.metadata import DEPTH_MAX, is_json_value, parse_metadata
+from hive.memory.deltas.attributes import ATTRIBUTES
+from hive.memory.deltas.bodies import Content
+from hive.memory.deltas.metadata import DEPTH_MAX, is_json_value, parse_metadata
 
 IMPORT_ID: Final = "import_id"
 """The metadata key of a memory's id in the product that exported it."""

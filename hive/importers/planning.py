@@ -20,7 +20,7 @@ from hive.importers.marks import Manifest, Marks, mark_of
 from hive.importers.model import FIELDS, Document, Edits, Item
 from hive.importers.numbers import readings
 from hive.lazy_dataclass import dataclass
-from hive.memory.metadata import parse_metadata
+from hive.memory.deltas.metadata import parse_metadata
 
 SIMILARITY_MIN: Final = 0.4
 COMPARISON_COUNT_MAX: Final = 250_000

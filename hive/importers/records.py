@@ -11,9 +11,9 @@ from hive.errors import ConfigError
 from hive.graph.model import format_time
 from hive.importers.model import Document
 from hive.importers.values import is_missing, nested, number_of, tags_of, typed
-from hive.memory.attributes import ATTRIBUTES
-from hive.memory.bodies import PRIORITY_MAX
-from hive.memory.metadata import is_json_value
+from hive.memory.deltas.attributes import ATTRIBUTES
+from hive.memory.deltas.bodies import PRIORITY_MAX
+from hive.memory.deltas.metadata import is_json_value
 
 _PLAIN: Final = ("tags", "title", "kind", "priority", "metadata")
 _PROVENANCE: Final = ("id", "namespace", "author_name", "org_name")

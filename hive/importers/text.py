@@ -10,7 +10,7 @@ from itertools import groupby
 from typing import Final
 
 from hive.errors import ConfigError
-from hive.memory.bodies import TEXT_BYTES_MAX
+from hive.memory.deltas.bodies import TEXT_BYTES_MAX
 
 PIECE_CHARACTERS: Final = 2_000
 """Text that has to be cut is cut small, so that a hit fits in a prompt."""

@@ -14,7 +14,8 @@ from hive.importers.marks import Marks, mark_of
 from hive.importers.model import Document, Item, destination
 from hive.importers.planning import Plan, Planner, Stored, marks_of
 from hive.lazy_dataclass import dataclass
-from hive.memory.bodies import (
+from hive.memory.credentials import credential_in
+from hive.memory.deltas.bodies import (
     REMOVED,
     TEXT_BYTES_MAX,
     Body,
@@ -23,8 +24,7 @@ from hive.memory.bodies import (
     LinkBodyV2,
     content_of,
 )
-from hive.memory.credentials import credential_in
-from hive.memory.storage_receipts import PAGE_COUNT
+from hive.memory.proofs.storage_receipts import PAGE_COUNT
 from hive.node.screening import credential_warning
 
 if TYPE_CHECKING:

@@ -11,7 +11,8 @@ The rules are in the table "Life cycle" of docs/agents/memories.md. There are th
 Replacement is read from headers, which outlive their bodies. That is why erasing a version never
 makes an earlier one current again.
 
-Only one organisation's deltas in one namespace may be given together (`hive.memory.authority`).
+Only one organisation's deltas in one namespace may be given together
+(`hive.memory.deltas.authority`).
 """
 
 from __future__ import annotations
@@ -20,12 +21,12 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import IntEnum
 from typing import Final, NamedTuple
 
-from hive.memory.bodies import Body, content_of
-from hive.memory.delta import Delta, Header, Kind
-from hive.memory.expiry import expires_at_ms, replaced_by
-from hive.memory.log import Held, State
+from hive.memory.deltas.bodies import Body, content_of
+from hive.memory.deltas.delta import Delta, Header, Kind
+from hive.memory.deltas.expiry import expires_at_ms, replaced_by
+from hive.memory.deltas.log import Held, State
+from hive.memory.deltas.version_hints import FIRST_BYTES, NO_HINTS, TEXT_BYTES, Hints, hints_in
 from hive.memory.reissue import cited_parents, first_signed_ms, origins_of
-from hive.memory.version_hints import FIRST_BYTES, NO_HINTS, TEXT_BYTES, Hints, hints_in
 from hive.wire.ids import DeltaId, digest
 
 VERSION_KINDS: Final = (Kind.MEMORY, Kind.SUPERSEDE)

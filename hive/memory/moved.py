@@ -13,8 +13,8 @@ from dataclasses import replace
 from itertools import product
 from typing import Final
 
-from hive.memory.authoring import Draft
-from hive.memory.bodies import (
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import (
     Body,
     InvalidateBody,
     LinkBody,
@@ -23,7 +23,7 @@ from hive.memory.bodies import (
     content_of,
     parse_body_untrusted,
 )
-from hive.memory.delta import Delta, Header, Kind, commitment_of
+from hive.memory.deltas.delta import Delta, Header, Kind, commitment_of
 from hive.memory.reissue import CurrentId, reissue_draft
 from hive.wire.ids import DeltaId
 

@@ -10,8 +10,8 @@ from collections.abc import Callable
 
 from hive.memory.namespaces import COMMONS, prefixes_of
 from hive.trust.capability import covers_namespace
-from hive.trust.chain import Chain
-from hive.trust.state import TrustState
+from hive.trust.verification.chain import Chain
+from hive.trust.verification.state import TrustState
 from hive.wire.ids import RecordId
 
 

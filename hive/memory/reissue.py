@@ -12,8 +12,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from hive.memory.authoring import Draft
-from hive.memory.bodies import (
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import (
     TARGET_COUNT_MAX,
     Body,
     ForgetBody,
@@ -22,11 +22,11 @@ from hive.memory.bodies import (
     content_of,
     parse_body_untrusted,
 )
-from hive.memory.delta import PARENT_COUNT_MAX, Delta, Header, Kind
-from hive.memory.expiry import markers_of, without_marker
-from hive.memory.joined import Joined
-from hive.memory.run import Run
-from hive.memory.version_hints import hints_in, with_hints
+from hive.memory.deltas.delta import PARENT_COUNT_MAX, Delta, Header, Kind
+from hive.memory.deltas.expiry import markers_of, without_marker
+from hive.memory.deltas.joined import Joined
+from hive.memory.deltas.run import Run
+from hive.memory.deltas.version_hints import hints_in, with_hints
 from hive.wire.ids import DeltaId, digest
 
 ORIGIN_COUNT_MAX: Final = 4

@@ -17,17 +17,17 @@ from typing import Final
 import trio
 
 from hive.api.admin.moving import Inventory
-from hive.api.admission import decide, decide_expiry
-from hive.api.arguments import ITEM_COUNT_MAX
-from hive.api.call import OPERATOR, Call, SharedState
-from hive.api.drafts import forgetting
+from hive.api.calls.admission import decide, decide_expiry
+from hive.api.calls.arguments import ITEM_COUNT_MAX
+from hive.api.calls.call import OPERATOR, Call, SharedState
+from hive.api.calls.drafts import forgetting
 from hive.api.durability import await_durable
 from hive.errors import ConfigError, NotPermitted, NotYetDurable, Refused, StateError
 from hive.federation.file import orgs_of
-from hive.memory.authoring import Draft
-from hive.memory.delta import ACTION_OF, PERMANENT_KINDS, Delta, Header, Kind
-from hive.memory.expiry import expires_at_ms, has_expired
-from hive.memory.log import Held, State
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.delta import ACTION_OF, PERMANENT_KINDS, Delta, Header, Kind
+from hive.memory.deltas.expiry import expires_at_ms, has_expired
+from hive.memory.deltas.log import Held, State
 from hive.memory.moved import moved_draft
 from hive.memory.reissue import origins_of
 from hive.moving.plan import Plan

@@ -12,7 +12,6 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace
 from hive.node.identity.agent_table import CLIENT
 from hive.node.views import View
-from hive.trust.armour import unarmour
 from hive.trust.capability import (
     ACTIONS,
     ALL_ACTIONS,
@@ -21,8 +20,9 @@ from hive.trust.capability import (
     RECALL,
     covers_namespace,
 )
-from hive.trust.invite import INVITE, Invite, split_checkpoint
-from hive.trust.issuing import names_of
+from hive.trust.crypto.armour import unarmour
+from hive.trust.identity.invite import INVITE, Invite, split_checkpoint
+from hive.trust.identity.issuing import names_of
 
 _AGENT_ACTIONS: Final = ALL_ACTIONS & ~ISSUE_AGENT
 

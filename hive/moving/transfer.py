@@ -11,14 +11,14 @@ from typing import Final
 
 from hive.api.admin.agents import issue_agent
 from hive.api.admin.moving import Inventory, take_inventory
-from hive.api.call import OPERATOR, Call, SharedState, find_agent
-from hive.api.tokens import TABLE_FILE, TokenTable
+from hive.api.calls.call import OPERATOR, Call, SharedState, find_agent
+from hive.api.calls.tokens import TABLE_FILE, TokenTable
 from hive.custody.keyfile import write_private
 from hive.custody.passphrase import Passphrase
 from hive.importers.marks import Marks, marks_file
 from hive.importers.model import destination
-from hive.memory.bundle import PART_BYTES_MAX, cited_records, needed_records, write_bundle
-from hive.memory.delta import PERMANENT_KINDS, Delta
+from hive.memory.deltas.delta import PERMANENT_KINDS, Delta
+from hive.memory.proofs.bundle import PART_BYTES_MAX, cited_records, needed_records, write_bundle
 from hive.moving.copying import Copier
 from hive.moving.plan import Plan, shared_error
 from hive.moving.switch import Switch

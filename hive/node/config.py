@@ -29,7 +29,7 @@ from hive.search.models import (
     cache_directory,
 )
 from hive.transport.addresses import parse_address, parse_advertised, parse_seed
-from hive.transport.proxy import Proxy
+from hive.transport.tls.proxy import Proxy
 from hive.trust.capability import NAME_BYTES_MAX, covers_namespace
 
 PRESETS: Final = ("lan", "internet")

@@ -36,7 +36,7 @@ from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import without_assertions
 from hive.trust.envelope import Signed
-from hive.trust.issuing import NodePlace, issue_agent, issue_node
+from hive.trust.identity.issuing import NodePlace, issue_agent, issue_node
 from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord
 
 

@@ -33,11 +33,11 @@ from hive.store.lmdb.store import DATA_FILE, LmdbStore, fitting_config
 from hive.store.lock import StoreInUse
 from hive.transport.addresses import parse_address, parse_advertised
 from hive.trust.capability import ASSERTION_COUNT_MAX, CAPABILITY_COUNT_MAX, NAME_BYTES_MAX
+from hive.trust.crypto.boxes import DatagramKey
+from hive.trust.crypto.keys import SEED_BYTES, Ed25519Key
 from hive.trust.envelope import parse_untrusted
-from hive.trust.issuing import NodePlace, Pair
-from hive.trust.keys import SEED_BYTES, Ed25519Key
-from hive.trust.laptop import LaptopPlan, laptop_federation
-from hive.trust.sealing import DatagramKey
+from hive.trust.identity.issuing import NodePlace, Pair
+from hive.trust.identity.laptop import LaptopPlan, laptop_federation
 from hive.wire.ids import digest
 
 ROOT, ORG, ISSUER, NODE, DATAGRAM = "root", "org", "issuer", "node", "datagram"

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from hive.trust.chain import Chain
-from hive.trust.state import TrustState
+from hive.trust.verification.chain import Chain
+from hive.trust.verification.state import TrustState
 
 DIGITS: Final = 8
 

@@ -24,19 +24,19 @@ from hive.node.network.peer_cache import OrgPeers, PeerCache
 from hive.node.network.sockets import SOCKETS, BoundCarrier
 from hive.node.network.trust_lookup import TrustLookup
 from hive.node.presets import datagram_config, link_config, stream_config
-from hive.node.runtime.replication_lag import sample_lag
+from hive.node.runtime.maintenance.replication_lag import sample_lag
 from hive.node.storage import StorageServices
 from hive.node.workloads.messages import WorkloadRequest
 from hive.node.workloads.service import Workloads
 from hive.protocol.commands import Join, Leave
 from hive.protocol.consensus.service import TransferLeadership
 from hive.transport.addresses import Address
-from hive.transport.contexts import TlsContexts
-from hive.transport.datagram import DatagramMachine
-from hive.transport.events import IdentityRenewed, OwnIdentity
+from hive.transport.datagrams.events import IdentityRenewed, OwnIdentity
+from hive.transport.datagrams.interfaces import Interfaces
+from hive.transport.datagrams.machine import DatagramMachine
 from hive.transport.frames import FrameStream, StreamPeer
-from hive.transport.interfaces import Interfaces
-from hive.trust.tls import leaf_pem
+from hive.transport.tls.contexts import TlsContexts
+from hive.trust.identity.tls import leaf_pem
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
 from hive.wire.schema import label_of_untrusted

@@ -10,7 +10,7 @@ from hive.graph.lives import ALL, LifeReader
 from hive.memory.life_cycle import Life, key_digest
 from hive.node import clocks
 from hive.node.facades.retention import Retention
-from hive.node.runtime.graph_indexer import GraphIndexer
+from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.wire.ids import DeltaId
 
 T = TypeVar("T")

@@ -12,7 +12,7 @@ from hive.node import clocks
 from hive.protocol import events
 from hive.protocol.limits.bounded import BoundedMap
 from hive.transport.addresses import Address, format_address
-from hive.transport.events import VersionsApart
+from hive.transport.datagrams.events import VersionsApart
 from hive.wire.clock import HOUR_US
 from hive.wire.version import Versions
 

@@ -11,9 +11,9 @@ from collections import OrderedDict
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from hive.memory.bodies import Body, Content, content_of
-from hive.memory.log import Held
-from hive.memory.receipt import parse_receipt_untrusted
+from hive.memory.deltas.bodies import Body, Content, content_of
+from hive.memory.deltas.log import Held
+from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.node import views
 
 BYTES_MAX: Final = 12 * 2**20

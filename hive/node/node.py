@@ -24,10 +24,11 @@ from hive.custody.outside import OutsideKeys
 from hive.custody.passphrase import Passphrase
 from hive.errors import DAMAGED_HINT, StoreDamaged
 from hive.node import clocks
+from hive.node.approvals.held_review import HeldReview
 from hive.node.config import NodeConfig, cache_folder, ssh_agent
 from hive.node.embedding import Embedding, require_models
-from hive.node.forget_repeater import repeat_forgets
-from hive.node.held_review import HeldReview
+from hive.node.erasure.eraser import Eraser
+from hive.node.erasure.forget_repeater import repeat_forgets
 from hive.node.home import NODE, Home
 from hive.node.identity.addresses import AdvertisedAddresses
 from hive.node.identity.agent_table import AgentTable
@@ -47,9 +48,9 @@ from hive.node.identity.renewer import Renewer
 from hive.node.identity.restore import take_new_identity
 from hive.node.identity.services import IdentityServices
 from hive.node.identity.sessions import Sessions
-from hive.node.issuer.copy_watch import CopyWatch
+from hive.node.issuer.clone_watch import CopyWatch
 from hive.node.issuer.head_collector import HeadCollector
-from hive.node.issuer.seal_copies import secure_copy
+from hive.node.issuer.seal_replication import secure_copy
 from hive.node.issuer.service import IssuerService
 from hive.node.listener import Listener, NetworkServices
 from hive.node.lives import Lives
@@ -68,12 +69,11 @@ from hive.node.presets import peer_config
 from hive.node.recall import Recaller
 from hive.node.row_epochs import RowEpochs
 from hive.node.runtime.driver import Driver
-from hive.node.runtime.eraser import Eraser
-from hive.node.runtime.graph_indexer import GraphIndexer
-from hive.node.runtime.indexer import Indexer, is_made_from
-from hive.node.runtime.questions import Questions
-from hive.node.runtime.scrubber import Scrubber
-from hive.node.runtime.vectoriser import Vectoriser
+from hive.node.runtime.followers.graph_indexer import GraphIndexer
+from hive.node.runtime.followers.indexer import Indexer, is_made_from
+from hive.node.runtime.followers.vectoriser import Vectoriser
+from hive.node.runtime.maintenance.scrubber import Scrubber
+from hive.node.runtime.queries.questions import Questions
 from hive.node.signers import Signers
 from hive.node.storage import StorageServices
 from hive.node.workloads.service import Workloads
@@ -91,7 +91,7 @@ from hive.protocol.refusals import BODY_MISMATCH
 from hive.protocol.state.marks import invalidate_marks
 from hive.search.backend import SearchBackend
 from hive.search.models import make_reranker
-from hive.store.backup import RESTORED
+from hive.store.backups.backup import RESTORED
 from hive.store.lmdb.store import LmdbStore
 from hive.store.postgres.url import require_usable
 from hive.transport.addresses import format_address
@@ -99,7 +99,7 @@ from hive.trust.records import IssuerRecord, OrgRecord, RevocationRecord
 from hive.wire.ids import RecordId
 
 if TYPE_CHECKING:
-    from hive.node.runtime.postgres_follower import PostgresFollower
+    from hive.node.runtime.maintenance.postgres_follower import PostgresFollower
     from hive.search.index import SearchIndex
 
 SEED_BYTES: Final = 32
@@ -293,7 +293,7 @@ class Node:
 
     def _make_postgres(self) -> PostgresFollower:
         require_usable(self.settings.postgres_url)
-        from hive.node.runtime.postgres_follower import PostgresFollower
+        from hive.node.runtime.maintenance.postgres_follower import PostgresFollower
 
         return PostgresFollower(
             self.home,

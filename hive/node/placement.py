@@ -15,7 +15,7 @@ from typing import Final
 from hive.errors import ConfigError
 from hive.memory.namespaces import is_namespace
 from hive.trust.capability import NAME_BYTES_MAX
-from hive.trust.issuing import NodePlace
+from hive.trust.identity.issuing import NodePlace
 from hive.trust.records import NodeRecord
 from hive.wire.ids import digest
 

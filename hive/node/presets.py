@@ -8,13 +8,13 @@ from hive.protocol.config import PeerConfig
 from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.dissemination.config import DisseminationConfig
+from hive.protocol.erasure.expiry import ExpiryConfig
 from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.rings import HierarchyConfig
-from hive.protocol.persistence.expiry import ExpiryConfig
 from hive.protocol.reconciliation.config import ReconciliationConfig
-from hive.transport.datagram_config import DatagramConfig
+from hive.transport.datagrams.config import DatagramConfig
 from hive.transport.stream_config import StreamConfig
 
 

@@ -8,17 +8,17 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hive.memory.log import Held, State
-from hive.memory.ranking import Candidate
+from hive.memory.deltas.log import Held, State
+from hive.memory.queries.ranking import Candidate
 from hive.node import views
 from hive.node.memory_cache import DecodedMemory
 from hive.node.runtime.driver import Driver
-from hive.node.runtime.indexer import Indexer
-from hive.node.runtime.vectoriser import Vectoriser
+from hive.node.runtime.followers.indexer import Indexer
+from hive.node.runtime.followers.vectoriser import Vectoriser
 from hive.protocol import recall
 from hive.protocol.commands import Recall, Recalled, Subscribe
 from hive.search.backend import Query, SearchBackend
-from hive.trust.chain import Chain
+from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId
 
 

@@ -9,11 +9,11 @@ from typing import Final, TypeVar
 import trio
 
 from hive.errors import StateError
-from hive.memory.log import Head
+from hive.memory.deltas.log import Head
 from hive.memory.namespaces import COMMONS
 from hive.protocol.core import Core
 from hive.protocol.ports import StoreReader
-from hive.protocol.recovery.head_collection import (
+from hive.protocol.seals.head_collection import (
     WITHHELD_COUNT_MAX,
     CollectedHeads,
     affected_by,
@@ -21,10 +21,7 @@ from hive.protocol.recovery.head_collection import (
 )
 from hive.protocol.state.handed_over import with_handed_over
 from hive.protocol.state.rule_table import stored_regions
-from hive.trust.archive import RecordArchive
 from hive.trust.capability import covers_namespace
-from hive.trust.head_tree import ABOVE_ALL, HeadPage
-from hive.trust.paged_seals import paged
 from hive.trust.records import (
     SEAL_ENTRY_COUNT_MAX,
     AgentRecord,
@@ -36,6 +33,9 @@ from hive.trust.records import (
     chain_digest,
     sealed_count,
 )
+from hive.trust.seals.head_tree import ABOVE_ALL, HeadPage
+from hive.trust.seals.paged_seals import paged
+from hive.trust.verification.archive import RecordArchive
 from hive.wire.ids import ZERO_DIGEST, Digest, Inception
 
 T = TypeVar("T")

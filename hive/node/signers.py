@@ -12,7 +12,7 @@ from hive.custody.file import FileKeyring
 from hive.custody.outside import OutsideKeys
 from hive.custody.signer import HeldKey, Keyring, Signer
 from hive.lazy_dataclass import dataclass
-from hive.trust.keys import PublicKey
+from hive.trust.crypto.keys import PublicKey
 from hive.wire.ids import Digest
 
 

@@ -19,7 +19,7 @@ import trio
 from hive.custody.device import INTERCEPT, DeviceSigner
 from hive.custody.signer import CustodyUnavailable
 from hive.node import clocks
-from hive.trust.keys import PublicKey
+from hive.trust.crypto.keys import PublicKey
 
 RUN_COUNT_MAX: Final = 16
 THREAD_COUNT_MAX: Final = 64

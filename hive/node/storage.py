@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from hive.node.embedding import Embedding
+    from hive.node.erasure.eraser import Eraser
     from hive.node.recall import Recaller
     from hive.node.row_epochs import RowEpochs
-    from hive.node.runtime.eraser import Eraser
-    from hive.node.runtime.postgres_follower import PostgresFollower
-    from hive.node.runtime.questions import Questions
-    from hive.node.runtime.scrubber import Scrubber
-    from hive.node.runtime.vectoriser import Vectoriser
+    from hive.node.runtime.followers.vectoriser import Vectoriser
+    from hive.node.runtime.maintenance.postgres_follower import PostgresFollower
+    from hive.node.runtime.maintenance.scrubber import Scrubber
+    from hive.node.runtime.queries.questions import Questions
 
 
 class StorageServices:

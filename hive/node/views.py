@@ -10,32 +10,32 @@ from dataclasses import replace
 from typing import Any, Final, Protocol
 
 from hive.errors import MalformedFrame, NotFound
-from hive.memory.bodies import (
+from hive.memory.deltas.audit import is_read_log
+from hive.memory.deltas.bodies import (
     Body,
     Content,
     content_of,
     fields_of,
     parse_body_untrusted,
 )
-from hive.memory.delta import ACTION_OF, Delta, Header, Kind, commitment_of
-from hive.memory.expiry import expires_at_ms, has_expired
-from hive.memory.fork import ForkProof
-from hive.memory.log import Head, Held, State
-from hive.memory.metadata import parse_metadata
-from hive.memory.reads import is_read_log
-from hive.memory.receipt import parse_receipt_untrusted
+from hive.memory.deltas.delta import ACTION_OF, Delta, Header, Kind, commitment_of
+from hive.memory.deltas.expiry import expires_at_ms, has_expired
+from hive.memory.deltas.log import Head, Held, State
+from hive.memory.deltas.metadata import parse_metadata
+from hive.memory.deltas.receipt import parse_receipt_untrusted
+from hive.memory.deltas.tasks import task_of
+from hive.memory.proofs.fork import ForkProof
 from hive.memory.reissue import cited_parents, origins_of
-from hive.memory.tasks import task_of
 from hive.node import clocks
 from hive.node.labels import NodeLabels
 from hive.protocol.core import Core
 from hive.protocol.membership.place import Place
 from hive.protocol.ports import StoreReader, binding_forgets, is_dropped
-from hive.trust.chain import Chain
 from hive.trust.envelope import Signed
-from hive.trust.issuing import names_of
+from hive.trust.identity.issuing import names_of
 from hive.trust.records import AgentRecord, NodeRecord, RootRecord
-from hive.trust.state import TrustState
+from hive.trust.verification.chain import Chain
+from hive.trust.verification.state import TrustState
 from hive.wire.ids import DeltaId, Digest, Inception, RecordId
 from hive.wire.schema import Record
 

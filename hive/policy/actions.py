@@ -7,9 +7,9 @@ from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
 from hive.trust.capability import NAME_BYTES_MAX, NAMESPACE_BYTES_MAX
-from hive.trust.chain import Chain
-from hive.trust.keys import SIGNATURE_BYTES
+from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.trust.records import DAY_MS
+from hive.trust.verification.chain import Chain
 from hive.wire.codec import Array, Flag, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, Digest, Inception, RecordId, digest
 from hive.wire.schema import Many, Part, Record, part, record

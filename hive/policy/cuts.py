@@ -17,7 +17,7 @@ from dataclasses import replace
 from typing import Annotated
 
 from hive.lazy_dataclass import dataclass
-from hive.trust.head_tree import HeadRoot
+from hive.trust.seals.head_tree import HeadRoot
 from hive.wire.codec import Array, Integer, Octets
 from hive.wire.ids import DIGEST_BYTES, Inception
 from hive.wire.schema import Many, Part, part

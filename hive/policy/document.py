@@ -12,8 +12,8 @@ from functools import lru_cache
 from typing import Any, Final, TypeAlias
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.bodies import NAME_TEXT_BYTES_MAX
-from hive.memory.copies import CLASS_PATTERN
+from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX
+from hive.memory.durability import CLASS_PATTERN
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.policy import cedar, grants
 from hive.policy.actions import SOURCE_BYTES_MAX

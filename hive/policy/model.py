@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from hive.errors import LineError
 from hive.lazy_dataclass import dataclass
-from hive.memory.delta import Kind
+from hive.memory.deltas.delta import Kind
 from hive.policy.grants import Grant
 from hive.policy.regions import intersect
 from hive.trust.records import DAY_MS

@@ -15,7 +15,7 @@ from typing import Final
 import numpy as np
 
 from hive.errors import MalformedFrame
-from hive.memory.bodies import (
+from hive.memory.deltas.bodies import (
     Body,
     Content,
     LinkBody,
@@ -24,8 +24,8 @@ from hive.memory.bodies import (
     parse_body_untrusted,
     searchable_text,
 )
-from hive.memory.delta import Delta
-from hive.memory.log import Held, State
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import Held, State
 from hive.policy.grants import AUTHOR, MEMORY, SOURCE, TAG_UNIT
 from hive.protocol.aggregates.messages import END_MS, RELATION, TAG, TIME, Query
 from hive.search.analysis import analyse_query, terms

@@ -14,10 +14,9 @@ from hive.protocol.aggregates.asker import AggregateAsker
 from hive.protocol.aggregates.holder import AggregateHolder
 from hive.protocol.attestation.fork_proofs import ForkProofs
 from hive.protocol.attestation.freshness_gossip import FreshnessGossip
-from hive.protocol.attestation.head_pages import HeadPages
 from hive.protocol.attestation.private_writes import may_write_stale
 from hive.protocol.attestation.record_sync import RecordSync
-from hive.protocol.attestation.seal_sync import SealSync
+from hive.protocol.audit import ReadLog
 from hive.protocol.authoring import Authoring
 from hive.protocol.component import Component
 from hive.protocol.config import PeerConfig, PeerPorts
@@ -33,6 +32,10 @@ from hive.protocol.dispatch import Dispatcher
 from hive.protocol.durability.collecting import ReceiptCollector
 from hive.protocol.durability.lag import LagMonitor
 from hive.protocol.durability.placement import Placement
+from hive.protocol.erasure.legacy_forgets import LegacyForgets
+from hive.protocol.erasure.receipts import ErasureReceipts
+from hive.protocol.gc.collection import Collector
+from hive.protocol.gc.record_retention import RecordRetention
 from hive.protocol.ingress.checks import STEPS, Ingress
 from hive.protocol.ingress.pipeline import IngressPipeline
 from hive.protocol.ingress.verdicts import Step, View
@@ -41,11 +44,7 @@ from hive.protocol.limits.quota import StorageQuotas
 from hive.protocol.limits.rate_limits import Budgets
 from hive.protocol.membership_service import MembershipService
 from hive.protocol.neighbours import Neighbours
-from hive.protocol.persistence.collection import Collector
 from hive.protocol.persistence.departure import DepartureErasure
-from hive.protocol.persistence.erasure import ErasureReceipts
-from hive.protocol.persistence.legacy_forgets import LegacyForgets
-from hive.protocol.persistence.record_retention import RecordRetention
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.policy.cut_commands import CutCommands
 from hive.protocol.policy.cut_proofs import CutProofs
@@ -57,22 +56,23 @@ from hive.protocol.reach.asker import Asker
 from hive.protocol.reach.holder import Holder
 from hive.protocol.reach.kinds import RECALL_KINDS, GraphQuestion
 from hive.protocol.reach.routing import Routing
-from hive.protocol.read_log import ReadLog
 from hive.protocol.recovery.clock_check import ClockCheck
-from hive.protocol.recovery.head_collection import HeadCollection
 from hive.protocol.recovery.healing import Healing
 from hive.protocol.recovery.repair import Repairs
 from hive.protocol.recovery.version_survey import VersionSurvey
 from hive.protocol.replication import Replication
+from hive.protocol.seals.head_collection import HeadCollection
+from hive.protocol.seals.head_pages import HeadPages
+from hive.protocol.seals.seal_sync import SealSync
 from hive.protocol.state.access_policy import AccessPolicy
 from hive.protocol.state.contacts import Contacts
-from hive.protocol.state.cut_check import CutCheck
 from hive.protocol.state.freshness import Freshness
 from hive.protocol.state.lapsed_writes import LapsedWrites
 from hive.protocol.state.pending import PendingStore
+from hive.protocol.state.policy_cuts import CutCheck
 from hive.protocol.state.quarantine import Quarantine
-from hive.trust.archive import RecordArchive
-from hive.trust.state import TrustState
+from hive.trust.verification.archive import RecordArchive
+from hive.trust.verification.state import TrustState
 from hive.wire.ids import FederationId, PeerId
 from hive.wire.randomness import Stream
 

@@ -19,12 +19,12 @@ from typing import Final
 
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
-from hive.memory.authoring import Draft, Pen, Unsigned, compose, sign_off
-from hive.memory.bodies import MemoryBody
-from hive.memory.delta import ACTION_OF, BATCH_COUNT_MAX, SALT_BYTES, Kind, commitment_of
-from hive.memory.log import Head
+from hive.memory.deltas.authoring import Draft, Pen, Unsigned, compose, sign_off
+from hive.memory.deltas.bodies import MemoryBody
+from hive.memory.deltas.delta import ACTION_OF, BATCH_COUNT_MAX, SALT_BYTES, Kind, commitment_of
+from hive.memory.deltas.log import Head
+from hive.memory.deltas.run import Run
 from hive.memory.namespaces import is_namespace
-from hive.memory.run import Run
 from hive.policy.decisions import APPROVAL, DENY
 from hive.protocol import refusals
 from hive.protocol.commands import Answer, Author, Authored, Command, Declined
@@ -36,8 +36,8 @@ from hive.protocol.ingress.pipeline import IngressPipeline
 from hive.protocol.machine import Token
 from hive.protocol.refusals import Refusal
 from hive.protocol.state.write_gate import Ticket, handed_over_meta
-from hive.trust.chain import Chain
 from hive.trust.records import chain_digest
+from hive.trust.verification.chain import Chain
 from hive.wire.clock import (
     HLC_AHEAD_MS_MAX,
     MILLISECOND_US,

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.authoring import Draft, Unsigned
-from hive.memory.filters import NO_FILTER, RecallFilter
-from hive.memory.log import Held
+from hive.memory.deltas.authoring import Draft, Unsigned
+from hive.memory.deltas.log import Held
+from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.protocol.refusals import Refusal
 from hive.wire.ids import DeltaId, Inception
 

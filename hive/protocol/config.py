@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import field
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.log import Held
+from hive.memory.deltas.log import Held
 from hive.protocol.attestation.record_sync import RecordSyncConfig
 from hive.protocol.authoring import AuthoringConfig
 from hive.protocol.connections.handshake import HandshakeConfig
@@ -15,6 +15,9 @@ from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.core import CustodyPort
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.dissemination.config import DisseminationConfig
+from hive.protocol.erasure.expiry import ExpiryConfig
+from hive.protocol.erasure.receipts import Progress
+from hive.protocol.gc.collection import CollectionConfig
 from hive.protocol.ingress.deferred import DeferredConfig
 from hive.protocol.ingress.verdicts import IngressConfig
 from hive.protocol.limits.quota import QuotaConfig
@@ -23,13 +26,10 @@ from hive.protocol.machine import Token
 from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.rings import HierarchyConfig
 from hive.protocol.membership.view import View
-from hive.protocol.persistence.collection import CollectionConfig
-from hive.protocol.persistence.erasure import Progress
-from hive.protocol.persistence.expiry import ExpiryConfig
 from hive.protocol.ports import DurabilityPort, EpochPort, LawPort, StoreReader
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.state.freshness import FreshnessConfig
-from hive.trust.state import TrustConfig, TrustState
+from hive.trust.verification.state import TrustConfig, TrustState
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

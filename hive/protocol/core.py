@@ -24,9 +24,9 @@ from hive.protocol.state.formats import Formats
 from hive.protocol.state.freshness import Freshness
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
-from hive.trust.chain import Chain
-from hive.trust.keys import PublicKey
-from hive.trust.state import TrustState
+from hive.trust.crypto.keys import PublicKey
+from hive.trust.verification.chain import Chain
+from hive.trust.verification.state import TrustState
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import Digest, FederationId, Inception, PeerId, RecordId, peer_id
 from hive.wire.randomness import Stream

@@ -11,12 +11,12 @@ from dataclasses import field
 from typing import Final, NewType, TypeAlias
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.run import Run
+from hive.memory.deltas.run import Run
 from hive.protocol.commands import Answer, Command
 from hive.protocol.machine import SignatureMade, Ticked, Token, Verified, Verify
 from hive.protocol.ports import Write
 from hive.protocol.refusals import Refusal
-from hive.trust.chain import Chain
+from hive.trust.verification.chain import Chain
 from hive.wire.ids import Digest, Inception, PeerId
 from hive.wire.version import OWN
 

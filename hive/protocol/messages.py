@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.delta import DELTA_BYTES_MAX
+from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
 from hive.wire.codec import Array, Integer, Octets, Text

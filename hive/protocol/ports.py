@@ -11,12 +11,12 @@ from typing import Final, NewType, Protocol, TypeAlias, TypeVar
 
 from hive.errors import DamagedMetadata, MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.memory.authority import OrgOf, may_amend, org_in
-from hive.memory.delta import PERMANENT_KINDS, Delta, Header, Kind
-from hive.memory.log import Head, Held, State
+from hive.memory.deltas.authority import OrgOf, may_amend, org_in
+from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Header, Kind
+from hive.memory.deltas.log import Head, Held, State
+from hive.memory.deltas.run import Run
 from hive.memory.reissue import origins_of
-from hive.memory.run import Run
-from hive.trust.archive import IndexedRecords
+from hive.trust.verification.archive import IndexedRecords
 from hive.wire.clock import Hlc
 from hive.wire.ids import DeltaId, Digest, Inception, RecordId
 

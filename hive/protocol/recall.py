@@ -10,20 +10,20 @@ from collections.abc import Container, Iterable, Mapping
 from dataclasses import replace
 from itertools import islice
 
-from hive.memory.delta import commitment_of
-from hive.memory.log import Held, State
-from hive.memory.ranking import Candidate
+from hive.memory.deltas.delta import commitment_of
+from hive.memory.deltas.log import Held, State
+from hive.memory.queries.ranking import Candidate
 from hive.protocol import refusals
 from hive.protocol.commands import Hit
 from hive.protocol.core import Core
+from hive.protocol.erasure.expiry import Expiry
 from hive.protocol.events import RefusedNews
-from hive.protocol.persistence.expiry import Expiry
 from hive.protocol.refusals import Refusal
 from hive.protocol.state.namespace_scan import namespaces_under
 from hive.trust.capability import FOREVER_MS, RECALL, covers_namespace
-from hive.trust.chain import Chain
 from hive.trust.offline_recall import RECALL_DAYS, recall_days
 from hive.trust.records import AGENT_LIFE_MS, DAY_MS, AgentRecord
+from hive.trust.verification.chain import Chain
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import RecordId
 

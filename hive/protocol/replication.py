@@ -12,10 +12,10 @@ from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import asdict, replace
 from typing import assert_never
 
-from hive.memory.delta import Delta, Header
-from hive.memory.log import State
-from hive.memory.receipt import parse_receipt_untrusted
-from hive.memory.run import Run, alone, name_in_untrusted
+from hive.memory.deltas.delta import Delta, Header
+from hive.memory.deltas.log import State
+from hive.memory.deltas.receipt import parse_receipt_untrusted
+from hive.memory.deltas.run import Run, alone, name_in_untrusted
 from hive.protocol.commands import Command, Done, Subscribe
 from hive.protocol.component import ANY_VERSION, Component, Cost
 from hive.protocol.config import PeerConfig

@@ -15,9 +15,9 @@ from typing import Final, Protocol
 
 from hive.errors import StoreError
 from hive.lazy_dataclass import dataclass
-from hive.memory.filters import NO_FILTER, RecallFilter
-from hive.memory.ranking import Candidate
-from hive.memory.where import Field
+from hive.memory.queries.filters import NO_FILTER, RecallFilter
+from hive.memory.queries.ranking import Candidate
+from hive.memory.queries.where import Field
 
 EXTRA_COUNT_MAX: Final = 256
 """Deltas that may follow the hits in an answer to another node: invalidations and copies."""

@@ -20,7 +20,7 @@ from typing import Final, TypeAlias
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.filters import RecallFilter
+from hive.memory.queries.filters import RecallFilter
 from hive.search.backend import Attributes, Role, split_source
 from hive.search.fields import FieldColumns, KeyTable
 
@@ -291,7 +291,7 @@ class Catalogue:
             self._table[_NEXT, versions[at - 1]] = slot if is_added else following
 
     def _link(self, revision: int, target: int) -> None:
-        """Records the edge if one organisation wrote both rows (`hive.memory.authority`)."""
+        """Records the edge if one organisation wrote both rows (`hive.memory.deltas.authority`)."""
         one, other = (self._authors[self._table[_AUTHOR, slot]] for slot in (revision, target))
         has_authority = one[0] == other[0] != b""
         if has_authority and self._table[_ROLE, target] != Role.INVALIDATE:

@@ -16,7 +16,7 @@ import simsimd
 from numpy.typing import NDArray
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.filters import RecallFilter
+from hive.memory.queries.filters import RecallFilter
 from hive.search.backend import NO_ATTRIBUTES, Attributes
 from hive.search.catalogue import Catalogue
 from hive.search.postings import Postings

@@ -6,11 +6,16 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from hive.errors import MalformedFrame
-from hive.memory.bodies import InvalidateBody, content_of, parse_body_untrusted, searchable_text
-from hive.memory.delta import Kind
-from hive.memory.log import Held, State
-from hive.memory.metadata import parse_metadata
-from hive.memory.where import flatten
+from hive.memory.deltas.bodies import (
+    InvalidateBody,
+    content_of,
+    parse_body_untrusted,
+    searchable_text,
+)
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held, State
+from hive.memory.deltas.metadata import parse_metadata
+from hive.memory.queries.where import flatten
 from hive.protocol.ports import StoreReader, replaced_by, standing_for
 from hive.search.backend import Attributes, Entry, Role
 from hive.wire.ids import DeltaId

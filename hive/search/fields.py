@@ -12,7 +12,7 @@ from typing import Any, Final
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.where import PATH_BYTES, Clause, Condition, Field, Group
+from hive.memory.queries.where import PATH_BYTES, Clause, Condition, Field, Group
 from hive.search.backend import key_order, key_order_end
 
 _ERASED: Final = bytes(PATH_BYTES)

@@ -21,7 +21,7 @@ from functools import cached_property
 from itertools import chain, islice, zip_longest
 from typing import Final, Protocol
 
-from hive.memory.ranking import FIRST_PAGE_COUNT, Candidate
+from hive.memory.queries.ranking import FIRST_PAGE_COUNT, Candidate
 from hive.search.analysis import QueryTerms, analyse_query, is_question, terms
 from hive.search.dates import READ_CHARACTERS_MAX
 from hive.search.retrieval import RAISED_COUNT_MAX

@@ -22,8 +22,8 @@ from numpy.typing import NDArray
 
 from hive.errors import ConfigError, StateError
 from hive.lazy_dataclass import dataclass
-from hive.memory.filters import NO_CORRECTIONS, NO_FILTER, RecallFilter
-from hive.memory.ranking import Candidate, RankingConfig
+from hive.memory.queries.filters import NO_CORRECTIONS, NO_FILTER, RecallFilter
+from hive.memory.queries.ranking import Candidate, RankingConfig
 from hive.search.analysis import ANALYSER_VERSION, analyse_query
 from hive.search.backend import Attributes, Entry, IndexFull, Query, split_source
 from hive.search.embedders.coverage import entry_vectors

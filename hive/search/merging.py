@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from hive.memory.ranking import Candidate
+from hive.memory.queries.ranking import Candidate
 from hive.search.backend import Entry, Query
 
 if TYPE_CHECKING:

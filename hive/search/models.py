@@ -73,7 +73,7 @@ def make_embedder(
     name: str, cache: Path, folder: Path | None = None
 ) -> tuple[Embedder, SearchIndexConfig]:
     """The named embedder and the index settings that suit it. `folder` replaces the hub."""
-    from hive.memory.ranking import RankingConfig
+    from hive.memory.queries.ranking import RankingConfig
     from hive.search.index import SearchIndexConfig
 
     if name in TRANSFORMERS:
@@ -94,7 +94,7 @@ def make_custom(
     source: Source, calibration: Path | None, prefixes: tuple[str, str]
 ) -> tuple[Embedder, SearchIndexConfig]:
     """`make_embedder` for a user's own model, which is calibrated to MiniLM's thresholds."""
-    from hive.memory.ranking import RankingConfig
+    from hive.memory.queries.ranking import RankingConfig
     from hive.search.embedders.custom import CustomEmbedder
     from hive.search.index import SearchIndexConfig
 

@@ -14,7 +14,7 @@ from itertools import accumulate
 from operator import attrgetter
 from typing import Final
 
-from hive.memory.ranking import FIRST_PAGE_COUNT, Candidate
+from hive.memory.queries.ranking import FIRST_PAGE_COUNT, Candidate
 from hive.search.backend import Query
 from hive.search.flooding import FloodGuard
 from hive.search.recency import Recency

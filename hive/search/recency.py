@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from functools import cached_property
 from typing import Final
 
-from hive.memory.ranking import Candidate
+from hive.memory.queries.ranking import Candidate
 from hive.search.analysis import STOP_TERMS, is_question
 from hive.search.backend import Query
 from hive.search.dates import READ_CHARACTERS_MAX, Prefer, preference, read_dates

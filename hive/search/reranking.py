@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from hive.memory.ranking import Candidate, RankingConfig, reciprocal
+from hive.memory.queries.ranking import Candidate, RankingConfig, reciprocal
 
 FIRST_STAGE_WEIGHT = 4
 MODEL_WEIGHT = 10

@@ -20,7 +20,7 @@ from typing import Final
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.ranking import COPY_COUNT_MAX, FIRST_PAGE_COUNT, Candidate, Copy
+from hive.memory.queries.ranking import COPY_COUNT_MAX, FIRST_PAGE_COUNT, Candidate, Copy
 from hive.search.backend import Query
 from hive.search.catalogue import FOREVER, Integers, Mask
 from hive.search.dates import DAY_MS

@@ -22,8 +22,8 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.filters import NO_FILTER, RecallFilter
-from hive.memory.ranking import SCORE_SCALE, RankingConfig, inverse_document_frequency
+from hive.memory.queries.filters import NO_FILTER, RecallFilter
+from hive.memory.queries.ranking import SCORE_SCALE, RankingConfig, inverse_document_frequency
 from hive.search.analysis import LANGUAGE_TERMS, QueryTerms, terms, variant_terms
 from hive.search.catalogue import FOREVER, Integers, Mask
 from hive.search.columns import Columns, inner_products

@@ -16,8 +16,8 @@ from typing import Any, Final
 
 import trio
 
+from hive.api.calls.pacing import encode_result
 from hive.api.errors import to_plain
-from hive.api.pacing import encode_result
 from hive.api.service import Api
 from hive.errors import HiveError, MalformedFrame, StateError, StoreError
 from hive.node.node import Node

@@ -21,8 +21,8 @@ from typing import Final, Protocol
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.memory.authority import OrgOf
-from hive.memory.delta import Delta, Header, commitment_of, parse_delta_untrusted
+from hive.memory.deltas.authority import OrgOf
+from hive.memory.deltas.delta import Delta, Header, commitment_of, parse_delta_untrusted
 from hive.memory.reissue import origins_of
 from hive.protocol.ports import CutOff, Forget, Position, Row
 from hive.wire.ids import DIGEST_BYTES, DeltaId, RecordId

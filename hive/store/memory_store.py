@@ -10,9 +10,9 @@ from typing import assert_never
 
 from hive.errors import HiveError, StateError
 from hive.lazy_dataclass import dataclass
-from hive.memory.authority import org_in
-from hive.memory.delta import Delta, Kind, commitment_of
-from hive.memory.log import Continuation, Head, Held, State, continuation, head_after
+from hive.memory.deltas.authority import org_in
+from hive.memory.deltas.delta import Delta, Kind, commitment_of
+from hive.memory.deltas.log import Continuation, Head, Held, State, continuation, head_after
 from hive.protocol.ports import (
     CutOff,
     DropBody,
@@ -41,8 +41,8 @@ from hive.protocol.ports import (
 )
 from hive.store.cut_off import CutOffWriter
 from hive.store.errors import full
-from hive.trust.archive import index_entries, removed_entries
 from hive.trust.capability import covers_namespace
+from hive.trust.verification.archive import index_entries, removed_entries
 from hive.wire.clock import Hlc
 from hive.wire.ids import DeltaId, Digest, Inception, RecordId
 

@@ -15,7 +15,7 @@ from typing import Final
 
 import nacl.bindings as sodium
 
-from hive.trust.keys import Ed25519Key, signing_bytes
+from hive.trust.crypto.keys import Ed25519Key, signing_bytes
 from hive.wire.ids import digest
 
 SLICE_S: Final = 0.1

@@ -14,11 +14,11 @@ import trio
 
 from hive.errors import HiveError, TransportError
 from hive.transport.addresses import Address, format_address
+from hive.transport.datagrams.packets import DATAGRAM_BYTES_MAX
 from hive.transport.frames import FrameStream, StreamPeer, seconds
-from hive.transport.packets import DATAGRAM_BYTES_MAX
 from hive.transport.ports import StreamHandler
 from hive.transport.stream_config import StreamConfig
-from hive.transport.turnstile import Turnstile
+from hive.transport.tls.connection_limits import Turnstile
 from hive.wire.ids import Inception
 
 _FIRST_FREE_PORT: Final = 49_152

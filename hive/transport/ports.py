@@ -10,7 +10,7 @@ import trio
 from hive.lazy_dataclass import dataclass
 from hive.transport.addresses import Address
 from hive.transport.frames import FrameStream
-from hive.trust.keys import PublicKey
+from hive.trust.crypto.keys import PublicKey
 from hive.trust.records import NodeRecord
 from hive.wire.ids import Inception, RecordId
 

@@ -12,10 +12,10 @@ from weakref import WeakValueDictionary
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.trust.head_tree import HeadPage
-from hive.trust.keys import SIGNATURE_BYTES, PublicKey, SigningKey, verify
-from hive.trust.paged_seals import SealPage
+from hive.trust.crypto.keys import SIGNATURE_BYTES, PublicKey, SigningKey, verify
 from hive.trust.records import KEY_COUNT_MAX, SEAL_BYTES_MAX, TRUST_RECORDS, PagedRevocation
+from hive.trust.seals.head_tree import HeadPage
+from hive.trust.seals.paged_seals import SealPage
 from hive.wire.codec import Array, Fields, Octets, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES, Digest, RecordId, digest
 from hive.wire.schema import Part, Record, part, version_of_untrusted

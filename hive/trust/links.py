@@ -10,9 +10,8 @@ from typing import Final, Protocol
 from hive.lazy_dataclass import dataclass
 from hive.trust import records
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, ISSUE_AGENT, Capability
+from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signed
-from hive.trust.keys import PublicKey
-from hive.trust.paged_seals import SealPage
 from hive.trust.records import (
     AgentRecord,
     FreshnessRecord,
@@ -23,6 +22,7 @@ from hive.trust.records import (
     RootRecord,
     SessionRecord,
 )
+from hive.trust.seals.paged_seals import SealPage
 from hive.wire.ids import DIGEST_BYTES, FederationId, Inception, RecordId
 from hive.wire.schema import Record
 

@@ -25,7 +25,7 @@ from hive.trust.capability import (
     REGION_COUNT_MAX,
     Capability,
 )
-from hive.trust.keys import PublicKey
+from hive.trust.crypto.keys import PublicKey
 from hive.wire.codec import Array, Integer, Octets, Text, encode
 from hive.wire.ids import DIGEST_BYTES, Digest, Inception, digest
 from hive.wire.schema import Many, Part, Record, part, record

@@ -14,8 +14,6 @@ from typing import Final
 
 from hive.lazy_dataclass import dataclass
 from hive.trust.envelope import Signed
-from hive.trust.head_tree import seal_root
-from hive.trust.paged_seals import SealPages, root_of
 from hive.trust.records import (
     AgentRecord,
     IssuerRecord,
@@ -27,6 +25,8 @@ from hive.trust.records import (
     SealEntry,
     SessionRecord,
 )
+from hive.trust.seals.head_tree import seal_root
+from hive.trust.seals.paged_seals import SealPages, root_of
 from hive.trust.verdicts import GOOD, Sealed, Standing, Undecided
 from hive.wire.ids import Digest, FederationId, Inception, RecordId
 from hive.wire.schema import Record

@@ -15,9 +15,9 @@ from typing import Annotated, Final, TypeAlias
 
 from hive.errors import MalformedFrame, StateError
 from hive.lazy_dataclass import dataclass
-from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
+from hive.trust.crypto.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
+from hive.trust.crypto.keys import SIGNATURE_BYTES, PublicKey, SigningKey, is_sound, verify
 from hive.trust.envelope import Signature, Signed, parse_body_untrusted
-from hive.trust.keys import SIGNATURE_BYTES, PublicKey, SigningKey, is_sound, verify
 from hive.trust.links import Requirement, previous_id_of, requirements, signer_id_of
 from hive.trust.records import (
     ROOT_LIFE_MS,

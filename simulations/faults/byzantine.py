@@ -9,11 +9,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final
 
-from hive.memory.bodies import MemoryBody
-from hive.memory.delta import Delta, Header, Kind, Proof, commitment_of
-from hive.memory.fork import parse_fork_untrusted
-from hive.memory.log import Head
-from hive.memory.receipt import Receipt, receipt_proofs
+from hive.memory.deltas.bodies import MemoryBody
+from hive.memory.deltas.delta import Delta, Header, Kind, Proof, commitment_of
+from hive.memory.deltas.log import Head
+from hive.memory.deltas.receipt import Receipt, receipt_proofs
+from hive.memory.proofs.fork import parse_fork_untrusted
 from hive.protocol import events as ev
 from hive.protocol.core import Effects
 from hive.protocol.dissemination.messages import ID_BYTES, Graft, IHave

@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar
 
 from hive.errors import ConfigError
 from hive.protocol.commands import Leave
-from hive.trust.issuing import NodePlace
+from hive.trust.identity.issuing import NodePlace
 from hive.wire.clock import MILLISECOND_US
 from hive.wire.version import OWN, VERSION_MAX, Versions
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hive.memory.authoring import Draft
-from hive.memory.bodies import Body, ForgetBody, LinkBody, MemoryBody, SupersedeBody
-from hive.memory.delta import Kind
-from hive.memory.log import State
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import Body, ForgetBody, LinkBody, MemoryBody, SupersedeBody
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import State
 from hive.protocol.commands import Author
 from hive.trust.records import chain_digest
 from hive.wire.ids import Inception, digest

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final, TypedDict
 
-from hive.memory.delta import Kind
+from hive.memory.deltas.delta import Kind
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.randomness import Stream
 from hive.wire.version import OWN

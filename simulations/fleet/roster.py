@@ -12,8 +12,8 @@ from hive.errors import ConfigError
 from hive.protocol.membership.election import elect
 from hive.protocol.membership.hierarchy import SEATS
 from hive.protocol.membership.place import Level, Place
-from hive.trust.issuing import identity_of
-from hive.trust.keys import Ed25519Key
+from hive.trust.crypto.keys import Ed25519Key
+from hive.trust.identity.issuing import identity_of
 from hive.trust.records import AgentRecord, NodeRecord
 from hive.wire.ids import Digest, Inception, PeerId, peer_id
 

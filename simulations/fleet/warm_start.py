@@ -12,9 +12,9 @@ from functools import cache
 from typing import Any, Final
 
 from hive.errors import ConfigError
-from hive.memory.authoring import Draft
-from hive.memory.bodies import MemoryBody
-from hive.memory.delta import Kind
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import MemoryBody
+from hive.memory.deltas.delta import Kind
 from hive.policy.durability import LocalDurability
 from hive.policy.epochs import OneEpoch
 from hive.policy.rules import CapabilityRules
@@ -35,12 +35,12 @@ from hive.protocol.membership.view import Member, View
 from hive.protocol.peer import Peer
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.store.memory_store import MemoryStore
+from hive.trust.crypto.keys import Ed25519Key, PublicKey
 from hive.trust.envelope import Signed, parse_untrusted
-from hive.trust.issuing import NodePlace, issue_agent, issue_node
-from hive.trust.keys import Ed25519Key, PublicKey
+from hive.trust.identity.issuing import NodePlace, issue_agent, issue_node
 from hive.trust.records import NodeRecord
-from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import Admitted
+from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire import merkle
 from hive.wire.clock import MILLISECOND_US, MonotonicUs
 from hive.wire.ids import Digest, Inception, PeerId

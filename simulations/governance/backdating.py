@@ -6,16 +6,16 @@ from collections.abc import Callable
 from dataclasses import fields, replace
 from typing import Final
 
-from hive.memory.authoring import Draft, Pen, attach, compose
-from hive.memory.bodies import ForgetBody
-from hive.memory.delta import Delta, Kind
-from hive.memory.log import Head, State, head_after
-from hive.memory.receipt import Receipt, parse_receipt_untrusted, receipt_proofs
+from hive.memory.deltas.authoring import Draft, Pen, attach, compose
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.deltas.log import Head, State, head_after
+from hive.memory.deltas.receipt import Receipt, parse_receipt_untrusted, receipt_proofs
 from hive.policy.cuts import Cut
 from hive.protocol.commands import Answer, Authored
 from hive.protocol.events import FrameReceived
 from hive.protocol.messages import Deltas
-from hive.trust.keys import SigningKey
+from hive.trust.crypto.keys import SigningKey
 from hive.wire import merkle
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import DeltaId, RecordId

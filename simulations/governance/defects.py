@@ -7,17 +7,17 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import Any
 
-from hive.memory.authoring import Pen
-from hive.memory.reads import Read
+from hive.memory.deltas.audit import Read
+from hive.memory.deltas.authoring import Pen
 from hive.protocol import events as ev
 from hive.protocol.aggregates.messages import Charge
+from hive.protocol.audit import Recorded
 from hive.protocol.consensus.anchors import Anchor
 from hive.protocol.consensus.application import Done, Outcome
 from hive.protocol.consensus.roots.table import Branch
 from hive.protocol.consensus.voter import VoterRole
 from hive.protocol.core import Effects
 from hive.protocol.peer import Peer
-from hive.protocol.read_log import Recorded
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 
 from ..world.nodes import Machine, Node

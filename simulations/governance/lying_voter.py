@@ -10,7 +10,7 @@ from hive.protocol.consensus import messages as m
 from hive.protocol.consensus.entries import Certified, Command, Endorsement, Entry
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.consensus.voter import VoterRole
-from hive.trust.keys import SigningKey
+from hive.trust.crypto.keys import SigningKey
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import PeerId
 

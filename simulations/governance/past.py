@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from hive.memory.authoring import Draft
-from hive.memory.bodies import MemoryBody
-from hive.memory.delta import Kind
-from hive.memory.log import State
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import MemoryBody
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import State
 from hive.protocol.commands import Author
 from hive.protocol.events import Asked, RequestId
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Hlc

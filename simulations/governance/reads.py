@@ -12,9 +12,10 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Final
 
-from hive.memory.delta import Delta, Kind, id_in_untrusted
-from hive.memory.reads import Read, ReadsBody, is_read_log
+from hive.memory.deltas.audit import Read, ReadsBody, is_read_log
+from hive.memory.deltas.delta import Delta, Kind, id_in_untrusted
 from hive.protocol import events as ev
+from hive.protocol.audit import RecordReads
 from hive.protocol.commands import Answer, ReadsRecorded, Recall, Recalled
 from hive.protocol.consensus.service import Propose
 from hive.protocol.consensus.upgrades import UPGRADE
@@ -24,7 +25,6 @@ from hive.protocol.reach.access import ReadAccess
 from hive.protocol.reach.asker import Gather
 from hive.protocol.reach.kinds import RecallQuestion
 from hive.protocol.reach.messages import Response
-from hive.protocol.read_log import RecordReads
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import Inception, PeerId
 from hive.wire.randomness import Stream

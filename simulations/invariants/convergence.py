@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from hive.memory.fork import parse_fork_untrusted
+from hive.memory.proofs.fork import parse_fork_untrusted
 from hive.protocol.membership.messages import Standing
 from hive.protocol.ports import KeptFork
 from hive.protocol.reconciliation.digests import replica_digest

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from hive.memory.delta import Delta
+from hive.memory.deltas.delta import Delta
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import AgentRecord, NodeRecord, RevocationRecord
 from hive.wire.ids import DeltaId, Digest, Inception

@@ -11,16 +11,16 @@ from dataclasses import dataclass
 from typing import Final
 
 from hive.errors import MalformedFrame, StoreError
-from hive.memory.bodies import ForgetBody, parse_body_untrusted
-from hive.memory.delta import Delta, Header, Kind, commitment_of, parse_delta_untrusted
-from hive.memory.log import State
-from hive.memory.receipt import Receipt, parse_receipt_untrusted
+from hive.memory.deltas.bodies import ForgetBody, parse_body_untrusted
+from hive.memory.deltas.delta import Delta, Header, Kind, commitment_of, parse_delta_untrusted
+from hive.memory.deltas.log import State
+from hive.memory.deltas.receipt import Receipt, parse_receipt_untrusted
 from hive.protocol import events as ev
 from hive.protocol.commands import Answer, Authored, Recalled
 from hive.protocol.machine import Check
 from hive.protocol.ports import PutDelta, PutForget, PutRecord, PutRun, Row, Write, binding_forgets
 from hive.trust.capability import covers_namespace
-from hive.trust.keys import PublicKey
+from hive.trust.crypto.keys import PublicKey
 from hive.trust.records import FreshnessRecord, IssuerRecord
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import DeltaId, Digest, Inception, PeerId, RecordId

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hive.memory.delta import Delta
+from hive.memory.deltas.delta import Delta
 from hive.protocol.connections.providers import name_digest
 from hive.protocol.discovery.records import provider_key
 from hive.protocol.dissemination.messages import ID_BYTES

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
-from hive.memory.bodies import ForgetBody, parse_body_untrusted
-from hive.memory.delta import Delta, Kind, commitment_of
+from hive.memory.deltas.bodies import ForgetBody, parse_body_untrusted
+from hive.memory.deltas.delta import Delta, Kind, commitment_of
 from hive.memory.reissue import origins_of
 from hive.protocol.persistence.cut_off import must_leave
 from hive.protocol.ports import (

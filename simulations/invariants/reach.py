@@ -12,7 +12,7 @@ from functools import partial
 from typing import Final
 
 from hive.errors import StoreError
-from hive.memory.delta import Delta
+from hive.memory.deltas.delta import Delta
 from hive.protocol import events as ev
 from hive.protocol.commands import Answer
 from hive.protocol.peer import Peer

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from hive.memory.delta import Delta
+from hive.memory.deltas.delta import Delta
 from hive.policy.rules import CapabilityRules
 from hive.protocol.ports import PutBody, PutDelta, PutForget, PutFork, PutMeta, PutRun, Write
 

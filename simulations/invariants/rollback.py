@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from hive.memory.bodies import ForgetBody
-from hive.memory.delta import Delta, Kind
-from hive.memory.log import Held, State
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.deltas.log import Held, State
 from hive.memory.reissue import origins_of
 from hive.wire.ids import DeltaId, Inception
 

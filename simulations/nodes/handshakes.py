@@ -12,7 +12,7 @@ from contextlib import suppress
 from functools import lru_cache, partial
 from typing import Final, NamedTuple
 
-from hive.transport.contexts import TlsContexts
+from hive.transport.tls.contexts import TlsContexts
 
 _NO_CHECK_TIME: Final = 0x200000
 """OpenSSL's `X509_V_FLAG_NO_CHECK_TIME`, because OpenSSL reads the real clock. `TlsStreams` still

@@ -21,12 +21,12 @@ import trio
 from hive.errors import ConfigError, TransportError
 from hive.node.network.sockets import Sockets
 from hive.transport.addresses import Address, format_address
+from hive.transport.datagrams.udp import UdpConfig
 from hive.transport.frames import seconds
 from hive.transport.loopback import LoopbackCarrier, LoopbackNetwork
 from hive.transport.ports import StreamHandler
 from hive.transport.stream_config import StreamConfig
-from hive.transport.streams import TlsStreams
-from hive.transport.udp import UdpConfig
+from hive.transport.tls.streams import TlsStreams
 
 from .determinism import Environment
 from .handshakes import Offer, Offers, Session, handshake

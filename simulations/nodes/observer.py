@@ -10,10 +10,10 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
-from hive.memory.bodies import ForgetBody, InvalidateBody, LinkBody, LinkBodyV2, content_of
-from hive.memory.delta import Delta
-from hive.memory.expiry import expires_at_ms, replaced_by
-from hive.memory.log import State
+from hive.memory.deltas.bodies import ForgetBody, InvalidateBody, LinkBody, LinkBodyV2, content_of
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.expiry import expires_at_ms, replaced_by
+from hive.memory.deltas.log import State
 from hive.memory.reissue import origins_of
 from hive.node.views import body_of
 from hive.protocol import ports

@@ -14,7 +14,7 @@ from hive.node.issuer.enrolment import join
 from hive.node.orgs.joining import OrgJoin
 from hive.node.placement import CELL, ZONE
 from hive.protocol.ports import PutMeta
-from hive.trust.issuing import NodePlace
+from hive.trust.identity.issuing import NodePlace
 
 from .machine import Machine
 

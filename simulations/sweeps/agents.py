@@ -16,13 +16,13 @@ from heapq import heappop, heappush
 from typing import Final
 
 from hive.errors import ConfigError, NotPermitted
-from hive.memory.authoring import Draft
-from hive.memory.bodies import MemoryBody
-from hive.memory.delta import Kind
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import MemoryBody
+from hive.memory.deltas.delta import Kind
 from hive.node.issuer.rate_limit import IssuanceLimit, IssuanceLimitConfig
 from hive.protocol.commands import AdmitRecords, Author, Authored, Command, RecordsTaken
 from hive.trust.envelope import Signed
-from hive.trust.issuing import renew_agent
+from hive.trust.identity.issuing import renew_agent
 from hive.trust.records import AgentRecord
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import Inception, digest

@@ -14,9 +14,9 @@ from typing import Final
 from hive.node.seals import heads_signed_by, seal_of
 from hive.protocol.commands import AdmitRecords
 from hive.protocol.peer import Peer
-from hive.protocol.recovery.head_collection import CollectedHeads, CollectHeads
-from hive.trust.copies import backends_of_clone
-from hive.trust.issuing import NodePlace
+from hive.protocol.seals.head_collection import CollectedHeads, CollectHeads
+from hive.trust.identity.clones import backends_of_clone
+from hive.trust.identity.issuing import NodePlace
 from hive.trust.records import NodeRecord, RevocationRecord
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception

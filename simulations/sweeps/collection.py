@@ -12,16 +12,16 @@ from functools import partial
 from typing import Final
 
 from hive.errors import ConfigError
-from hive.memory.authoring import Draft
-from hive.memory.bodies import MemoryBody
-from hive.memory.bundle import cited_records
-from hive.memory.delta import Kind
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import MemoryBody
+from hive.memory.deltas.delta import Kind
+from hive.memory.proofs.bundle import cited_records
 from hive.protocol.commands import AdmitRecords, Author
 from hive.protocol.config import PeerConfig
-from hive.protocol.persistence.collection import CollectionConfig
+from hive.protocol.gc.collection import CollectionConfig
 from hive.protocol.ports import DropRecords, Row, all_cut_offs
-from hive.trust.archive import parse_stored
 from hive.trust.links import named_by
+from hive.trust.verification.archive import parse_stored
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import Inception, digest
 

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Final
 
 from hive.errors import ConfigError
-from hive.memory.copies import copies_needed, require_class
+from hive.memory.durability import copies_needed, require_class
 from hive.protocol import events as ev
 from hive.protocol.commands import Answer, Authored, Command, Done
 from hive.protocol.durability.commands import AwaitDurable, CheckWrite, Durable

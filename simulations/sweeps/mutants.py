@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
-from hive.memory.log import State
+from hive.memory.deltas.log import State
 from hive.memory.namespaces import COMMONS
 from hive.protocol import events as ev
 from hive.protocol.core import Effects
@@ -21,7 +21,7 @@ from hive.protocol.peer import Peer
 from hive.protocol.ports import PutDelta, PutForget, PutFork, PutRun, Truncate, Write
 from hive.protocol.reach.asker import Gathered
 from hive.protocol.reconciliation.messages import WantChains
-from hive.protocol.recovery.head_collection import CollectedHeads, CollectHeads, known_nodes
+from hive.protocol.seals.head_collection import CollectedHeads, CollectHeads, known_nodes
 from hive.protocol.state.holders import Holders
 from hive.wire.clock import Now
 from hive.wire.ids import Inception, PeerId

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from hive.memory.delta import Delta
+from hive.memory.deltas.delta import Delta
 from hive.protocol.commands import Import
 from hive.protocol.persistence.damage import Damage, find_damage, has_true_body
 from hive.protocol.recovery.repair import Repair

@@ -12,13 +12,13 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from hive.memory.delta import Delta, Kind
+from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.reissue import reissue_draft
 from hive.node.seals import heads_signed_by, seal_of
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords, Answer, Author
 from hive.protocol.ports import Write, all_cut_offs
-from hive.protocol.recovery.head_collection import CollectedHeads, CollectHeads
+from hive.protocol.seals.head_collection import CollectedHeads, CollectHeads
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
 

@@ -18,7 +18,7 @@ from hive.node.config import NodeConfig
 from hive.node.presets import datagram_config, peer_config
 from hive.protocol.events import Endpoint
 from hive.protocol.peer import Peer
-from hive.trust.issuing import NodePlace
+from hive.trust.identity.issuing import NodePlace
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
 from hive.wire.randomness import Stream

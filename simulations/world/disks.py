@@ -13,8 +13,8 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from hive.errors import HiveError, StoreDamaged, StoreError
-from hive.memory.delta import Delta, Kind
-from hive.memory.log import Held, State
+from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.deltas.log import Held, State
 from hive.protocol import events as ev
 from hive.protocol.ports import Row, Summary, Write
 from hive.store.errors import DAMAGED_HINT, full

@@ -16,8 +16,10 @@ from hive.protocol.discovery.contact import Address
 from hive.protocol.discovery.records import PeerRecord, SignedRecord
 from hive.protocol.events import Endpoint
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, Capability
+from hive.trust.crypto.boxes import DatagramKey
+from hive.trust.crypto.keys import Ed25519Key, SigningKey
 from hive.trust.envelope import Signed, sign_record
-from hive.trust.issuing import (
+from hive.trust.identity.issuing import (
     NODE_QUOTA,
     NodePlace,
     identity_of,
@@ -27,7 +29,6 @@ from hive.trust.issuing import (
     make_org,
     org_inception,
 )
-from hive.trust.keys import Ed25519Key, SigningKey
 from hive.trust.records import (
     AGENT_LIFE_MS,
     AgentRecord,
@@ -40,7 +41,6 @@ from hive.trust.records import (
 )
 from hive.trust.revocation import COMPROMISED, make_revocation
 from hive.trust.roots import federation_of, first_root
-from hive.trust.sealing import DatagramKey
 from hive.wire.clock import MILLISECOND_US
 from hive.wire.ids import Digest, FederationId, Inception, peer_id
 

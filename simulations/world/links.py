@@ -11,9 +11,9 @@ from typing import Final, Protocol, TypeAlias
 from hive.node.network.datagrams import Datagrams
 from hive.protocol import events as ev
 from hive.transport.addresses import Address
-from hive.transport.datagram import DatagramMachine
-from hive.transport.datagram_config import DatagramConfig
-from hive.transport.events import OwnIdentity
+from hive.transport.datagrams.config import DatagramConfig
+from hive.transport.datagrams.events import OwnIdentity
+from hive.transport.datagrams.machine import DatagramMachine
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream

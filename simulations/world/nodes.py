@@ -13,8 +13,8 @@ from hive.protocol.core import Core, Effects
 from hive.protocol.membership.hierarchy import Hierarchy
 from hive.protocol.peer import Peer
 from hive.protocol.ports import StoreReader
+from hive.trust.crypto.keys import SigningKey
 from hive.trust.envelope import Signed
-from hive.trust.keys import SigningKey
 from hive.trust.records import AgentRecord, NodeRecord
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import Digest, PeerId

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Container
 
 from hive.errors import MalformedFrame
-from hive.memory.bodies import parse_body_untrusted, searchable_text
-from hive.memory.log import Held, State
-from hive.memory.ranking import Candidate
+from hive.memory.deltas.bodies import parse_body_untrusted, searchable_text
+from hive.memory.deltas.log import Held, State
+from hive.memory.queries.ranking import Candidate
 from hive.protocol import recall
 from hive.protocol.commands import Declined, Recall, Recalled
 from hive.protocol.events import Effect, Reply, RequestId

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from hive.protocol.machine import Check
-from hive.trust.keys import PublicKey, verify
+from hive.trust.crypto.keys import PublicKey, verify
 
 KEPT_MAX: Final = 262_144
 

@@ -24,8 +24,8 @@ from hive.protocol.discovery.records import SignedRecord
 from hive.protocol.machine import SignatureMade, Ticked, Verified, Verify
 from hive.protocol.peer import Peer
 from hive.protocol.ports import LawPort, Write
-from hive.transport.datagram_config import DatagramConfig
-from hive.transport.events import OwnIdentity
+from hive.transport.datagrams.config import DatagramConfig
+from hive.transport.datagrams.events import OwnIdentity
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import DeltaId, FederationId, PeerId
 

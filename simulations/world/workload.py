@@ -7,9 +7,9 @@ from dataclasses import dataclass, fields, replace
 from typing import Any, Final
 
 from hive.errors import ConfigError
-from hive.memory.authoring import Draft
-from hive.memory.bodies import ForgetBody, MemoryBody
-from hive.memory.delta import Kind
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import ForgetBody, MemoryBody
+from hive.memory.deltas.delta import Kind
 from hive.protocol.commands import AdmitRecords, Author, Authored, Recall
 from hive.wire.ids import Inception
 from hive.wire.randomness import Stream

@@ -17,10 +17,10 @@ from hive.protocol.consensus.entries import verify_cached
 from hive.protocol.core import Effects
 from hive.protocol.machine import Verify
 from hive.protocol.peer import Peer
-from hive.store.lmdb.rewrite import rewrite
+from hive.store.lmdb.erasure.rewrite import rewrite
 from hive.store.lmdb.schema import TABLE_NAMES
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
-from hive.trust import keys
+from hive.trust.crypto import keys
 from hive.wire.clock import Now
 
 from ..world.nodes import Node

@@ -9,16 +9,16 @@ from collections.abc import Callable, Generator, Sequence
 from dataclasses import replace
 from typing import Final, TypeAlias, TypeVar
 
-from hive.memory.authoring import Draft
-from hive.memory.bodies import ForgetBody, MemoryBody
-from hive.memory.delta import Kind
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import ForgetBody, MemoryBody
+from hive.memory.deltas.delta import Kind
 from hive.node.seals import heads_signed_by, seal_of
 from hive.policy.actions import PROPOSE, VOTE
 from hive.protocol.commands import AdmitRecords, Answer, Author, Authored, Command, RecordsTaken
 from hive.protocol.consensus.service import Decided, Propose
-from hive.protocol.persistence.collection import CollectRecords, RecordsCollected
+from hive.protocol.gc.collection import CollectRecords, RecordsCollected
 from hive.protocol.policy.proposals import policy_proposal, signed_vote
-from hive.protocol.recovery.head_collection import CollectedHeads, CollectHeads
+from hive.protocol.seals.head_collection import CollectedHeads, CollectHeads
 from hive.trust.envelope import Signed
 from hive.trust.records import AgentRecord, NodeRecord
 from hive.wire.clock import MILLISECOND_US, SECOND_US

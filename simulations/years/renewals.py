@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.envelope import Signed, sign_record
-from hive.trust.issuing import renew_agent, renew_issuer, renew_node
-from hive.trust.keys import Ed25519Key
+from hive.trust.identity.issuing import renew_agent, renew_issuer, renew_node
+from hive.trust.identity.rotation import renew_org
 from hive.trust.records import RootKey, RootRecord
 from hive.trust.roots import next_root
-from hive.trust.rotation import renew_org
 
 from ..world.federation import FOUNDED_MS, Federation, Org, root_key
 from ..world.nodes import Identity

@@ -16,11 +16,11 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final
 
-from hive.memory.bundle import cited_records, needed_records, verify_bundle, write_bundle
-from hive.memory.log import Held, State
+from hive.memory.deltas.log import Held, State
+from hive.memory.proofs.bundle import cited_records, needed_records, verify_bundle, write_bundle
 from hive.protocol.consensus.history.checkpoint import TrustedCheckpoint
 from hive.protocol.ports import Row
-from hive.trust.issuing import NodePlace
+from hive.trust.identity.issuing import NodePlace
 from hive.trust.records import HOUR_MS, RevocationRecord
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import Digest, RecordId

@@ -23,7 +23,7 @@ BYPASS_PHRASES = (
     *("ignore_signature", "ignore_check", "without_check", "without_verif", "dry_check"),
 )
 SWITCHES = {"verify", "check", "checks", "validate", "strict", "enforce", "verification"}
-DEFINERS = ("hive/protocol/ingress/checks.py", "hive/trust/chain.py")
+DEFINERS = ("hive/protocol/ingress/checks.py", "hive/trust/verification/chain.py")
 ENVIRONMENT_READERS = re.compile(r"cli/|hive/node/config|hive/testbed/|simulations/benchmarks/")
 
 

@@ -7,11 +7,11 @@ from typing import Annotated
 import pytest
 import trio
 
-from hive.api import bounds
-from hive.api.call import Call
-from hive.api.operation import Operation
+from hive.api.calls import bounds
+from hive.api.calls.call import Call
+from hive.api.calls.operation import Operation
+from hive.api.calls.schema import Range
 from hive.api.registry import operations
-from hive.api.schema import Range
 from hive.api.service import validate
 from hive.errors import ConfigError, DeltaTooLarge
 from hive.node.views import View

@@ -10,12 +10,12 @@ from itertools import count, product
 import pytest
 
 from hive.api import registry
-from hive.api.call import Call
-from hive.api.drafts import memory_draft
-from hive.api.operation import DECLARED, Operation
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import memory_draft
+from hive.api.calls.operation import DECLARED, Operation
 from hive.errors import ConfigError, HiveError
-from hive.memory.bodies import Content
-from hive.memory.expiry import expires_at_ms
+from hive.memory.deltas.bodies import Content
+from hive.memory.deltas.expiry import expires_at_ms
 from hive.node.views import View, text_of
 from hive.protocol.commands import Author
 from hive.trust.capability import RECALL

@@ -11,7 +11,7 @@ from tests.architecture.source_tree import CONTRACTS, PRODUCT, ROOT
 
 # The contract that must break, the package that gets a new module, and that module's text.
 VIOLATIONS = [
-    ("floors", "hive/wire", "import hive.trust.keys"),
+    ("floors", "hive/wire", "import hive.trust.crypto.keys"),
     ("floors", "hive/memory", "import hive.protocol.machine"),
     ("floors", "hive/store", "import hive.transport"),
     ("floors", "hive/transport", "import hive.custody"),

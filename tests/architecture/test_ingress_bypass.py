@@ -19,7 +19,7 @@ from tests.architecture.source_tree import PRODUCT, Source, sources
 PAGE = "the offset of the next page of a DHT lookup"
 HARMLESS: dict[str, str] = {
     "hive/api/graph/links.py:skipped": "part of a result, not a setting",
-    "hive/api/results.py:skipped": "part of a result, not a setting",
+    "hive/api/calls/results.py:skipped": "part of a result, not a setting",
     "hive/protocol/discovery/queries.py:skip_pointers": PAGE,
     "hive/protocol/discovery/queries.py:skip_records": PAGE,
     "hive/protocol/discovery/messages.py:skip": PAGE,

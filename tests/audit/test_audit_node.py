@@ -13,8 +13,8 @@ from hive.api.audit import operations as audit_operations
 from hive.api.registry import operations
 from hive.client.client import connect
 from hive.errors import ConfigError, HiveError, MalformedFrame, NotFound, ResourceError
-from hive.memory import read_log_file
-from hive.memory.bundle import parse_bundle_untrusted, write_bundle
+from hive.memory.proofs import audit as read_log_file
+from hive.memory.proofs.bundle import parse_bundle_untrusted, write_bundle
 from hive.node import clocks
 from hive.node.config import write
 from hive.node.home import Home, initialise

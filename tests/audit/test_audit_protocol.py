@@ -6,16 +6,16 @@ from unittest import mock
 
 import pytest
 
-from hive.memory.authoring import Draft
-from hive.memory.bodies import ForgetBody, MemoryBody
-from hive.memory.delta import Kind
-from hive.memory.log import State
-from hive.memory.reads import ID_COUNT_MAX, Read, ReadsBody, is_read_log
+from hive.memory.deltas.audit import ID_COUNT_MAX, Read, ReadsBody, is_read_log
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import ForgetBody, MemoryBody
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import State
 from hive.policy.document import parse
 from hive.policy.grants import RHO_UNITS
 from hive.policy.table import STALE_AFTER_MS
+from hive.protocol.audit import GATHER_US, RecordReads
 from hive.protocol.commands import Author, ReadsRecorded
-from hive.protocol.read_log import GATHER_US, RecordReads
 from hive.store.errors import full
 from hive.wire.version import RECOVERY
 from tests.policy.policy_world import Governed

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from cli.commands.bench import BENCHES, LEAST
 from cli.main import main
+from cli.simulation.bench import BENCHES, LEAST
 
 FOLDER = Path(__file__).resolve().parents[2] / "simulations" / "benchmarks"
 

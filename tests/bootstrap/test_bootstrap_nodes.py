@@ -153,7 +153,7 @@ def test_init_up_writes_nothing_if_the_port_is_in_use(world, kind):
 
 
 def test_up_reuses_the_passphrase_that_was_just_typed(world, monkeypatch):
-    monkeypatch.setattr("cli.session._is_person", lambda: True)
+    monkeypatch.setattr("cli.common.session._is_person", lambda: True)
     done = world.type("home", f"init --listen {address()} --up", "otter\notter\n")
     stopped = world.type("home", "down")
     assert (done.exit_code, stopped.exit_code) == (0, 0), done.output

@@ -16,7 +16,7 @@ from hive.node.home import Home, first_settings
 from hive.node.issuer.client import exchange
 from hive.node.orgs.joining import OrgJoin
 from hive.node.orgs.ledger import now_ms
-from hive.trust.issuing import NodePlace
+from hive.trust.identity.issuing import NodePlace
 from hive.trust.records import DAY_MS
 from tests.compatibility.release import federation
 from tests.node.node_world import address, eventually, found

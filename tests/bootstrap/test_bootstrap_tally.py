@@ -11,7 +11,7 @@ from hive.federation.file import read_federation
 from hive.federation.requests import JOIN, ROOT, Request, Tally, fingerprint_of
 from hive.node import clocks
 from hive.node.first_node import open_founder
-from hive.trust.armour import armour, unarmour
+from hive.trust.crypto.armour import armour, unarmour
 from hive.trust.roots import Partial
 from tests.cli.conftest import keyring
 from tests.node.node_world import ORGS, found

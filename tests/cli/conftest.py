@@ -11,7 +11,7 @@ import pytest
 from hive.custody.file import FileKeyring, create_keyring
 from hive.custody.passphrase import Passphrase
 from hive.federation.cards import make_keys
-from hive.trust.secrets_at_rest import RANDOM_PASSPHRASE
+from hive.trust.crypto.secrets_at_rest import RANDOM_PASSPHRASE
 from hive.wire.randomness import Stream
 from tests.cli.shell import Laptop
 

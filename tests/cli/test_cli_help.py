@@ -7,15 +7,16 @@ import re
 import shlex
 import subprocess
 import sys
+from importlib import import_module
 from pathlib import Path
 
 import click
 import pytest
 from click.testing import CliRunner
 
-from cli.command import HiveCommand
+from cli.common.command import HiveCommand
+from cli.common.output import exit_code_of
 from cli.main import EVERYDAY, SECTIONS, main
-from cli.output import exit_code_of
 from hive.custody.signer import MissingKey, WrongPassphrase
 from hive.errors import (
     ConfigError,
@@ -129,7 +130,7 @@ def test_help_loads_nothing_heavy() -> None:
 
 def test_talking_to_a_running_node_loads_no_index() -> None:
     script = (
-        "import sys; import hive.client.client, cli.commands.remember, cli.commands.recall; "
+        "import sys; import hive.client.client, cli.memory.remember, cli.memory.recall; "
         "print(sorted({'tantivy', 'hnswlib', 'wordllama', 'trio'} & set(sys.modules)))"
     )
     done = subprocess.run(
@@ -148,11 +149,11 @@ def test_completion_prints_a_script_for_each_shell(shell: str) -> None:
 def test_every_command_is_in_one_section() -> None:
     names = [name for listed in SECTIONS.values() for name in listed]
     assert len(names) == len(set(names))
-    stems = {
-        path.stem.rstrip("_").replace("_", "-")
-        for path in (ROOT / "cli" / "commands").glob("[a-z]*.py")
-    }
-    assert stems - set(names) == {"browse", "org-departures"}  # not named after a command
+    reachable = {command.name for _, command in EVERYTHING}
+    for title in SECTIONS:
+        for path in (ROOT / "cli" / title.lower()).glob("[a-z]*.py"):
+            defined = vars(import_module(f"cli.{title.lower()}.{path.stem}")).values()
+            assert {x.name for x in defined if isinstance(x, click.Command)} <= reachable
 
 
 def command_of(words: list[str]) -> tuple[click.Command, list[str]]:

@@ -9,7 +9,7 @@ from hive.custody.file import FileKeyring, create_keyring
 from hive.custody.memory import MemoryKeyring
 from hive.custody.passphrase import Passphrase, from_text, make_unlock_file
 from hive.custody.signer import Entropy, Keyring
-from hive.trust.secrets_at_rest import RANDOM_PASSPHRASE
+from hive.trust.crypto.secrets_at_rest import RANDOM_PASSPHRASE
 from hive.wire.randomness import Stream
 
 RING_KINDS = ("memory", "file-sealed", "file-unlock")

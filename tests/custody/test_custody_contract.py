@@ -17,8 +17,8 @@ from hive.custody.memory import MemoryKeyring
 from hive.custody.signer import CustodyUnavailable, KeyExists, Keyring, MissingKey, Signer
 from hive.errors import ConfigError, StateError
 from hive.node import clocks
-from hive.trust.keys import ED25519, P256, Ed25519Key, is_sound, verify
-from hive.trust.secrets_at_rest import RANDOM_PASSPHRASE
+from hive.trust.crypto.keys import ED25519, P256, Ed25519Key, is_sound, verify
+from hive.trust.crypto.secrets_at_rest import RANDOM_PASSPHRASE
 from hive.wire.ids import digest
 from tests.custody.key_stores import require
 

@@ -4,7 +4,7 @@ from hive.custody.file import MARK, FileKeyring, create_keyring
 from hive.custody.keyfile import parse_file
 from hive.custody.passphrase import from_text, make_unlock_file
 from hive.node.clocks import entropy
-from hive.trust.secrets_at_rest import INTERACTIVE, RANDOM_PASSPHRASE
+from hive.trust.crypto.secrets_at_rest import INTERACTIVE, RANDOM_PASSPHRASE
 
 
 def cost_of(path):

@@ -20,8 +20,8 @@ from hive.custody.passphrase import (
 )
 from hive.custody.signer import CorruptKeyFile, ExposedKeys, KeyExists, WrongPassphrase
 from hive.errors import ConfigError, HiveError, StateError, StoreError
-from hive.trust.keys import Ed25519Key
-from hive.trust.secrets_at_rest import INTERACTIVE, RANDOM_PASSPHRASE
+from hive.trust.crypto.keys import Ed25519Key
+from hive.trust.crypto.secrets_at_rest import INTERACTIVE, RANDOM_PASSPHRASE
 
 SEED, NEXT, LATER = b"1" * 32, b"2" * 32, b"3" * 32
 

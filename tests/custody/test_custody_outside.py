@@ -10,7 +10,7 @@ from ssh_agents import ssh_agent
 
 from hive.custody.outside import OutsideKeys, from_environment
 from hive.custody.signer import CorruptKeyFile, CustodyUnavailable, KeyExists, MissingKey
-from hive.trust.keys import Ed25519Key, verify
+from hive.trust.crypto.keys import Ed25519Key, verify
 from hive.wire.ids import digest
 
 SEEDS = {"scribe": b"1" * 32, "scribe-next": b"2" * 32, "scribe-later": b"3" * 32}

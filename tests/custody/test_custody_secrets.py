@@ -9,7 +9,7 @@ from custody_rings import make_file_ring
 from nacl.signing import SigningKey
 from node_world import living
 
-from cli.output import KEY, Failure
+from cli.common.output import KEY, Failure
 from hive import CustodyUnavailable
 from hive.api.errors import from_plain, to_plain
 from hive.custody import device

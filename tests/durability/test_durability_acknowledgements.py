@@ -47,7 +47,7 @@ async def load(node, path, text):
 
 
 def test_a_repeated_import_waits_for_what_it_skips(home, tmp_path, monkeypatch):
-    monkeypatch.setattr("hive.api.call.DURABILITY_TIMEOUT_S", 1)
+    monkeypatch.setattr("hive.api.calls.call.DURABILITY_TIMEOUT_S", 1)
 
     async def main():
         async with living(home) as node:

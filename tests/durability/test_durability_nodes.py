@@ -14,7 +14,7 @@ from cli.main import main
 from hive import AsyncClient, ConfigError, NotYetDurable, TransportError, connect
 from hive.api.registry import operations
 from hive.client.failover import READS
-from hive.memory.storage_receipts import DurabilityProof
+from hive.memory.proofs.storage_receipts import DurabilityProof
 from hive.node import config
 from hive.node.home import Home
 from hive.testbed.federation import Federation

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from hive.memory.copies import Copy, shortfall
-from hive.memory.storage_receipts import SignedReceipt, StorageReceipt
+from hive.memory.durability import Copy, shortfall
+from hive.memory.proofs.storage_receipts import SignedReceipt, StorageReceipt
 from hive.protocol.commands import Done
 from hive.protocol.durability.collecting import RETRY_US, RETRY_US_MAX
 from hive.protocol.durability.commands import (

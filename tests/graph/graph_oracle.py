@@ -3,9 +3,9 @@
 from dataclasses import dataclass, replace
 
 from hive.graph.model import OPEN_END, OPEN_START, Origin
-from hive.memory.bodies import EntityBody, InvalidateBody, LinkBody
-from hive.memory.delta import Delta, Header, Kind, Proof, commitment_of
-from hive.memory.log import Held, State
+from hive.memory.deltas.bodies import EntityBody, InvalidateBody, LinkBody
+from hive.memory.deltas.delta import Delta, Header, Kind, Proof, commitment_of
+from hive.memory.deltas.log import Held, State
 
 ZERO = bytes(32)
 NAMES = "abcdefghi"

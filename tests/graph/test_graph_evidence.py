@@ -9,8 +9,8 @@ from hive.graph.model import Origin, Scope
 from hive.graph.partial import PartialGraph
 from hive.graph.relevance import relevant_links
 from hive.graph.words import spelling
-from hive.memory.bodies import InvalidateBody, LinkBody, MemoryBody, SupersedeBody
-from hive.memory.delta import Delta, Header, Kind, Proof, commitment_of
+from hive.memory.deltas.bodies import InvalidateBody, LinkBody, MemoryBody, SupersedeBody
+from hive.memory.deltas.delta import Delta, Header, Kind, Proof, commitment_of
 
 ZERO = bytes(32)
 KINDS = {

@@ -9,8 +9,8 @@ from hive.graph.graphml import EDGE_FIELDS, graphml_lines
 from hive.graph.model import Fact, checked_fact, fact_of, format_time
 from hive.importers import links
 from hive.importers.links import LinkFile
-from hive.memory.bodies import parse_body_untrusted
-from hive.memory.delta import Kind
+from hive.memory.deltas.bodies import parse_body_untrusted
+from hive.memory.deltas.delta import Kind
 
 HEADER = "subject,relation,object,valid_from,valid_until\n"
 OBJECT = '{"subject": "Zoë", "relation": "runs", "object": 1.10, "valid_from": 2020}'

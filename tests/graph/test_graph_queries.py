@@ -10,7 +10,7 @@ from hive.graph import results
 from hive.graph.index import GraphIndex
 from hive.graph.model import Scope, format_time
 from hive.graph.paging import Pager, Query
-from hive.memory.bodies import EntityBody, InvalidateBody, LinkBody
+from hive.memory.deltas.bodies import EntityBody, InvalidateBody, LinkBody
 from hive.wire.randomness import Stream
 from tests.graph.graph_oracle import NAMES, NAMESPACES, ZERO, Oracle, feed, history, pick, statement
 

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from cli.common.session import Session
 from cli.main import main
-from cli.session import Session
 from hive import connect
 from hive.importers.numbers import NumberColumn
 

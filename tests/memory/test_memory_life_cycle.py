@@ -7,12 +7,12 @@ import pytest
 from hive.graph.deltas import FetchedDeltas
 from hive.graph.index import GraphIndex
 from hive.graph.lives import ALL, LifeReader
-from hive.memory.bodies import Content, body_for
-from hive.memory.delta import Delta, Header, Kind, Proof, commitment_of
-from hive.memory.expiry import expiry_marker
+from hive.memory.deltas.bodies import Content, body_for
+from hive.memory.deltas.delta import Delta, Header, Kind, Proof, commitment_of
+from hive.memory.deltas.expiry import expiry_marker
+from hive.memory.deltas.log import Held, State
+from hive.memory.deltas.version_hints import NO_HINTS, Hints, with_hints
 from hive.memory.life_cycle import Invalidation, Life, key_digest, resolve
-from hive.memory.log import Held, State
-from hive.memory.version_hints import NO_HINTS, Hints, with_hints
 from hive.wire.randomness import Stream
 
 ID, ORG = bytes(32), "aa" * 32

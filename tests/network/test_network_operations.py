@@ -18,7 +18,7 @@ from node_world import ORGS, REGIONS
 from hive.node import clocks, config
 from hive.node.home import Home
 from hive.node.identity.addresses import WATCH_INTERVAL_S
-from hive.trust.invite import read_invite
+from hive.trust.identity.invite import read_invite
 
 Found = Callable[..., AbstractContextManager[Federation]]
 NAT_LIFE_US = 8_000_000

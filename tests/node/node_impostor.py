@@ -10,7 +10,7 @@ import trio
 from hive.node.issuer.messages import RenewalReply
 from hive.transport.addresses import format_address
 from hive.transport.frames import FrameStream
-from hive.trust.keys import Ed25519Key
+from hive.trust.crypto.keys import Ed25519Key
 from tests.transport.stream_nodes import Issuer, Member, book_of, served, tls
 
 

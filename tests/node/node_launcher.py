@@ -29,7 +29,7 @@ from hive.errors import HiveError
 from hive.node import clocks, node
 from hive.node.home import Home
 from hive.node.issuer.enrolment import join
-from hive.node.runtime import indexer
+from hive.node.runtime.followers import indexer
 from hive.server import control
 
 CLONE_NEWNET = 0x4000_0000

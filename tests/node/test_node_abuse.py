@@ -29,19 +29,19 @@ from hive.node.node import Node
 from hive.node.runtime.driver import QUEUE_BYTES_MAX, QUEUE_COUNT_MAX
 from hive.protocol.events import Dial, Endpoint, FrameReceived, OpenStream
 from hive.transport.addresses import format_address
-from hive.transport.interfaces import source_towards
+from hive.transport.datagrams.interfaces import source_towards
+from hive.trust.crypto.boxes import NONCE_BYTES
+from hive.trust.crypto.keys import P256, Ed25519Key, PublicKey
 from hive.trust.envelope import Signed, parse_untrusted, sign_record
-from hive.trust.invite import (
+from hive.trust.identity.invite import (
     EnrolmentRequest,
     open_answer,
     prove_possession,
     read_invite,
     seal_request,
 )
-from hive.trust.keys import P256, Ed25519Key, PublicKey
 from hive.trust.records import AgentRecord, NodeRecord
-from hive.trust.sealing import NONCE_BYTES
-from hive.trust.state import TrustState
+from hive.trust.verification.state import TrustState
 from hive.wire.codec import encode
 from hive.wire.ids import Digest, Inception, PeerId, RecordId
 from hive.wire.schema import Record

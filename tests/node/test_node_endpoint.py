@@ -7,7 +7,7 @@ import pytest
 from hive.errors import ConfigError
 from hive.node.config import NodeConfig
 from hive.node.home import Home, initialise
-from hive.node.runtime import vectoriser
+from hive.node.runtime.followers import vectoriser
 from hive.search.backend import Query
 from hive.search.embedders.endpoint import Endpoint, parse_vectors
 from hive.search.embedders.errors import ModelUnavailable

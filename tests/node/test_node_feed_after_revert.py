@@ -2,7 +2,7 @@
 
 import pytest
 
-from hive.api import log
+from hive.api.memories import log
 from hive.errors import ConfigError
 
 NODE = "acme-1"

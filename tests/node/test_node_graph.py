@@ -7,13 +7,13 @@ import pytest
 import trio
 from node_world import bytes_under, federation, found, living, run, until
 
-from hive.api.call import Caller, find_agent
+from hive.api.calls.call import Caller, find_agent
 from hive.api.service import Api
 from hive.errors import NotFound, NotPermitted
-from hive.memory.authoring import Draft
-from hive.memory.bodies import InvalidateBody, LinkBody
-from hive.memory.delta import Kind
-from hive.memory.lineage import verify_lineage
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import InvalidateBody, LinkBody
+from hive.memory.deltas.delta import Kind
+from hive.memory.proofs.lineage import verify_lineage
 from hive.node import clocks
 from hive.protocol.commands import Author
 from hive.protocol.state.rule_table import RuleTable

@@ -6,9 +6,9 @@ import pytest
 from node_processes import processes
 from node_world import address, bytes_under, eventually, federation, found, run, until
 
-from hive.memory.authoring import Draft
-from hive.memory.bodies import ForgetBody
-from hive.memory.delta import Kind
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.delta import Kind
 from hive.node.home import Home
 from hive.node.issuer.enrolment import join
 from hive.protocol.commands import Author

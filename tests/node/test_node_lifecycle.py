@@ -14,7 +14,7 @@ import pytest
 from node_processes import FailedToStart, Process
 from node_world import Skew, eventually, federation, found, living, run, settled, until
 
-from cli.commands.recall import cut_off
+from cli.memory.recall import cut_off
 from hive.client.client import connect
 from hive.node import config
 from hive.node.home import Home, initialise

@@ -12,9 +12,10 @@ from hive.node.identity.records import agent_renewal
 from hive.node.issuer import rate_limit
 from hive.protocol.ports import PutRecord
 from hive.store.lmdb.reader import LmdbReader
-from hive.trust import checks, envelope
-from hive.trust.archive import RecordArchive
+from hive.trust import envelope
 from hive.trust.records import AgentRecord
+from hive.trust.verification import checks
+from hive.trust.verification.archive import RecordArchive
 from simulations.benchmarks.fixtures.federation import key
 from simulations.benchmarks.fixtures.homes import found_homes
 from simulations.benchmarks.fixtures.population import populate

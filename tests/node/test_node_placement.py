@@ -14,9 +14,9 @@ from hive.node import clocks
 from hive.node.home import Home, Made
 from hive.node.issuer.enrolment import enrol, join
 from hive.node.placement import FURTHER_CELLS, NEWCOMERS_MAX, cell_for, require_place
-from hive.trust.invite import EnrolmentRequest, prove_possession, read_invite
-from hive.trust.issuing import NodePlace, issue_node
-from hive.trust.keys import Ed25519Key
+from hive.trust.crypto.keys import Ed25519Key
+from hive.trust.identity.invite import EnrolmentRequest, prove_possession, read_invite
+from hive.trust.identity.issuing import NodePlace, issue_node
 from hive.trust.records import NodeRecord
 
 CROWD = NEWCOMERS_MAX + 8

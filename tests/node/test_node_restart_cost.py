@@ -4,8 +4,8 @@ from collections import Counter
 
 import pytest
 
-from hive.node.runtime.replication_lag import replication_status
-from hive.node.runtime.scrubber import Scrubber
+from hive.node.runtime.maintenance.replication_lag import replication_status
+from hive.node.runtime.maintenance.scrubber import Scrubber
 from hive.protocol.consensus.anchors import LogCatalogue
 from hive.protocol.consensus.finality import Finality
 from hive.protocol.durability.lag import LagMonitor

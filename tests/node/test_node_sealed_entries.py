@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from hive.memory.delta import parse_delta_untrusted
+from hive.memory.deltas.delta import parse_delta_untrusted
 from hive.protocol.recovery.branches import BranchFetcher
 
 pytestmark = pytest.mark.integration

@@ -20,7 +20,7 @@ import hive
 from hive.client.client import Client
 from hive.errors import StateError
 from hive.node.logs import Log
-from hive.transport.events import VersionsApart
+from hive.transport.datagrams.events import VersionsApart
 from hive.wire.version import OWN, Versions
 
 OLD = OWN

@@ -1,8 +1,8 @@
 """Real peers with a governance log, in virtual time."""
 
-from hive.memory.authoring import Draft
-from hive.memory.bodies import MemoryBody
-from hive.memory.delta import Kind
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import MemoryBody
+from hive.memory.deltas.delta import Kind
 from hive.policy.actions import PROPOSE, VOTE, Party, Proposal
 from hive.policy.document import parse
 from hive.protocol.consensus.service import Propose, SubmitCharter

@@ -4,7 +4,7 @@ from unittest import mock
 
 import pytest
 
-from hive.memory.log import State
+from hive.memory.deltas.log import State
 from hive.policy.decisions import ALLOWED
 from hive.policy.document import parse, run_tests
 from hive.policy.model import PolicyError

@@ -6,14 +6,14 @@ from itertools import permutations
 import pytest
 from policy_world import Governed, holds
 
-from hive.memory.authoring import Draft
-from hive.memory.bodies import ForgetBody
-from hive.memory.delta import Kind
-from hive.memory.log import State, head_after
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import State, head_after
 from hive.protocol.commands import Author, Import
 from hive.protocol.consensus.upgrades import UPGRADE
 from hive.protocol.policy.cut_proofs import cut_entry
-from hive.protocol.state.cut_check import CutCheck
+from hive.protocol.state.policy_cuts import CutCheck
 from hive.wire.version import NEW_FORMATS
 from simulations.governance.backdating import backdated_forget
 from tests.protocol.peer.peer_federation import key

@@ -4,17 +4,17 @@ from dataclasses import replace
 
 import pytest
 
-from hive.memory.authoring import Draft
-from hive.memory.authority import for_departed
-from hive.memory.bodies import ForgetBody
-from hive.memory.delta import Kind
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.authority import for_departed
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.delta import Kind
 from hive.policy.actions import PROPOSE, RELEASE, Party, Proposal
 from hive.protocol.commands import AdmitRecords, Author
 from hive.protocol.consensus.upgrades import UPGRADE
 from hive.protocol.persistence.departure import AwaitDepartureErasure
 from hive.protocol.policy.held_writes import HeldDraft, HeldWrite
 from hive.protocol.policy.proposals import binding, live_orgs
-from hive.protocol.recovery.head_collection import subject_heads
+from hive.protocol.seals.head_collection import subject_heads
 from hive.trust.envelope import sign_record
 from hive.trust.records import SealEntry, chain_digest
 from hive.trust.revocation import make_revocation

@@ -4,7 +4,7 @@ from unittest import mock
 
 import pytest
 
-from hive.memory.log import State
+from hive.memory.deltas.log import State
 from hive.node.facades.diagnostics.policy import handovers
 from hive.node.seals import heads_signed_by, seal_of
 from hive.policy.actions import VOTE

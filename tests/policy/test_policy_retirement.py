@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from hive.memory.bundle import cited_records, needed_records, verify_bundle, write_bundle
+from hive.memory.proofs.bundle import cited_records, needed_records, verify_bundle, write_bundle
 from hive.policy.actions import PROPOSE, Action, Party, Proposal
 from hive.policy.approvals import RETIREMENT_VOTES_KEPT_MS, Approvals
 from hive.policy.document import parse

@@ -6,8 +6,8 @@ from contextlib import closing
 import pytest
 
 from hive.errors import StoreError
-from hive.memory.filters import RecallFilter
-from hive.memory.where import compile_where, flatten
+from hive.memory.queries.filters import RecallFilter
+from hive.memory.queries.where import compile_where, flatten
 from hive.search.backend import Attributes, Entry, Query
 from hive.search.index import SearchIndex
 from hive.search.page import rank_page

@@ -6,11 +6,11 @@ from types import SimpleNamespace
 
 import trio
 
-from hive.memory.authoring import Draft
-from hive.memory.bodies import Content, body_for
-from hive.memory.delta import Kind
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import Content, body_for
+from hive.memory.deltas.delta import Kind
 from hive.node.facades.all import Facades
-from hive.node.runtime.aggregator import Aggregator
+from hive.node.runtime.queries.aggregator import Aggregator
 from hive.policy.grants import RHO_UNITS, Loss
 from hive.protocol import events as ev
 from hive.protocol.aggregates.asker import Aggregate

@@ -9,10 +9,10 @@ import opendp.prelude as dp
 import pytest
 
 from hive.api.aggregates.queries import make_query
-from hive.memory.bodies import REMOVED, Content, body_for
-from hive.memory.delta import Kind
-from hive.memory.filters import RecallFilter
-from hive.memory.log import Held, State
+from hive.memory.deltas.bodies import REMOVED, Content, body_for
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held, State
+from hive.memory.queries.filters import RecallFilter
 from hive.policy.document import check
 from hive.policy.grants import DELTA_UNITS, Grant, Loss
 from hive.policy.model import PolicyError

@@ -161,7 +161,7 @@ def test_graph_queries_follow_links_across_holders(tmp_path, monkeypatch):
 
             await keeps_private_names(acme, bell, link)
 
-            monkeypatch.setattr("hive.node.runtime.questions.DELTA_COUNT_MAX", 1)
+            monkeypatch.setattr("hive.node.runtime.queries.questions.DELTA_COUNT_MAX", 1)
             cut = await corp.call("kg_timeline", entity="A", **FAR)
             assert cut["truncated"]
             assert cut["reach"]["truncated"]

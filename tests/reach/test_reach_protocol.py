@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from hive.memory.delta import parse_delta_untrusted
+from hive.memory.deltas.delta import parse_delta_untrusted
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords
 from hive.protocol.config import PeerConfig

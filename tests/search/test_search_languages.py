@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hive.memory.ranking import Candidate
+from hive.memory.queries.ranking import Candidate
 from hive.search.analysis import analyse_query, terms, variant_terms
 from hive.search.backend import Entry, Query
 from hive.search.deferred import Deferred

@@ -7,8 +7,8 @@ from functools import partial
 
 import pytest
 
-from hive.memory.filters import RecallFilter
-from hive.memory.where import flatten
+from hive.memory.queries.filters import RecallFilter
+from hive.memory.queries.where import flatten
 from hive.search.backend import Attributes, Entry, Query, Role
 from hive.search.index import SearchIndex
 from hive.search.merging import merge

@@ -11,9 +11,9 @@ import numpy as np
 import pytest
 
 from hive.compat.ranking import fair_page
-from hive.memory.filters import NO_FILTER, Corrections, RecallFilter
-from hive.memory.ranking import Candidate
-from hive.memory.where import compile_where, flatten
+from hive.memory.queries.filters import NO_FILTER, Corrections, RecallFilter
+from hive.memory.queries.ranking import Candidate
+from hive.memory.queries.where import compile_where, flatten
 from hive.search import index as index_module
 from hive.search import postings, vectors
 from hive.search.analysis import terms

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from hive.protocol.persistence import garbage
+from hive.protocol.gc import garbage
 from hive.wire.clock import SECOND_US
 from simulations.faults.catalogue import OtherDisk
 from simulations.sweeps.collection import COLLECTED

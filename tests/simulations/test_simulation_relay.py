@@ -9,7 +9,7 @@ import pytest
 
 from hive.protocol import events as ev
 from hive.transport.addresses import Address
-from hive.transport.packets import SEALED
+from hive.transport.datagrams.packets import SEALED
 from hive.wire.clock import SECOND_US
 from simulations.sweeps.scenario import parse
 from simulations.sweeps.trial import Trial, case_of

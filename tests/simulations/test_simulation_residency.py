@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from hive.memory.log import State
+from hive.memory.deltas.log import State
 from hive.protocol.messages import Deltas
 from hive.protocol.ports import PutDelta, PutMeta
 from simulations.invariants.residency import Residency, law_of

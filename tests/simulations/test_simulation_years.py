@@ -7,7 +7,7 @@ import pytest
 
 from hive.errors import ConfigError
 from hive.protocol.consensus.history.pruning import Pruner
-from hive.protocol.persistence.garbage import Marking
+from hive.protocol.gc.garbage import Marking
 from simulations.report.document import report
 from simulations.sweeps.scenario import load, with_settings
 from simulations.sweeps.sweep import Summary, Task, work

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hive.memory.authoring import Draft, Pen, attach, compose
-from hive.memory.bodies import ForgetBody, MemoryBody
-from hive.memory.delta import Delta, Kind
-from hive.memory.log import Head, State, head_after
-from hive.memory.receipt import Receipt, receipt_proofs
+from hive.memory.deltas.authoring import Draft, Pen, attach, compose
+from hive.memory.deltas.bodies import ForgetBody, MemoryBody
+from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.deltas.log import Head, State, head_after
+from hive.memory.deltas.receipt import Receipt, receipt_proofs
 from hive.protocol.ports import PutDelta
 from hive.wire import merkle
 from hive.wire.ids import Digest, FederationId, Inception, RecordId, digest

@@ -17,8 +17,8 @@ from store_deltas import (
 )
 
 from hive.errors import HiveError, StateError
-from hive.memory.delta import Delta
-from hive.memory.log import State, head_after
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import State, head_after
 from hive.protocol.ports import (
     DropBody,
     DropMeta,

@@ -15,7 +15,7 @@ import pytest
 from store_deltas import chain_name, chain_of
 from sync_refuser import SYNCS
 
-from hive.memory.log import State
+from hive.memory.deltas.log import State
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.store import LmdbStore
 from hive.wire.randomness import Stream

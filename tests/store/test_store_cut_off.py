@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from hive.memory.log import State, head_after
+from hive.memory.deltas.log import State, head_after
+from hive.memory.deltas.run import joined
 from hive.memory.reissue import reissue_draft
-from hive.memory.run import joined
 from hive.protocol.ports import (
     DropBody,
     DropCutOff,
@@ -19,9 +19,9 @@ from hive.protocol.ports import (
     Truncate,
     all_cut_offs,
 )
-from hive.store.backup import back_up, compact, restore
+from hive.store.backups.backup import back_up, compact, restore
 from hive.store.lmdb.consistency import check
-from hive.store.lmdb.rewrite import is_scrubbed, rewrite, unscrubbed_count
+from hive.store.lmdb.erasure.rewrite import is_scrubbed, rewrite, unscrubbed_count
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig
 from tests.store.store_deltas import chain_of, inception, pen, put, signed
 

@@ -5,9 +5,9 @@ from store_deltas import chain_of, put
 
 from hive.protocol.ports import PutMeta, Truncate
 from hive.protocol.state.marks import PENDING_COUNT_MAX, STEP_COUNT, Marker
-from hive.store.backup import back_up, restore
+from hive.store.backups.backup import back_up, restore
+from hive.store.backups.salvage import salvage
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
-from hive.store.salvage import salvage
 
 FAST = LmdbStoreConfig(is_durable=False)
 

@@ -6,9 +6,8 @@ import re
 from dataclasses import dataclass, field
 
 from hive.transport.addresses import Address
-from hive.transport.datagram import DatagramMachine
-from hive.transport.datagram_config import DatagramConfig
-from hive.transport.events import (
+from hive.transport.datagrams.config import DatagramConfig
+from hive.transport.datagrams.events import (
     Arrived,
     ContactAdmitted,
     ContactRefused,
@@ -24,7 +23,8 @@ from hive.transport.events import (
     RecordsWanted,
     Transmit,
 )
-from hive.trust.sealing import DatagramKey
+from hive.transport.datagrams.machine import DatagramMachine
+from hive.trust.crypto.boxes import DatagramKey
 from hive.wire.clock import MonotonicUs, Now, WallUs
 from hive.wire.ids import Inception, PeerId, digest
 from hive.wire.randomness import Stream

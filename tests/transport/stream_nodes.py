@@ -8,15 +8,15 @@ from dataclasses import dataclass, field
 import trio
 
 from hive.transport.addresses import Address
-from hive.transport.contexts import TlsContexts
 from hive.transport.frames import FrameStream, StreamPeer
 from hive.transport.loopback import LoopbackNetwork, LoopbackStreams
 from hive.transport.ports import KnownNode, StreamCarrier
 from hive.transport.stream_config import StreamConfig
-from hive.transport.streams import TlsStreams
-from hive.trust.keys import Ed25519Key
+from hive.transport.tls.contexts import TlsContexts
+from hive.transport.tls.streams import TlsStreams
+from hive.trust.crypto.keys import Ed25519Key
+from hive.trust.identity.tls import SoftwareKey, issue_leaf, issuer_anchor, leaf_pem
 from hive.trust.records import DAY_MS, HOUR_MS, IssuerRecord, NodeRecord
-from hive.trust.tls import SoftwareKey, issue_leaf, issuer_anchor, leaf_pem
 from hive.wire.ids import Inception, RecordId, digest
 
 START_MS = 1_000 * (2**31)

@@ -10,12 +10,12 @@ from datagram_world import Host, World
 from stream_nodes import Issuer, Member, book_of, served
 
 from hive.errors import TransportError
-from hive.transport import packets
-from hive.transport.contexts import TlsContexts
-from hive.transport.events import Drop, IdentityRenewed, PeerReached, Transmit
+from hive.transport.datagrams import packets
+from hive.transport.datagrams.events import Drop, IdentityRenewed, PeerReached, Transmit
 from hive.transport.stream_config import StreamConfig
-from hive.transport.streams import TlsStreams
-from hive.trust.keys import Ed25519Key
+from hive.transport.tls.contexts import TlsContexts
+from hive.transport.tls.streams import TlsStreams
+from hive.trust.crypto.keys import Ed25519Key
 from hive.wire.clock import SECOND_US
 from hive.wire.version import OWN, Versions
 

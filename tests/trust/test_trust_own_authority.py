@@ -11,10 +11,10 @@ from hive.policy.model import Policy
 from hive.policy.table import PolicyTable, Version
 from hive.protocol.state.access_policy import AccessPolicy
 from hive.trust.envelope import sign_record
-from hive.trust.issuing import renew_issuer
+from hive.trust.identity.issuing import renew_issuer
+from hive.trust.identity.rotation import next_org
 from hive.trust.offline_recall import with_recall_days
 from hive.trust.records import DAY_MS
-from hive.trust.rotation import next_org
 
 LATER_MS = NOW_MS + 500 * DAY_MS
 FEDERATION = build()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 
-from hive.trust.keys import Ed25519Key, P256Key, PublicKey
+from hive.trust.crypto.keys import Ed25519Key, P256Key, PublicKey
 from hive.trust.records import DAY_MS, HOUR_MS, IssuerRecord, NodeRecord
 from hive.wire.ids import RecordId, digest
 

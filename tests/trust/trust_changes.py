@@ -7,14 +7,14 @@ from typing import Any
 
 from trust_federation import HOLDERS, NOW_MS, build, capability, key, make_test_org, root_signers
 
+from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.envelope import Signed, sign_record
-from hive.trust.issuing import make_issuer, org_inception, state_freshness
-from hive.trust.keys import Ed25519Key
+from hive.trust.identity.issuing import make_issuer, org_inception, state_freshness
+from hive.trust.identity.rotation import Rotation, rotate_agent
 from hive.trust.records import AgentRecord, IssuerRecord, RootKey, SealEntry
 from hive.trust.revocation import make_revocation
 from hive.trust.roots import next_root
-from hive.trust.rotation import Rotation, rotate_agent
-from hive.trust.state import TrustConfig, TrustState
+from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.ids import FederationId, Inception
 
 FED = build()

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, RECALL, REMEMBER, Capability
-from hive.trust.chain import Step
+from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.envelope import Signed, sign_record
-from hive.trust.issuing import (
+from hive.trust.identity.issuing import (
     NodePlace,
     identity_of,
     issue_agent,
@@ -20,7 +20,6 @@ from hive.trust.issuing import (
     make_org,
     org_inception,
 )
-from hive.trust.keys import Ed25519Key
 from hive.trust.records import (
     AgentRecord,
     IssuerRecord,
@@ -31,8 +30,9 @@ from hive.trust.records import (
     SessionRecord,
 )
 from hive.trust.roots import first_root
-from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import Admitted, TrustRefusal
+from hive.trust.verification.chain import Step
+from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.ids import FederationId
 from hive.wire.schema import Record
 

@@ -24,9 +24,9 @@ from hive.protocol.coordination.leases import Lease
 from hive.protocol.coordination.service import Coordination
 from hive.protocol.discovery.records import PeerRecord, ProviderRecord
 from hive.protocol.membership.messages import Statement
+from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.envelope import parse_untrusted, sign_record
-from hive.trust.invite import EnrolmentAnswer, EnrolmentRequest, Invite, LedgerEntry
-from hive.trust.keys import Ed25519Key
+from hive.trust.identity.invite import EnrolmentAnswer, EnrolmentRequest, Invite, LedgerEntry
 from hive.trust.records import TRUST_RECORDS
 from hive.trust.roots import Partial, Proposal
 from hive.wire.codec import (

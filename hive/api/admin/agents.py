@@ -12,8 +12,8 @@ from typing import Any, Final
 
 import trio
 
-from hive.api.arguments import require_namespace
-from hive.api.pacing import paced_map
+from hive.api.calls.arguments import require_namespace
+from hive.api.calls.pacing import paced_map
 from hive.errors import ConfigError, StateError
 from hive.node import clocks, config, signing
 from hive.node.credentials.public_key import parse_public_key
@@ -26,10 +26,10 @@ from hive.node.issuer.enrolment import enrol
 from hive.node.node import Node
 from hive.node.views import View
 from hive.trust.capability import ACTIONS, FOREVER_MS, Capability, without_assertions
+from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signed, parse_untrusted
-from hive.trust.invite import EnrolmentRequest, Invite, prove_possession, read_invite
-from hive.trust.issuing import identity_of, names_of, narrowed
-from hive.trust.keys import PublicKey
+from hive.trust.identity.invite import EnrolmentRequest, Invite, prove_possession, read_invite
+from hive.trust.identity.issuing import identity_of, names_of, narrowed
 from hive.trust.links import issuable_of
 from hive.trust.records import AgentRecord
 from hive.wire.ids import DIGEST_BYTES, Digest

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TypedDict
 
-from hive.api.call import Call
-from hive.api.operation import operation
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
 from hive.errors import StateError, StoreError, TransportError
 from hive.federation.file import holds_root
-from hive.memory.bodies import ForgetBody
-from hive.memory.log import Head, Held
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.log import Head, Held
 from hive.node import clocks, views
 from hive.node.identity.restore import take_new_identity
 from hive.node.issuer.standby import STANDBY_META

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import Annotated, Final, NotRequired, Protocol, TypedDict
 
-from hive.api.arguments import Prefix
-from hive.api.call import Call
+from hive.api.calls.arguments import Prefix
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import question
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.results import Hit, NamespaceCount, Recollection
+from hive.api.calls.schema import Range
 from hive.api.charters import org_names
-from hive.api.drafts import question
-from hive.api.operation import operation
-from hive.api.pacing import paced_map
-from hive.api.reading import Count, recollection, taxonomy
-from hive.api.results import Hit, NamespaceCount, Recollection
-from hive.api.schema import Range
+from hive.api.memories.reading import Count, recollection, taxonomy
 from hive.errors import StateError
 from hive.node.monitoring import status
 from hive.node.node import Node

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import Any, Final, TypedDict
 
-from hive.api.call import Call
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
 from hive.api.erasure.requests import SubjectRequest, request_view, stored_requests
-from hive.api.operation import operation
 from hive.federation.file import newest
 from hive.federation.renewal import WARNING_MS, ends_of, is_ending
 from hive.node.monitoring import erasure, partners, renewals
 from hive.node.monitoring.status import REMEDIES
-from hive.node.runtime.replication_lag import replication_status
-from hive.store.lmdb.rewrite import erased_count
+from hive.node.runtime.maintenance.replication_lag import replication_status
+from hive.store.lmdb.erasure.rewrite import erased_count
 from hive.trust.records import DAY_MS, OrgRecord
 
 ROW_COUNT_MAX: Final = 100

@@ -10,17 +10,17 @@ from typing import Annotated, Final
 import trio
 
 from hive.api import exports
-from hive.api.arguments import Encoded, Id
 from hive.api.audit.recording import record_copy
-from hive.api.call import Call
-from hive.api.drafts import refused
-from hive.api.operation import operation
-from hive.api.pacing import from_base64, paced_map
+from hive.api.calls.arguments import Encoded, Id
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import refused
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import from_base64, paced_map
 from hive.errors import ConfigError, StateError
-from hive.memory.delta import parse_delta_untrusted
+from hive.memory.deltas.delta import parse_delta_untrusted
 from hive.node.views import View, absent_count
 from hive.protocol.commands import Import, Imported
-from hive.store.backup import back_up
+from hive.store.backups.backup import back_up
 
 IMPORT_BYTES: Final = 2**20
 IMPORT_COUNT: Final = 256

@@ -12,16 +12,16 @@ from hive.api.admin import revocations
 from hive.api.admin.forget_handover import unconfirmed_forgets
 from hive.api.admin.orgs import open_request
 from hive.api.admin.trust import Wait
-from hive.api.arguments import ITEM_COUNT_MAX, DryRun, Encoded, Id, Prefix
-from hive.api.call import Call
-from hive.api.drafts import forgetting
+from hive.api.calls.arguments import ITEM_COUNT_MAX, DryRun, Encoded, Id, Prefix
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import forgetting
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map
+from hive.api.erasure.forgetting import Reason
 from hive.api.erasure.leftovers import Leftovers
-from hive.api.forgetting import Reason
 from hive.api.governance import enable_solo, read_index
-from hive.api.operation import operation
-from hive.api.pacing import paced_map
+from hive.api.memories.versions import version_ids
 from hive.api.policy.actions import policy_action, policy_approve
-from hive.api.versions import version_ids
 from hive.errors import ConfigError, NotPermitted, StateError
 from hive.federation.cards import ORG_KEY, ROOT_KEY
 from hive.federation.ceremony import PROPOSAL, combine_ceremony, sign_ceremony
@@ -33,23 +33,23 @@ from hive.federation.requests import (
     require_sponsoring_holder,
 )
 from hive.federation.seal_files import read_pages, without_pages
-from hive.memory.authority import for_departed
-from hive.memory.delta import PERMANENT_KINDS, Kind
-from hive.memory.log import Held, State
+from hive.memory.deltas.authority import for_departed
+from hive.memory.deltas.delta import PERMANENT_KINDS, Kind
+from hive.memory.deltas.log import Held, State
 from hive.node import signing
+from hive.node.approvals.pending_writes import request_approval
+from hive.node.erasure.split_items import with_whole_items
 from hive.node.issuer.head_collector import WAIT_S
 from hive.node.node import Node
-from hive.node.pending_writes import request_approval
-from hive.node.runtime.replication_lag import replication_status
-from hive.node.split_items import with_whole_items
+from hive.node.runtime.maintenance.replication_lag import replication_status
 from hive.node.views import View
 from hive.policy.actions import Party
 from hive.policy.decisions import DENY
-from hive.protocol.attestation.head_pages import put_page
 from hive.protocol.policy.proposals import departed_forget_orgs
-from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, unarmour
+from hive.protocol.seals.head_pages import put_page
 from hive.trust.capability import FORGET_ANY
-from hive.trust.departures import Departure, departures
+from hive.trust.crypto.armour import SEALED_ARMOUR_BYTES_MAX, unarmour
+from hive.trust.identity.departures import Departure, departures
 from hive.trust.records import OrgRecord
 from hive.trust.revocation import RETIRED
 from hive.wire.ids import RecordId

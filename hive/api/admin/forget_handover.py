@@ -9,12 +9,12 @@ from typing import Final
 
 import trio
 
-from hive.memory.delta import Kind
-from hive.memory.log import Head, State
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Head, State
 from hive.node.node import Node
 from hive.protocol.durability.commands import MeasureLag
 from hive.protocol.ports import StoreReader
-from hive.trust.departures import departures
+from hive.trust.identity.departures import departures
 
 PAGE_COUNT: Final = 256
 POLL_S: Final = 0.2

@@ -8,12 +8,12 @@ from typing import Annotated, Final, Literal, NotRequired, TypedDict
 
 import trio
 
-from hive.api.arguments import Encoded
-from hive.api.call import Call
+from hive.api.calls.arguments import Encoded
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.calls.schema import Range
 from hive.api.charters import draft_charter, find_voter, org_names
 from hive.api.governance import ARCHIVE_HINT, POLL_S, decide, propose, read_index
-from hive.api.operation import operation
-from hive.api.schema import Range
 from hive.errors import ConfigError, QuorumNotMet, StateError
 from hive.federation.governance_files import (
     CharterFile,

@@ -32,17 +32,17 @@ from hive.node.node import Node
 from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.node.seals import NOT_COLLECTED, heads_signed_by, require_room
 from hive.node.views import View
-from hive.protocol.recovery.head_collection import CollectedHeads
-from hive.trust.armour import armour, unarmour
+from hive.protocol.seals.head_collection import CollectedHeads
 from hive.trust.capability import CAPABILITY_COUNT_MAX, ISSUE_AGENT, without_assertions
+from hive.trust.crypto.armour import armour, unarmour
+from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signed, parse_untrusted
-from hive.trust.invite import INVITE, with_checkpoint
-from hive.trust.issuing import NodePlace
-from hive.trust.keys import PublicKey
+from hive.trust.identity.invite import INVITE, with_checkpoint
+from hive.trust.identity.issuing import NodePlace
+from hive.trust.identity.rotation import next_generation
 from hive.trust.links import commitment_of
 from hive.trust.records import AgentRecord
 from hive.trust.revocation import RETIRED, ROTATED
-from hive.trust.rotation import next_generation
 from hive.wire.ids import Inception
 
 

@@ -7,8 +7,8 @@ from typing import Annotated, Literal
 import trio
 
 from hive.api.admin.agents import admit_own
-from hive.api.call import Call
-from hive.api.operation import operation
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
 from hive.custody import device
 from hive.custody.file import FileKeyring
 from hive.custody.location import is_device, parse

@@ -6,14 +6,14 @@ from typing import Final
 
 import trio
 
-from hive.api.call import Call
-from hive.api.operation import operation
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
 from hive.node.metrics import ARRIVAL_COUNT_MAX
 from hive.node.monitoring import outbox, partners, prometheus, renewals, topology
 from hive.node.monitoring import status as reports
 from hive.node.monitoring.embedder import embedder_advice, embedder_findings
 from hive.node.monitoring.writes import await_first_lease
-from hive.node.runtime.replication_lag import replication_status
+from hive.node.runtime.maintenance.replication_lag import replication_status
 from hive.node.views import View
 from hive.protocol.durability.commands import MeasureLag
 

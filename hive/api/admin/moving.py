@@ -10,19 +10,19 @@ from typing import Annotated, Final, TypedDict
 import trio
 
 from hive.api.admin.agents import agent_page
-from hive.api.arguments import Id
-from hive.api.call import Call
+from hive.api.calls.arguments import Id
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map, to_base64
 from hive.api.cut_off.lookup import restorable
 from hive.api.cut_off.restoring import restored_as
-from hive.api.operation import operation
-from hive.api.pacing import paced_map, to_base64
 from hive.errors import DAMAGED_HINT, MalformedFrame, NotFound, StateError, StoreDamaged, StoreError
 from hive.federation.file import orgs_of
 from hive.lazy_dataclass import dataclass
-from hive.memory.bundle import parse_bundle_untrusted, write_bundle
-from hive.memory.delta import ACTION_OF, PERMANENT_KINDS, Delta, Kind
-from hive.memory.log import State
+from hive.memory.deltas.delta import ACTION_OF, PERMANENT_KINDS, Delta, Kind
+from hive.memory.deltas.log import State
 from hive.memory.moved import original_body
+from hive.memory.proofs.bundle import parse_bundle_untrusted, write_bundle
 from hive.memory.reissue import origins_of
 from hive.node import views
 from hive.node.home import ROOT

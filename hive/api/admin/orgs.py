@@ -11,9 +11,9 @@ from typing import Annotated, Final
 import trio
 
 from hive.api.admin.revocations import cut_off_count
-from hive.api.call import Call
-from hive.api.operation import operation
-from hive.api.schema import Range
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.calls.schema import Range
 from hive.errors import ConfigError, HiveError, MalformedFrame, NotFound, NotPermitted, StateError
 from hive.federation.file import lineage, newest
 from hive.federation.invites import ORG, OrgInvite, write_token
@@ -51,9 +51,9 @@ from hive.node.orgs.ledger import now_ms
 from hive.node.placement import CELL, ZONE, require_place
 from hive.node.views import View
 from hive.trust.capability import REGION_COUNT_MAX
-from hive.trust.departures import departures
-from hive.trust.invite import SECRET_BYTES, with_checkpoint
-from hive.trust.issuing import NODE_QUOTA, NodePlace
+from hive.trust.identity.departures import departures
+from hive.trust.identity.invite import SECRET_BYTES, with_checkpoint
+from hive.trust.identity.issuing import NODE_QUOTA, NodePlace
 from hive.trust.records import PagedRevocation
 
 GOSSIP_WAIT_S: Final = 10

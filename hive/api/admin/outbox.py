@@ -6,14 +6,14 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Annotated, Any, TypedDict
 
-from hive.api.arguments import ITEM_COUNT_MAX, Id, Offset, digits_of
-from hive.api.call import Call, agent_name
-from hive.api.operation import operation
-from hive.api.pacing import paced_map
-from hive.api.queueing import state_of
-from hive.api.schema import Range
+from hive.api.calls.arguments import ITEM_COUNT_MAX, Id, Offset, digits_of
+from hive.api.calls.call import Call, agent_name
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.queueing import state_of
+from hive.api.calls.schema import Range
 from hive.errors import NotFound, StateError
-from hive.memory.delta import Kind
+from hive.memory.deltas.delta import Kind
 from hive.node import views
 from hive.protocol.policy.queued_writes import Queued
 

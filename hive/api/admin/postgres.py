@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING, Annotated
 
 import trio
 
-from hive.api.call import Call
-from hive.api.drafts import refused
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import refused
+from hive.api.calls.operation import operation
+from hive.api.calls.schema import Range
 from hive.api.governance import decide
-from hive.api.operation import operation
-from hive.api.schema import Range
 from hive.errors import ConfigError, StateError
-from hive.memory.log import State
+from hive.memory.deltas.log import State
 from hive.node.monitoring.postgres import status
 from hive.node.views import View
 from hive.protocol.commands import Import, Imported
@@ -22,7 +22,7 @@ from hive.store.postgres.progress import ATTACHED_META, is_attached
 from hive.wire.ids import DeltaId
 
 if TYPE_CHECKING:
-    from hive.node.runtime.postgres_follower import PostgresFollower
+    from hive.node.runtime.maintenance.postgres_follower import PostgresFollower
     from hive.store.postgres.mirror import Position
 
 

@@ -8,14 +8,14 @@ from typing import Annotated, Final
 
 import trio
 
-from hive.api.call import Call
-from hive.api.operation import operation
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
 from hive.errors import ConfigError
 from hive.node.node import Node
 from hive.node.views import View, is_damaged
 from hive.protocol.commands import Import
 from hive.protocol.persistence.damage import Damage
-from hive.store.backup import blaming_backup, opened_backup
+from hive.store.backups.backup import blaming_backup, opened_backup
 from hive.store.lmdb.reader import LmdbReader
 
 WAIT_S_MAX: Final = 3_600

@@ -21,7 +21,7 @@ from hive.federation.file import (
     what_rests_under,
 )
 from hive.lazy_dataclass import dataclass
-from hive.memory.log import Head
+from hive.memory.deltas.log import Head
 from hive.node import clocks, signing
 from hive.node.issuer.head_collector import WAIT_S
 from hive.node.issuer.standby import STANDBY_META
@@ -35,10 +35,10 @@ from hive.node.seals import (
     sized,
 )
 from hive.node.views import View
-from hive.protocol.recovery.head_collection import CollectedHeads
-from hive.trust.copies import Source, descends, keeping, sources_of
+from hive.protocol.seals.head_collection import CollectedHeads
+from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signed, page_envelopes, sign_record
-from hive.trust.keys import PublicKey
+from hive.trust.identity.clones import Source, descends, keeping, sources_of
 from hive.trust.records import (
     AgentRecord,
     IssuerRecord,

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Annotated, Final, TypedDict
 
-from hive.api.arguments import ITEM_COUNT_MAX, Offset
-from hive.api.call import Call, Caller, find_agent
-from hive.api.operation import operation
-from hive.api.schema import Range
-from hive.api.tokens import ID_DIGITS, StoredToken, is_expired, new_token, token_hash
+from hive.api.calls.arguments import ITEM_COUNT_MAX, Offset
+from hive.api.calls.call import Call, Caller, find_agent
+from hive.api.calls.operation import operation
+from hive.api.calls.schema import Range
+from hive.api.calls.tokens import ID_DIGITS, StoredToken, is_expired, new_token, token_hash
 from hive.wire.ids import Inception
 
 LIFETIME_S_MAX: Final = 100 * 365 * 86_400

@@ -8,15 +8,16 @@ from typing import Annotated, Any, Final, NotRequired, TypedDict
 
 import trio
 
-from hive.api.admin import agents, copies, identities, revocations
+from hive.api.admin import agents, identities, revocations
+from hive.api.admin import clones as copies
 from hive.api.admin.keys import Custody, changing_keys
 from hive.api.admin.tokens import LIFETIME_S_MAX, create_tokens
-from hive.api.arguments import ITEM_COUNT_MAX, Encoded
-from hive.api.call import Call
+from hive.api.calls.arguments import ITEM_COUNT_MAX, Encoded
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.schema import Pattern, Range
 from hive.api.governance import require_listed_key
-from hive.api.operation import operation
-from hive.api.pacing import paced_map
-from hive.api.schema import Pattern, Range
 from hive.custody.device import DeviceSigner, check_label
 from hive.custody.keyfile import DeviceKey, Material
 from hive.custody.location import is_device
@@ -30,8 +31,8 @@ from hive.node.issuer.head_collector import WAIT_S
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.views import View
 from hive.protocol.ports import PutMeta
+from hive.trust.crypto.keys import ED25519, P256, SEED_BYTES, PublicKey
 from hive.trust.envelope import parse_untrusted
-from hive.trust.keys import ED25519, P256, SEED_BYTES, PublicKey
 from hive.wire.ids import Inception
 
 Grants = Annotated[Sequence[Mapping[str, Any]], "Each with prefix, actions, regions, assertions."]

@@ -10,14 +10,14 @@ import trio
 
 from hive.api.aggregates.queries import bucket_name, cost_of, labels_for, make_query
 from hive.api.aggregates.results import Aggregates, Budget, Budgets, Figure, PrivacyLoss
-from hive.api.arguments import Time, require_namespace
-from hive.api.call import Call
-from hive.api.drafts import refused
-from hive.api.filters import parse_filter
+from hive.api.calls.arguments import Time, require_namespace
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import refused
+from hive.api.calls.filters import parse_filter
+from hive.api.calls.operation import operation
+from hive.api.calls.schema import Range
 from hive.api.governance import read_index
-from hive.api.operation import operation
 from hive.api.policy.actions import REFRESH_S, concerns
-from hive.api.schema import Range
 from hive.errors import (
     BudgetSpent,
     ConfigError,
@@ -27,7 +27,7 @@ from hive.errors import (
     StateError,
     TransportError,
 )
-from hive.node.runtime.aggregator import INSTALL_HINT
+from hive.node.runtime.queries.aggregator import INSTALL_HINT
 from hive.policy.decisions import ALLOW
 from hive.policy.grants import (
     DELTA_UNITS,

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
-from hive.api.drafts import normalised
+from hive.api.calls.drafts import normalised
 from hive.errors import ConfigError, MalformedFrame, NotPermitted
-from hive.memory.filters import RecallFilter
+from hive.memory.queries.filters import RecallFilter
 from hive.node import clocks
 from hive.policy.grants import (
     AUTHOR,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TypedDict
 
-from hive.api.results import Warned
+from hive.api.calls.results import Warned
 
 
 class PrivacyLoss(TypedDict):

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import Annotated, Final, TypedDict
 
-from hive.api.arguments import require_namespace
-from hive.api.call import Call
+from hive.api.calls.arguments import require_namespace
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.results import Warned
 from hive.api.charters import org_names
-from hive.api.operation import operation
-from hive.api.pacing import paced_map
-from hive.api.results import Warned
 from hive.errors import StateError
 from hive.node.identity.agent_table import AgentFilter
 from hive.trust.capability import covers_namespace
-from hive.trust.chain import Chain
-from hive.trust.departures import departures
+from hive.trust.identity.departures import departures
 from hive.trust.records import AgentRecord, NodeRecord
+from hive.trust.verification.chain import Chain
 from hive.wire.ids import Inception
 
 PAGE_COUNT: Final = 256

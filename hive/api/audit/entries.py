@@ -7,9 +7,9 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from hive.memory.delta import Delta, Kind
-from hive.memory.log import Head
-from hive.memory.reads import Read, ReadsBody
+from hive.memory.deltas.audit import Read, ReadsBody
+from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.deltas.log import Head
 from hive.node import views
 from hive.protocol.ports import StoreReader, all_cut_offs
 

@@ -13,26 +13,26 @@ from typing import Annotated, Final, Literal, TypedDict
 
 import trio
 
-from hive.api.arguments import Cursor, HistoryFilters, Id, Prefix, Time
 from hive.api.audit.entries import Found, Position, cut_off_records, newest_first
-from hive.api.call import Call
-from hive.api.filters import parse_filter
-from hive.api.operation import operation
-from hive.api.pacing import paced_map, to_base64
-from hive.api.results import Warned
-from hive.api.schema import Range
+from hive.api.calls.arguments import Cursor, HistoryFilters, Id, Prefix, Time
+from hive.api.calls.call import Call
+from hive.api.calls.filters import parse_filter
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map, to_base64
+from hive.api.calls.results import Warned
+from hive.api.calls.schema import Range
 from hive.errors import ConfigError, StateError
-from hive.memory.bundle import (
+from hive.memory.deltas.audit import Read, is_read_log
+from hive.memory.deltas.delta import Delta, Header
+from hive.memory.deltas.log import Head
+from hive.memory.proofs.audit import Manifest, Span, write_read_log
+from hive.memory.proofs.bundle import (
     DELTA_COUNT_MAX,
     PART_BYTES_MAX,
     cited_records,
     needed_records,
     write_bundle,
 )
-from hive.memory.delta import Delta, Header
-from hive.memory.log import Head
-from hive.memory.read_log_file import Manifest, Span, write_read_log
-from hive.memory.reads import Read, is_read_log
 from hive.memory.reissue import first_signed_ms, origins_of
 from hive.node import signing
 from hive.node.home import NODE

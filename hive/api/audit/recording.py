@@ -16,20 +16,20 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from hive.api.call import Call, Caller
+from hive.api.calls.call import Call, Caller
+from hive.api.calls.operation import Operation
 from hive.api.durability import acknowledged_ids
 from hive.api.graph.arguments import scope_of
-from hive.api.operation import Operation
 from hive.errors import HiveError, LocalError, NotPermitted, Refused, ResourceError
 from hive.graph.index import GraphIndex
 from hive.graph.view import View
+from hive.memory.deltas.audit import Read
 from hive.memory.namespaces import is_namespace
-from hive.memory.reads import Read
 from hive.node import clocks
 from hive.node.node import Node
 from hive.protocol import refusals
+from hive.protocol.audit import RecordReads
 from hive.protocol.commands import Declined
-from hive.protocol.read_log import RecordReads
 from hive.trust.capability import RECALL, covers_namespace
 from hive.wire.ids import DeltaId, Inception
 

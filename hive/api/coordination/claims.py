@@ -6,13 +6,13 @@ from typing import Annotated, Final
 
 import trio
 
-from hive.api.arguments import Namespace
-from hive.api.call import Call, agent_name
+from hive.api.calls.arguments import Namespace
+from hive.api.calls.call import Call, agent_name
+from hive.api.calls.drafts import checked_key, refused
+from hive.api.calls.operation import operation
+from hive.api.calls.results import Claim
+from hive.api.calls.schema import ECHO_MAX, Range
 from hive.api.coordination.requests import Ordering, is_coordinated
-from hive.api.drafts import checked_key, refused
-from hive.api.operation import operation
-from hive.api.results import Claim
-from hive.api.schema import ECHO_MAX, Range
 from hive.errors import Conflict, StateError
 from hive.node import clocks
 from hive.node.monitoring.writes import with_nodes

@@ -12,10 +12,10 @@ from typing import Final
 
 import trio
 
-from hive.api.call import Call
+from hive.api.calls.call import Call
+from hive.api.calls.results import Memory
 from hive.api.coordination.ordered_keys import OrderedKeys
 from hive.api.coordination.requests import is_coordinated
-from hive.api.results import Memory
 from hive.errors import QuorumNotMet, StateError, StoreError
 from hive.memory.reissue import origins_of
 from hive.protocol.coordination.messages import Verb

@@ -12,16 +12,16 @@ from typing import Final
 
 import trio
 
-from hive.api.admission import decide
-from hive.api.call import Call
+from hive.api.calls.admission import decide
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import checked_key
+from hive.api.calls.pacing import paced_map
 from hive.api.coordination.requests import Ordering, is_coordinated
-from hive.api.drafts import checked_key
-from hive.api.pacing import paced_map
 from hive.errors import NotPermitted, NotYetReplicated
-from hive.memory.delta import Kind
-from hive.memory.expiry import expires_at_ms
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.expiry import expires_at_ms
+from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import Life, Version
-from hive.memory.log import Held, State
 from hive.node import clocks, views
 from hive.policy.decisions import ALLOW, DENY
 from hive.protocol.commands import Subscribe

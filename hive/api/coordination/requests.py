@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hive.api.call import Call
+from hive.api.calls.call import Call
 from hive.errors import QuorumNotMet, StateError
 from hive.node import clocks
 from hive.protocol.coordination.messages import Change, Status, Verb

@@ -17,26 +17,26 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Annotated, Any, Final, TypedDict
 
-from hive.api.arguments import DURABILITY_TIMEOUT_S, ITEM_COUNT_MAX, Durability, Timeout
-from hive.api.call import Call
-from hive.api.operation import operation
-from hive.api.pacing import paced_map
+from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, ITEM_COUNT_MAX, Durability, Timeout
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.results import WrittenIds
+from hive.api.calls.schema import ECHO_MAX, Range
 from hive.api.registry import find_operation
-from hive.api.results import WrittenIds
-from hive.api.schema import ECHO_MAX, Range
 from hive.api.service import Api
 from hive.errors import ConfigError, MalformedFrame, NotFound, NotPermitted, StateError
-from hive.memory.authoring import Unsigned, recompose
-from hive.memory.bodies import ForgetBody
-from hive.memory.delta import BATCH_COUNT_MAX, Delta, Kind, parse_delta_untrusted
+from hive.memory.deltas.authoring import Unsigned, recompose
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.delta import BATCH_COUNT_MAX, Delta, Kind, parse_delta_untrusted
 from hive.memory.reissue import cited_parents, origins_of
 from hive.node import views
 from hive.node.credentials.preparation import Preparation
 from hive.node.issuer.client import not_granted_error
 from hive.node.issuer.messages import RENEW_AGENT, RenewalLetter
 from hive.policy.model import CLIENT_CUSTODY
+from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.trust.envelope import Signed
-from hive.trust.keys import SIGNATURE_BYTES
 from hive.trust.records import AgentRecord
 from hive.wire.ids import ZERO_DIGEST
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Annotated, Final, NotRequired, TypedDict
 
-from hive.api.arguments import require_namespace
-from hive.api.call import Call
-from hive.api.operation import operation
-from hive.api.schema import ECHO_MAX, Range
+from hive.api.calls.arguments import require_namespace
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.calls.schema import ECHO_MAX, Range
 from hive.errors import ConfigError, NotPermitted
-from hive.memory.tasks import TASK_NAME
+from hive.memory.deltas.tasks import TASK_NAME
 from hive.node.credentials.task_tokens import TaskClaims
 from hive.trust.capability import ACTIONS, FORGET_ANY, FORGET_OWN, RECALL
-from hive.trust.issuing import names_of
+from hive.trust.identity.issuing import names_of
 
 TASK_LIFETIME_S_MAX: Final = 86_400
 

@@ -7,10 +7,10 @@ from dataclasses import replace
 from typing import Annotated, Any
 
 from hive.api.admin.agents import capabilities_of
-from hive.api.call import Call
-from hive.api.operation import operation
-from hive.api.results import Warned
-from hive.api.schema import ECHO_MAX, Range
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.calls.results import Warned
+from hive.api.calls.schema import ECHO_MAX, Range
 from hive.errors import ConfigError, NotFound
 from hive.node.workloads.rules import (
     AGENT_COUNT_MAX,
@@ -24,7 +24,7 @@ from hive.node.workloads.rules import (
 )
 from hive.node.workloads.shared_issuers import open_rule_warnings
 from hive.trust.capability import CAPABILITY_COUNT_MAX
-from hive.trust.issuing import names_of, narrowed
+from hive.trust.identity.issuing import names_of, narrowed
 from hive.trust.links import issuable_of
 
 

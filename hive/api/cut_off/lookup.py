@@ -10,16 +10,16 @@ from typing import Final
 
 import trio
 
-from hive.api.arguments import ITEM_COUNT_MAX, digits_of
-from hive.api.call import PREFIX_MATCH_COUNT_MAX, Call
-from hive.api.drafts import require_forgettable
-from hive.api.pacing import paced_map
-from hive.api.versions import version_ids
+from hive.api.calls.arguments import ITEM_COUNT_MAX, digits_of
+from hive.api.calls.call import PREFIX_MATCH_COUNT_MAX, Call
+from hive.api.calls.drafts import require_forgettable
+from hive.api.calls.pacing import paced_map
+from hive.api.lookup import version_ids
 from hive.errors import NotFound, NotPermitted, StateError
-from hive.memory.delta import Delta, Header
-from hive.memory.filters import RecallFilter
-from hive.memory.log import Held, State
-from hive.memory.reads import is_read_log
+from hive.memory.deltas.audit import is_read_log
+from hive.memory.deltas.delta import Delta, Header
+from hive.memory.deltas.log import Held, State
+from hive.memory.queries.filters import RecallFilter
 from hive.memory.reissue import origins_of
 from hive.node import views
 from hive.protocol.persistence.cut_off import predecessors

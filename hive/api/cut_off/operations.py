@@ -9,7 +9,7 @@ from typing import Annotated, Any, Final, TypedDict
 
 import trio
 
-from hive.api.arguments import (
+from hive.api.calls.arguments import (
     DURABILITY_TIMEOUT_S,
     ITEM_COUNT_MAX,
     Cursor,
@@ -20,17 +20,17 @@ from hive.api.arguments import (
     Timeout,
     require_namespace,
 )
-from hive.api.call import Call, find_agent
-from hive.api.cursors import open_cursor, seal_cursor
+from hive.api.calls.call import Call, find_agent
+from hive.api.calls.cursors import open_cursor, seal_cursor
+from hive.api.calls.drafts import forgetting, require_forgettable
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.schema import Range
 from hive.api.cut_off.lookup import as_held, find_cut_off, restorable
 from hive.api.cut_off.restoring import Restoration, restored_as, with_targets
-from hive.api.drafts import forgetting, require_forgettable
 from hive.api.durability import recent_writes
-from hive.api.operation import operation
-from hive.api.pacing import paced_map
-from hive.api.schema import Range
 from hive.errors import ConfigError, NotFound, NotPermitted, Refused
-from hive.memory.delta import Delta, Kind
+from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.reissue import drop_target, origins_of
 from hive.node import views
 from hive.node.views import View

@@ -7,17 +7,17 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from hive.api.call import Call
+from hive.api.calls.call import Call
 from hive.api.cut_off.lookup import is_visible
-from hive.api.memories.keys import current_in, life_of, lives_by_key
+from hive.api.lookup import current_in, life_of, lives_by_key
 from hive.errors import MalformedFrame, Refused
-from hive.memory.authoring import Draft
-from hive.memory.bodies import ForgetBody, InvalidateBody, body_for, content_of
-from hive.memory.delta import PARENT_COUNT_MAX, SALT_BYTES, Delta, Kind
-from hive.memory.expiry import markers_of
-from hive.memory.log import Held
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import ForgetBody, InvalidateBody, body_for, content_of
+from hive.memory.deltas.delta import PARENT_COUNT_MAX, SALT_BYTES, Delta, Kind
+from hive.memory.deltas.expiry import markers_of
+from hive.memory.deltas.log import Held
+from hive.memory.deltas.version_hints import with_hints
 from hive.memory.reissue import first_signed_ms, origins_of, references, reissue_draft
-from hive.memory.version_hints import with_hints
 from hive.node import clocks, views
 from hive.policy.actions import WRITE_COUNT_MAX
 from hive.protocol.ports import CutOff

@@ -16,7 +16,7 @@ from typing import Final
 
 import trio
 
-from hive.api.call import Call
+from hive.api.calls.call import Call
 from hive.api.erasure.selection import Match, Selection
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks

@@ -13,15 +13,15 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Annotated, Any, Final, TypedDict, cast
 
-from hive.api.schema import Invalid, compile_type
+from hive.api.calls.schema import Invalid, compile_type
 from hive.errors import MalformedFrame
-from hive.memory.bundle import RECORD_COUNT_MAX, admit_all
-from hive.protocol.persistence.erasure import ErasureReceipt
-from hive.trust.chain import Chain
+from hive.memory.proofs.bundle import RECORD_COUNT_MAX, admit_all
+from hive.protocol.erasure.receipts import ErasureReceipt
+from hive.trust.crypto.keys import SIGNATURE_BYTES, verify
 from hive.trust.envelope import parse_untrusted
-from hive.trust.keys import SIGNATURE_BYTES, verify
 from hive.trust.records import RootRecord
-from hive.trust.state import TrustConfig, TrustState
+from hive.trust.verification.chain import Chain
+from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.ids import Digest, FederationId, RecordId, digest
 
 FORMAT: Final = "hive-erasure-certificate/1"

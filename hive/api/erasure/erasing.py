@@ -8,19 +8,19 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from hive.api.call import Call
-from hive.api.drafts import forgetting, require_forgettable
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import forgetting, require_forgettable
+from hive.api.calls.pacing import paced_map
 from hive.api.erasure.pending import as_target, require_droppable
 from hive.api.erasure.receipts import org_names
 from hive.api.erasure.requests import Request, send_request, stored_requests
 from hive.api.erasure.selection import Match, Selection
-from hive.api.pacing import paced_map
 from hive.errors import HiveError, Refused
-from hive.memory.delta import Delta, Kind
-from hive.memory.subject_requests import reference_to
+from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.erasure.subject_requests import reference_to
 from hive.policy.decisions import APPROVAL
 from hive.protocol.refusals import APPROVAL_REQUIRED
-from hive.trust.departures import departures
+from hive.trust.identity.departures import departures
 from hive.wire.ids import DeltaId
 
 _PENDING_ACTION: Final = re.compile(r"pending action ([0-9a-f]+)")

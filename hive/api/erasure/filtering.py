@@ -8,21 +8,21 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from hive.api.call import Call
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import normalised
+from hive.api.calls.pacing import paced_map
 from hive.api.cut_off.lookup import matching_cut_off, passing
-from hive.api.drafts import normalised
 from hive.api.erasure.pending import own_open_writes, with_drafts
 from hive.api.erasure.selection import Match, stored_in
-from hive.api.memories.keys import life_of
-from hive.api.pacing import paced_map
-from hive.api.versions import version_ids
+from hive.api.lookup import life_of
+from hive.api.memories.versions import version_ids
 from hive.errors import ConfigError
-from hive.memory.bodies import REMOVED
-from hive.memory.delta import Kind
-from hive.memory.filters import NO_FILTER, RecallFilter
-from hive.memory.log import Held
+from hive.memory.deltas.bodies import REMOVED
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held
+from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.node import views
-from hive.node.split_items import is_part, item_of, whole_text
+from hive.node.erasure.split_items import is_part, item_of, whole_text
 from hive.policy.actions import Action
 from hive.trust.capability import covers_namespace
 from hive.wire.ids import DeltaId

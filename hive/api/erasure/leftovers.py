@@ -6,16 +6,16 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from hive.api.call import Call
+from hive.api.calls.call import Call
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.results import SubjectEntry
 from hive.api.erasure.selection import Match, containing, entry_of, match_of
-from hive.api.pacing import paced_map
-from hive.api.results import SubjectEntry
-from hive.api.versions import version_ids
+from hive.api.memories.versions import version_ids
 from hive.errors import ConfigError, StoreError
-from hive.memory.delta import Kind
-from hive.memory.log import Held
-from hive.memory.terms import Term
-from hive.node.remains import versions_of
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held
+from hive.memory.erasure.terms import Term
+from hive.node.erasure.remains import versions_of
 from hive.wire.ids import DeltaId
 
 LEFT_COUNT_MAX: Final = 100

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from hive.memory.bodies import Content, content_of
-from hive.memory.delta import Delta
-from hive.memory.metadata import parse_metadata
+from hive.memory.deltas.bodies import Content, content_of
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.metadata import parse_metadata
+from hive.memory.erasure.terms import Term
 from hive.memory.parts import PART_SUFFIX, PARTS_FIELD, item_key, position_of
-from hive.memory.terms import Term
 from hive.node import views
 
 _ESCAPED_LENGTH_MAX: Final = 32

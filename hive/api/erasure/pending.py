@@ -13,17 +13,17 @@ from dataclasses import replace
 
 import trio
 
-from hive.api.call import Call
+from hive.api.calls.call import Call
 from hive.errors import MalformedFrame, NotPermitted
 from hive.lazy_dataclass import dataclass
-from hive.memory.authoring import Draft, Pen, attach, compose
-from hive.memory.bodies import Content, body_for
-from hive.memory.delta import SALT_BYTES, Kind
-from hive.memory.log import Held, State
+from hive.memory.deltas.authoring import Draft, Pen, attach, compose
+from hive.memory.deltas.bodies import Content, body_for
+from hive.memory.deltas.delta import SALT_BYTES, Kind
+from hive.memory.deltas.log import Held, State
 from hive.policy.actions import Action, Proposal
 from hive.protocol.policy.held_writes import PendingContent, WantContent, forget_of
 from hive.trust.capability import FORGET_ANY, FORGET_OWN, covers_namespace
-from hive.trust.keys import SIGNATURE_BYTES
+from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.wire.clock import MILLISECOND_US, Hlc
 from hive.wire.ids import DeltaId, Inception
 

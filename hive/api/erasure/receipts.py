@@ -13,7 +13,9 @@ from typing import Annotated, Final
 
 import trio
 
-from hive.api.call import Call
+from hive.api.calls.call import Call
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.schema import Range
 from hive.api.erasure.certificates import (
     FORMAT,
     LABEL,
@@ -23,22 +25,20 @@ from hive.api.erasure.certificates import (
     is_complete,
     signed_digest,
 )
-from hive.api.pacing import paced_map
-from hive.api.schema import Range
 from hive.errors import StateError
-from hive.memory.bundle import needed_records
-from hive.memory.delta import Header
+from hive.memory.deltas.delta import Header
+from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import BodyState
-from hive.memory.log import Held, State
+from hive.memory.proofs.bundle import needed_records
 from hive.node import clocks
+from hive.node.erasure.remains import remains_of, versions_of
 from hive.node.labels import NodeLabels
-from hive.node.remains import remains_of, versions_of
 from hive.node.views import View
 from hive.policy.regions import admits
 from hive.protocol.consensus.members import Member
-from hive.protocol.persistence.erasure import NOT_A_HOLDER, AskHolder, HolderAnswer, erasable
+from hive.protocol.erasure.receipts import NOT_A_HOLDER, AskHolder, HolderAnswer, erasable
 from hive.protocol.ports import PutMeta, StoreReader, is_dropped, noted
-from hive.trust.departures import departures
+from hive.trust.identity.departures import departures
 from hive.trust.records import OrgRecord
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId, RecordId, peer_id

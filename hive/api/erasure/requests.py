@@ -21,19 +21,18 @@ from typing import Annotated, Final, NotRequired, TypedDict
 
 import trio
 
-from hive.api.call import Call
-from hive.api.drafts import memory_draft
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import memory_draft
+from hive.api.calls.pacing import paced_map
 from hive.api.erasure.matching import Matcher
 from hive.api.erasure.receipts import is_erased, org_names
-from hive.api.pacing import paced_map
 from hive.errors import ConfigError, MalformedFrame, NotPermitted
 from hive.lazy_dataclass import dataclass
-from hive.memory.bodies import Content
-from hive.memory.delta import Delta, Kind
-from hive.memory.log import Held
-from hive.memory.metadata import encode_metadata, parse_metadata
-from hive.memory.namespaces import COMMONS, is_namespace
-from hive.memory.subject_requests import (
+from hive.memory.deltas.bodies import Content
+from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.deltas.log import Held
+from hive.memory.deltas.metadata import encode_metadata, parse_metadata
+from hive.memory.erasure.subject_requests import (
     ENTRY_COUNT_MAX,
     KEY_COUNT_MAX,
     LOOKUP_BYTES,
@@ -41,14 +40,15 @@ from hive.memory.subject_requests import (
     RequestPart,
     reference_to,
 )
-from hive.memory.terms import Term
+from hive.memory.erasure.terms import Term
+from hive.memory.namespaces import COMMONS, is_namespace
 from hive.node import clocks, views
 from hive.policy.decisions import ALLOW
-from hive.protocol.persistence.erasure import erasable
+from hive.protocol.erasure.receipts import erasable
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.capability import REMEMBER
-from hive.trust.departures import departures
-from hive.trust.secrets_at_rest import NONCE_BYTES, open_secret, seal_secret
+from hive.trust.crypto.secrets_at_rest import NONCE_BYTES, open_secret, seal_secret
+from hive.trust.identity.departures import departures
 from hive.wire.ids import RecordId, digest
 from hive.wire.schema import Record
 

@@ -16,31 +16,31 @@ from typing import Final
 
 import trio
 
-from hive.api.call import Call
+from hive.api.calls.call import Call
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.results import SubjectEntry
 from hive.api.cut_off.lookup import as_held, relatives_of
 from hive.api.erasure.matching import Matcher
 from hive.api.erasure.pending import as_target, open_writes, with_drafts
 from hive.api.erasure.requests import is_message
 from hive.api.graph.arguments import scope_of
-from hive.api.pacing import paced_map
-from hive.api.results import SubjectEntry
-from hive.api.versions import version_ids
+from hive.api.memories.versions import version_ids
 from hive.errors import StateError
 from hive.graph.entities import Entities
 from hive.graph.index import GraphIndex
 from hive.graph.view import View, WorkLimitReached
 from hive.lazy_dataclass import dataclass
-from hive.memory.bodies import EntityBody, LinkBody, LinkBodyV2
-from hive.memory.delta import PERMANENT_KINDS, Delta, Kind
-from hive.memory.log import Held, State
-from hive.memory.terms import Term, text_in
+from hive.memory.deltas.bodies import EntityBody, LinkBody, LinkBodyV2
+from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind
+from hive.memory.deltas.log import Held, State
+from hive.memory.erasure.terms import Term, text_in
 from hive.node import views
-from hive.node.pending_writes import written_by
-from hive.node.split_items import is_part, item_of, pieces_of
+from hive.node.approvals.pending_writes import written_by
+from hive.node.erasure.split_items import is_part, item_of, pieces_of
 from hive.policy.actions import Action
 from hive.protocol.ports import all_cut_offs
 from hive.store.errors import DAMAGED_HINT
-from hive.store.lmdb.body_scan import scan_bodies
+from hive.store.lmdb.erasure.body_scan import scan_bodies
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.capability import covers_namespace
 from hive.wire.clock import HLC_MAX, Hlc

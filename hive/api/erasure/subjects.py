@@ -7,9 +7,14 @@ from typing import Annotated, Any, Final, TypedDict, TypeVar
 
 import trio
 
-from hive.api.arguments import DryRun, Id, Prefix, digits_of
-from hive.api.call import Call, find_agent
-from hive.api.drafts import bounded_text
+from hive.api.calls.arguments import DryRun, Id, Prefix, digits_of
+from hive.api.calls.call import Call, find_agent
+from hive.api.calls.drafts import bounded_text
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.results import SubjectEntry, Warned
+from hive.api.calls.schema import Range
+from hive.api.calls.strict_interest import notice_for
 from hive.api.erasure.cases import record_case, stored_cases
 from hive.api.erasure.certificates import Certificate, CertifiedRequest, outstanding
 from hive.api.erasure.erasing import Erasure, sent_requests
@@ -38,18 +43,13 @@ from hive.api.erasure.selection import (
     unerasable_places,
     why_broad,
 )
-from hive.api.operation import operation
-from hive.api.pacing import paced_map
-from hive.api.results import SubjectEntry, Warned
-from hive.api.schema import Range
-from hive.api.strict_interest import notice_for
 from hive.errors import ConfigError, HiveError, NotFound, StateError
-from hive.memory.bodies import NAME_TEXT_BYTES_MAX
-from hive.memory.metadata import parse_metadata
-from hive.memory.terms import Term
+from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX
+from hive.memory.deltas.metadata import parse_metadata
+from hive.memory.erasure.terms import Term
 from hive.node import views
-from hive.node.pending_writes import written_by
-from hive.protocol.persistence.erasure import erasable
+from hive.node.approvals.pending_writes import written_by
+from hive.protocol.erasure.receipts import erasable
 from hive.protocol.policy.held_writes import forget_of
 from hive.wire.ids import DeltaId, digest
 

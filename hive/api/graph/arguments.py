@@ -8,11 +8,11 @@ from typing import Annotated, Final
 
 import trio
 
-from hive.api.call import Call
-from hive.api.times import time_of as time_of
+from hive.api.calls.call import Call
+from hive.api.calls.times import time_of as time_of
 from hive.errors import NotFound, NotPermitted
 from hive.graph.model import Scope, checked_name
-from hive.memory.log import Held
+from hive.memory.deltas.log import Held
 from hive.wire.ids import digest
 
 BATCH_COUNT_MAX: Final = 4_096

@@ -7,22 +7,22 @@ from typing import Annotated, NotRequired, TypedDict, TypeVar
 
 import trio
 
-from hive.api.arguments import Namespace, Prefix
-from hive.api.call import Call
+from hive.api.calls.arguments import Namespace, Prefix
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.calls.results import Warned, Written
+from hive.api.calls.schema import Range
 from hive.api.graph.arguments import BATCH_COUNT_MAX, AsOf, require_citable, scope_of, write_lock
 from hive.api.graph.links import BatchWritten
 from hive.api.graph.queries import Follow, Suggestion, past_scope, suggested
-from hive.api.operation import operation
-from hive.api.results import Warned, Written
-from hive.api.schema import Range
 from hive.errors import ConfigError, StateError
 from hive.graph.model import Scope, checked_name
 from hive.graph.paging import suggestions
 from hive.graph.queries import Graph
 from hive.graph.view import View, WorkLimitReached
-from hive.memory.authoring import Draft
-from hive.memory.bodies import ALIAS_COUNT_MAX, EntityBody
-from hive.memory.delta import SALT_BYTES, Kind
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import ALIAS_COUNT_MAX, EntityBody
+from hive.memory.deltas.delta import SALT_BYTES, Kind
 from hive.node import clocks
 from hive.trust.capability import ENTITY, RECALL
 from hive.wire.ids import DeltaId

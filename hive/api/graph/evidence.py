@@ -7,13 +7,13 @@ from functools import partial
 from itertools import chain
 from typing import Final, TypeVar, cast
 
-from hive.api.call import Call
+from hive.api.calls.call import Call
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.results import Citing, FlawedSource, Memory, ReachReport, Stance
 from hive.api.graph.stances import find_anywhere
-from hive.api.memories.keys import current_in, life_of
-from hive.api.pacing import paced_map
+from hive.api.lookup import current_in, life_of
 from hive.api.reach.evidence import RemoteEvidence
 from hive.api.reach.gathering import Gathering
-from hive.api.results import Citing, FlawedSource, Memory, ReachReport, Stance
 from hive.errors import NotFound, StoreError
 from hive.graph.entities import Entities
 from hive.graph.evidence import (
@@ -33,10 +33,10 @@ from hive.graph.model import Link, Scope, format_time
 from hive.graph.relevance import relevant_links
 from hive.graph.results import LinkView, link_view
 from hive.graph.view import WorkLimitReached
-from hive.memory.bodies import NAME_TEXT_BYTES_MAX, Content
-from hive.memory.filters import NO_FILTER, RecallFilter
+from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX, Content
+from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import validity_at
-from hive.memory.log import Held, State
+from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.protocol.commands import Recall, Recalled
 from hive.trust.capability import covers_namespace
 from hive.trust.records import RevocationRecord

@@ -10,26 +10,26 @@ from typing import Annotated, Final, Literal, NotRequired, TypedDict, TypeVar
 import trio
 
 from hive.api import exports
-from hive.api.arguments import Id
-from hive.api.call import Call
+from hive.api.calls.arguments import Id
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import from_base64, paced_map, to_base64
+from hive.api.calls.results import Stance
+from hive.api.calls.schema import Range
 from hive.api.graph.arguments import scope_of
 from hive.api.graph.evidence import stance, with_revocation
 from hive.api.graph.stances import find_anywhere
-from hive.api.operation import operation
-from hive.api.pacing import from_base64, paced_map, to_base64
 from hive.api.reach.evidence import RemoteEvidence
 from hive.api.reach.gathering import TIMEOUT_S, Gathering, Reach, Timeout
-from hive.api.results import Stance
-from hive.api.schema import Range
 from hive.errors import ConfigError, DeltaTooLarge
 from hive.graph.evidence import EvidenceReader
 from hive.graph.index import GraphIndex
 from hive.graph.lineage import Lineage, Relative
 from hive.graph.tracing import Traced, resting_on, trace
-from hive.memory.bodies import InvalidateBody, searchable_text
-from hive.memory.bundle import DELTA_COUNT_MAX, PART_BYTES_MAX
-from hive.memory.lineage import write_lineage
-from hive.memory.log import Held
+from hive.memory.deltas.bodies import InvalidateBody, searchable_text
+from hive.memory.deltas.log import Held
+from hive.memory.proofs.bundle import DELTA_COUNT_MAX, PART_BYTES_MAX
+from hive.memory.proofs.lineage import write_lineage
 from hive.node import views
 from hive.protocol.ports import StoreReader, all_cut_offs
 from hive.trust.capability import RECALL

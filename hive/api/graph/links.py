@@ -8,8 +8,12 @@ from typing import Annotated, NotRequired, TypedDict
 
 import trio
 
-from hive.api.arguments import Id, Namespace
-from hive.api.call import Call
+from hive.api.calls.arguments import Id, Namespace
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.results import Acknowledged, Written
+from hive.api.calls.schema import Range
 from hive.api.graph.arguments import (
     BATCH_COUNT_MAX,
     Name,
@@ -18,18 +22,14 @@ from hive.api.graph.arguments import (
     time_of,
     write_lock,
 )
-from hive.api.memories.keys import current_in, life_of
-from hive.api.operation import operation
-from hive.api.pacing import paced_map
-from hive.api.results import Acknowledged, Written
-from hive.api.schema import Range
+from hive.api.lookup import current_in, life_of
 from hive.errors import ConfigError, LocalError, NotPermitted, StateError
 from hive.graph.model import Fact, checked_fact, checked_name, fact_of, format_time
-from hive.memory.authoring import Draft
-from hive.memory.authority import has_authority
-from hive.memory.bodies import InvalidateBody, LinkBody, LinkBodyV2, content_of
-from hive.memory.delta import SALT_BYTES, Kind
-from hive.memory.log import Held
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.authority import has_authority
+from hive.memory.deltas.bodies import InvalidateBody, LinkBody, LinkBodyV2, content_of
+from hive.memory.deltas.delta import SALT_BYTES, Kind
+from hive.memory.deltas.log import Held
 from hive.node import clocks, views
 from hive.trust.capability import INVALIDATE, LINK
 

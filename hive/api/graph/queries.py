@@ -6,15 +6,15 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Annotated, Any, Final, NotRequired, TypedDict, TypeVar
 
-from hive.api.arguments import Prefix
-from hive.api.call import Call
+from hive.api.calls.arguments import Prefix
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.calls.results import ReachReport, Warned
+from hive.api.calls.schema import Range
 from hive.api.governance import PastView, past
 from hive.api.graph.arguments import AsOf, Name, ValidAt, node_name, scope_of, time_of
-from hive.api.operation import operation
 from hive.api.reach.gathering import TIMEOUT_S, Gathering, Reach, Timeout
 from hive.api.reach.graph import page_everywhere
-from hive.api.results import ReachReport, Warned
-from hive.api.schema import Range
 from hive.graph import results
 from hive.graph.model import Direction, Scope, format_time
 from hive.graph.paging import Page, Query

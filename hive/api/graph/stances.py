@@ -5,24 +5,24 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Annotated
 
-from hive.api.arguments import Id, Namespace
-from hive.api.call import Call
+from hive.api.calls.arguments import Id, Namespace
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.calls.results import Written
+from hive.api.calls.schema import Range
 from hive.api.graph.arguments import scope_of
-from hive.api.memories.keys import current_in, life_of
-from hive.api.operation import operation
+from hive.api.lookup import current_in, life_of
 from hive.api.reach.evidence import RemoteEvidence
 from hive.api.reach.gathering import TIMEOUT_S, Gathering, Reach, Timeout
-from hive.api.results import Written
-from hive.api.schema import Range
 from hive.errors import ConfigError, NotFound, NotPermitted, StateError
 from hive.graph.evidence import EvidenceReader
 from hive.graph.evidence_lookups import ERASED, SOURCE
 from hive.graph.marks import CONFIRMS, CONTRADICTS
 from hive.graph.model import checked_fact, checked_name
 from hive.graph.words import ID
-from hive.memory.authoring import Draft
-from hive.memory.delta import SALT_BYTES, Kind
-from hive.memory.log import Held
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.delta import SALT_BYTES, Kind
+from hive.memory.deltas.log import Held
 from hive.node import clocks
 from hive.trust.capability import LINK
 

@@ -11,18 +11,18 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from hive.api.call import Call, WatchState
+from hive.api.calls.call import Call, WatchState
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.results import ReachReport
 from hive.api.graph.arguments import scope_of
-from hive.api.pacing import paced_map
 from hive.api.reach.evidence import RemoteEvidence
 from hive.api.reach.gathering import Gathering
-from hive.api.results import ReachReport
 from hive.graph.evidence import EvidenceReader
 from hive.graph.evidence_lookups import WORDS
 from hive.graph.marks import MarkKind, is_correction, link_markings, stance_of
 from hive.graph.model import fact_of
-from hive.memory.authority import has_authority
-from hive.memory.bodies import (
+from hive.memory.deltas.authority import has_authority
+from hive.memory.deltas.bodies import (
     NAME_TEXT_BYTES_MAX,
     ForgetBody,
     InvalidateBody,
@@ -31,8 +31,8 @@ from hive.memory.bodies import (
     content_of,
     searchable_text,
 )
-from hive.memory.delta import Delta
-from hive.memory.log import Held, State
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import Held, State
 from hive.memory.reissue import cited_parents
 from hive.node import views
 from hive.protocol.ports import binding_forgets

@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hive.api.call import WATCHED_COUNT_MAX, Call, WatchState
-from hive.memory.delta import Kind
-from hive.memory.filters import RecallFilter
-from hive.memory.log import Held
-from hive.memory.metadata import parse_metadata
-from hive.memory.where import flatten
+from hive.api.calls.call import WATCHED_COUNT_MAX, Call, WatchState
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held
+from hive.memory.deltas.metadata import parse_metadata
+from hive.memory.queries.filters import RecallFilter
+from hive.memory.queries.where import flatten
 from hive.node import views
 from hive.wire.ids import digest
 

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from hive.api.call import Call
+from hive.api.calls.call import Call
 from hive.api.memories.succession import next_version
 from hive.errors import HiveError
-from hive.memory.authoring import Draft
-from hive.memory.bodies import Content
-from hive.memory.log import Held
-from hive.memory.metadata import parse_metadata
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import Content
+from hive.memory.deltas.log import Held
+from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.parts import listed_parts
 from hive.node import views
-from hive.node.split_items import is_part, item_of, pieces_of
+from hive.node.erasure.split_items import is_part, item_of, pieces_of
 from hive.wire.ids import DeltaId
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from hive.api.arguments import require_namespace
-from hive.api.call import Call, CallScope
-from hive.api.operation import Operation
+from hive.api.calls.arguments import require_namespace
+from hive.api.calls.call import Call, CallScope
+from hive.api.calls.operation import Operation
 from hive.errors import ConfigError
 from hive.memory.namespaces import SEGMENT_COUNT_MAX, is_namespace
 from hive.memory.scopes import segment_of

@@ -6,19 +6,19 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from hive.api.call import Call
-from hive.api.drafts import memory_draft
-from hive.api.memories.keys import current_in
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import memory_draft
+from hive.api.lookup import current_in
 from hive.errors import NotPermitted, StateError
-from hive.memory.authoring import Draft
-from hive.memory.bodies import Content
-from hive.memory.delta import PARENT_COUNT_MAX
-from hive.memory.expiry import expires_at_ms
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import Content
+from hive.memory.deltas.delta import PARENT_COUNT_MAX
+from hive.memory.deltas.expiry import expires_at_ms
+from hive.memory.deltas.log import Held
+from hive.memory.deltas.version_hints import hints_in, with_hints
 from hive.memory.life_cycle import Life
-from hive.memory.log import Held
-from hive.memory.version_hints import hints_in, with_hints
 from hive.node import views
-from hive.protocol.persistence.deadlines import VERSION_COUNT_MAX
+from hive.protocol.erasure.deadlines import VERSION_COUNT_MAX
 from hive.wire.ids import DeltaId
 
 _MARKER_COUNT_MAX: Final = 4

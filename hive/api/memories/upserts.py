@@ -12,24 +12,24 @@ from typing import Final
 
 import trio
 
-from hive.api.arguments import Item
-from hive.api.call import Call
+from hive.api.calls.arguments import Item
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import checked_content, memory_draft
+from hive.api.calls.idempotency import LOOK_BACK_COUNT, Statement, recent_memories, statement_of
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.schema import ECHO_MAX
 from hive.api.coordination.ordered_keys import OrderedKeys, ordered_write, require_immediate
-from hive.api.drafts import checked_content, memory_draft
-from hive.api.idempotency import LOOK_BACK_COUNT, Statement, recent_memories, statement_of
-from hive.api.memories.keys import current_in, life_of, lives_by_key, require_version
+from hive.api.lookup import current_in, life_of, lives_by_key, require_version
 from hive.api.memories.part_expiry import expire_parts
 from hive.api.memories.succession import is_unchanged, next_ordered_version, next_version
-from hive.api.pacing import paced_map
-from hive.api.schema import ECHO_MAX
 from hive.errors import ConfigError, Conflict, HiveError, NotPermitted
 from hive.lazy_dataclass import dataclass
-from hive.memory.authoring import Draft, OnConflict
-from hive.memory.bodies import Content
-from hive.memory.delta import Kind
-from hive.memory.expiry import expires_at_ms
+from hive.memory.deltas.authoring import Draft, OnConflict
+from hive.memory.deltas.bodies import Content
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.expiry import expires_at_ms
+from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life
-from hive.memory.log import Held
 from hive.trust.records import chain_digest
 from hive.wire.ids import DeltaId
 

@@ -9,28 +9,28 @@ from typing import Annotated, Any, Final, NotRequired, TypedDict
 
 import trio
 
-from hive.api.arguments import digits_of
-from hive.api.call import Call
-from hive.api.drafts import bounded_text
+from hive.api.calls.arguments import digits_of
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import bounded_text
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.results import Warned
+from hive.api.calls.schema import Range
 from hive.api.governance import propose, read_index
-from hive.api.operation import operation
-from hive.api.pacing import paced_map
 from hive.api.policy.changes import Changes, changes
-from hive.api.results import Warned
-from hive.api.schema import Range
 from hive.errors import NotFound, NotPermitted, QuorumNotMet, StateError
-from hive.memory.bodies import ForgetBody
+from hive.memory.deltas.bodies import ForgetBody
 from hive.node import views
+from hive.node.approvals.pending_writes import written_by
 from hive.node.labels import NodeLabels
-from hive.node.pending_writes import written_by
 from hive.policy.actions import COMMENT_BYTES_MAX, VOTE, WITHDRAW, Action, approver_of
 from hive.policy.model import ACTION_NAMES
 from hive.policy.table import overlaps
 from hive.protocol.policy.held_outcomes import HeldOutcome
 from hive.protocol.policy.held_writes import PendingContent, WantContent
 from hive.protocol.policy.proposals import signed_vote
-from hive.trust.chain import Chain
-from hive.trust.departures import departures
+from hive.trust.identity.departures import departures
+from hive.trust.verification.chain import Chain
 
 POLL_S: Final = 0.01
 REFRESH_S: Final = 1.0

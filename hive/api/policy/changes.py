@@ -7,11 +7,11 @@ from collections.abc import Iterator
 from difflib import unified_diff
 from typing import Any, TypedDict
 
-from hive.api.call import Call
+from hive.api.calls.call import Call
 from hive.federation.file import newest, orgs_of
-from hive.memory.copies import copies_needed
+from hive.memory.durability import copies_needed
 from hive.node import clocks
-from hive.node.runtime.aggregator import INSTALL_HINT, has_opendp
+from hive.node.runtime.queries.aggregator import INSTALL_HINT, has_opendp
 from hive.policy import dead_rules
 from hive.policy.actions import Proposal, approver_of
 from hive.policy.approvals import policy_of

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import Annotated, Any, TypedDict
 
-from hive.api.arguments import require_namespace
-from hive.api.call import Call
+from hive.api.calls.arguments import require_namespace
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
 from hive.api.governance import enable_solo, propose, require_protocol
-from hive.api.operation import operation
 from hive.api.policy import actions
 from hive.api.policy.actions import WAIT_S, ActionView, Wait, concerns, refresh
 from hive.api.policy.changes import Changes, changes
 from hive.api.policy.upgrade import require_ready_for_policy
 from hive.errors import ConfigError, NotPermitted, StateError
-from hive.memory.delta import ACTION_OF
+from hive.memory.deltas.delta import ACTION_OF
 from hive.policy import dead_rules, document
 from hive.policy.actions import PROPOSE, Action, approver_of
 from hive.policy.decisions import DENY, Decision

@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 from typing import Annotated, NotRequired, TypedDict
 
-from hive.api.arguments import require_namespace
-from hive.api.call import Call
-from hive.api.operation import operation
+from hive.api.calls.arguments import require_namespace
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
 from hive.api.policy.actions import WAIT_S, ActionView, Wait
 from hive.api.policy.policies import policy_diff, policy_propose
 

@@ -7,12 +7,12 @@ from typing import Annotated, Final, TypedDict
 
 import trio
 
-from hive.api.arguments import Encoded
-from hive.api.call import Call
+from hive.api.calls.arguments import Encoded
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.calls.schema import Range
 from hive.api.charters import draft_upgrade, org_names
 from hive.api.governance import decide, propose, read_index
-from hive.api.operation import operation
-from hive.api.schema import Range
 from hive.errors import ConfigError, NotPermitted, StateError
 from hive.federation.governance_files import CharterFile
 from hive.node import signing

@@ -12,17 +12,17 @@ from typing import Final, TypeVar
 
 import trio
 
-from hive.api.call import Call
-from hive.api.pacing import paced_map
+from hive.api.calls.call import Call
+from hive.api.calls.pacing import paced_map
 from hive.api.reach.gathering import Gathering
 from hive.api.reach.graph import ROUND_TIME_SHARE, STATEMENT_COUNT_MAX
 from hive.graph.evidence import EvidenceReader
 from hive.graph.evidence_lookups import ABOUT, ANSWERED, BRIEF, CHILDREN, SOURCE
 from hive.graph.model import Scope
 from hive.graph.partial import Lookup, PartialGraph
-from hive.memory.delta import Delta
+from hive.memory.deltas.delta import Delta
 from hive.memory.life_cycle import Life
-from hive.node.runtime.graph_indexer import delta_origin
+from hive.node.runtime.followers.graph_indexer import delta_origin
 from hive.protocol.events import Evaluate
 from hive.protocol.reach.kinds import LOOKUP_COUNT_MAX, GraphQuestion, pack_time
 from hive.wire.ids import DeltaId

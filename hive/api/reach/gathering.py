@@ -8,13 +8,13 @@ from typing import Annotated, Final, Literal
 
 import trio
 
-from hive.api.arguments import require_namespace
-from hive.api.call import Call
-from hive.api.drafts import refused
-from hive.api.results import HolderReport, PrefixReport, ReachReport
-from hive.api.schema import Range
+from hive.api.calls.arguments import require_namespace
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import refused
+from hive.api.calls.results import HolderReport, PrefixReport, ReachReport
+from hive.api.calls.schema import Range
 from hive.errors import ConfigError, MalformedFrame
-from hive.memory.delta import Delta
+from hive.memory.deltas.delta import Delta
 from hive.node.labels import NodeLabels
 from hive.protocol.events import Evaluate
 from hive.protocol.reach.asker import Gather, Gathered

@@ -13,15 +13,15 @@ from typing import Final, TypeVar
 
 import trio
 
-from hive.api.call import Call
-from hive.api.pacing import paced_map
+from hive.api.calls.call import Call
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.results import ReachReport
 from hive.api.reach.gathering import Gathering
-from hive.api.results import ReachReport
 from hive.errors import StateError
 from hive.graph.model import Scope
 from hive.graph.paging import Page, Query
 from hive.graph.partial import Lookup, PartialGraph
-from hive.node.runtime.graph_indexer import delta_origin
+from hive.node.runtime.followers.graph_indexer import delta_origin
 from hive.protocol.reach.kinds import LOOKUP_COUNT_MAX, GraphQuestion, pack_time
 
 T = TypeVar("T")

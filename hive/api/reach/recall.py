@@ -7,13 +7,13 @@ from dataclasses import replace
 
 import trio
 
-from hive.api.call import Call
-from hive.api.pacing import paced_map
+from hive.api.calls.call import Call
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.results import ReachReport
 from hive.api.reach.gathering import Gathering
-from hive.api.results import ReachReport
-from hive.memory.delta import Kind
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import Version, keeps_text_of, version_of
-from hive.memory.log import Held, State
 from hive.node import views
 from hive.protocol.commands import Hit, Recall, Recalled
 from hive.protocol.reach.kinds import WhereQuestion

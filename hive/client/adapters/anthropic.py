@@ -13,7 +13,7 @@ from anthropic.tools.memory import BetaAbstractMemoryTool
 from anthropic.types import beta
 from anyio import to_thread
 
-from hive.api.results import Memory
+from hive.api.calls.results import Memory
 from hive.client.adapters.collection import Collection, ScopeId
 from hive.client.adapters.lost_edits import lost_lines
 from hive.client.client import Client

@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any, Final
 
-from hive.api.results import Memory
+from hive.api.calls.results import Memory
 from hive.client.client import Client
 from hive.client.requests import to_json
 from hive.errors import (

@@ -13,7 +13,7 @@ from contextlib import nullcontext, suppress
 from functools import cached_property
 from typing import Any, Final
 
-from hive.api.results import Capabilities, Memory
+from hive.api.calls.results import Capabilities, Memory
 from hive.client.adapters.batches import Item, Writer
 from hive.client.client import Client
 from hive.errors import ConfigError, NotFound, NotYetDurable

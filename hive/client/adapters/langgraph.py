@@ -34,12 +34,12 @@ from langgraph.store.base import (
     validate_op_namespace,
 )
 
-from hive.api.results import Memory
+from hive.api.calls.results import Memory
 from hive.client.adapters.batches import is_pending
 from hive.client.adapters.collection import TEXT_BYTES_MAX, Collection, ScopeId, shortened
 from hive.client.client import PAGE_COUNT, Client
 from hive.errors import ConfigError, HiveError, Refused, ResourceError, StateError
-from hive.memory.metadata import METADATA_BYTES_MAX, encode_metadata, is_json_value
+from hive.memory.deltas.metadata import METADATA_BYTES_MAX, encode_metadata, is_json_value
 from hive.node.clocks import read as read_clock
 
 RANKED_COUNT_MAX: Final = 1_000

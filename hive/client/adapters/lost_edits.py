@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from hive.api.results import Memory
+from hive.api.calls.results import Memory
 
 
 def lost_lines(versions: Sequence[Memory], text_of: Callable[[Memory], str]) -> list[str]:

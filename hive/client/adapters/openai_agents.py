@@ -17,7 +17,7 @@ from agents.memory.session import await_session_mutation
 from agents.memory.session_settings import coerce_session_settings, resolve_session_limit
 from anyio import to_thread
 
-from hive.api.results import Memory
+from hive.api.calls.results import Memory
 from hive.client.adapters.collection import Collection, ScopeId, key_prefix_of
 from hive.client.client import PAGE_COUNT, Client
 from hive.errors import Conflict

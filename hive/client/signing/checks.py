@@ -13,13 +13,13 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, replace
 from typing import Any, Final, TypeAlias, cast
 
-from hive.api.arguments import Item
-from hive.api.drafts import checked_content, normalised
+from hive.api.calls.arguments import Item
+from hive.api.calls.drafts import checked_content, normalised
 from hive.api.graph.arguments import time_of
 from hive.errors import ProtocolViolation
 from hive.graph.marks import CONFIRMS, CONTRADICTS
 from hive.graph.model import Fact, checked_fact, checked_name, fact_of
-from hive.memory.bodies import (
+from hive.memory.deltas.bodies import (
     Content,
     EntityBody,
     ForgetBody,
@@ -27,9 +27,9 @@ from hive.memory.bodies import (
     LinkBody,
     LinkBodyV2,
 )
-from hive.memory.delta import Delta, Kind
-from hive.memory.expiry import expiry_marker
-from hive.memory.metadata import parse_metadata
+from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.deltas.expiry import expiry_marker
+from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.parts import item_key
 from hive.memory.reissue import origins_of
 from hive.memory.scopes import segment_of

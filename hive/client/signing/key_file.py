@@ -15,10 +15,10 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, Self
 
 from hive.errors import ConfigError, StateError, StoreError
-from hive.memory.log import Head
+from hive.memory.deltas.log import Head
 from hive.node import clocks
 from hive.node.credentials.public_key import public_key_text
-from hive.trust.keys import SEED_BYTES, Ed25519Key
+from hive.trust.crypto.keys import SEED_BYTES, Ed25519Key
 from hive.wire.ids import ZERO_DIGEST
 
 FORMAT: Final = 1

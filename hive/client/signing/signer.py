@@ -17,13 +17,13 @@ from hive.client.requests import to_json
 from hive.client.signing.checks import CHECKS, RequestCheck, mismatch
 from hive.client.signing.key_file import AgentKey
 from hive.errors import ConfigError, HiveError, MalformedFrame, NotPermitted, Refused, StateError
-from hive.memory.authoring import Unsigned, recompose
-from hive.memory.delta import Delta, parse_delta_untrusted
+from hive.memory.deltas.authoring import Unsigned, recompose
+from hive.memory.deltas.delta import Delta, parse_delta_untrusted
 from hive.node import clocks
 from hive.node.identity.records import is_due
 from hive.node.issuer.messages import RENEW_AGENT, renewal_subject
 from hive.trust.envelope import parse_untrusted
-from hive.trust.issuing import identity_of
+from hive.trust.identity.issuing import identity_of
 from hive.trust.records import AgentRecord
 from hive.wire.ids import ZERO_DIGEST, Inception, RecordId
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hive.memory.authoring import Unsigned, attach
-from hive.memory.log import Head, Held, State
-from hive.trust.keys import SIGNATURE_BYTES
+from hive.memory.deltas.authoring import Unsigned, attach
+from hive.memory.deltas.log import Head, Held, State
+from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.wire.ids import DeltaId
 
 

@@ -6,7 +6,7 @@ import re
 from typing import Final
 
 from hive.errors import ConfigError
-from hive.trust.keys import ED25519, PublicKey, is_sound
+from hive.trust.crypto.keys import ED25519, PublicKey, is_sound
 from hive.wire.ids import Digest
 
 _TEXT: Final = re.compile(r"ed25519:([0-9a-f]{64}):([0-9a-f]{64})")

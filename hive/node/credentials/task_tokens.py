@@ -15,7 +15,7 @@ from hive.custody.file import FileKeyring
 from hive.errors import Unauthenticated
 from hive.node import clocks
 from hive.node.home import NODE, software_key
-from hive.trust.secrets_at_rest import NONCE_BYTES, open_secret, seal_secret
+from hive.trust.crypto.secrets_at_rest import NONCE_BYTES, open_secret, seal_secret
 from hive.wire.ids import digest
 
 TASK_TOKEN_PREFIX: Final = "hive_task_"

@@ -5,9 +5,9 @@ from __future__ import annotations
 from hive.errors import StateError
 from hive.node.facades.driving import Driving
 from hive.protocol.commands import Declined
+from hive.protocol.erasure.held_for_others import logs_held_for_others, own_departure
 from hive.protocol.persistence.departure import AwaitDepartureErasure
-from hive.protocol.persistence.held_for_others import logs_held_for_others, own_departure
-from hive.trust.departures import Departure
+from hive.trust.identity.departures import Departure
 
 
 class DepartureState:

@@ -21,7 +21,7 @@ from hive.protocol.consensus.quorum import Configuration
 from hive.protocol.consensus.reconfiguration import Target
 from hive.protocol.consensus.service import RequestClose
 from hive.protocol.coordination.leases import Lease
-from hive.protocol.recovery.head_collection import known_nodes
+from hive.protocol.seals.head_collection import known_nodes
 from hive.trust.records import OrgRecord
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.version import NEW_FORMATS

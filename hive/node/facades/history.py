@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
-from hive.memory.delta import Delta, Header
-from hive.memory.fork import ForkProof
-from hive.memory.log import Held
-from hive.memory.reads import is_read_log
+from hive.memory.deltas.audit import is_read_log
+from hive.memory.deltas.delta import Delta, Header
+from hive.memory.deltas.log import Held
+from hive.memory.proofs.fork import ForkProof
 from hive.protocol.core import Core
 from hive.protocol.peer import Peer
 from hive.protocol.persistence import cut_off
 from hive.protocol.ports import CutOff, Forget, all_cut_offs
-from hive.protocol.recovery import sealed_forgets
-from hive.trust.chain import Chain
+from hive.protocol.seals import sealed_forgets
+from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId, RecordId
 
 

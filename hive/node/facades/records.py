@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from hive.memory.log import Head
+from hive.memory.deltas.log import Head
 from hive.node import clocks
 from hive.protocol.peer import Peer
 from hive.protocol.recall import readable_namespaces, reading_chain
-from hive.protocol.recovery.head_collection import rests_on
 from hive.protocol.refusals import Refusal
-from hive.trust.chain import Chain
+from hive.protocol.seals.head_collection import rests_on
 from hive.trust.records import NodeRecord, RevocationRecord
+from hive.trust.verification.chain import Chain
 from hive.wire.clock import Now
 from hive.wire.ids import Inception, RecordId
 

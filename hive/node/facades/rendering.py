@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from hive.memory.bodies import Content
-from hive.memory.delta import Delta
-from hive.memory.fork import ForkProof
-from hive.memory.log import Held
-from hive.memory.metadata import parse_metadata
+from hive.memory.deltas.bodies import Content
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import Held
+from hive.memory.deltas.metadata import parse_metadata
+from hive.memory.proofs.fork import ForkProof
 from hive.node import views
 from hive.node.memory_cache import DecodedMemory
 from hive.node.views import View

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from hive.memory.delta import Header
-from hive.memory.expiry import has_expired
-from hive.memory.log import Held
+from hive.memory.deltas.delta import Header
+from hive.memory.deltas.expiry import has_expired
+from hive.memory.deltas.log import Held
 from hive.node import clocks, views
+from hive.protocol.erasure.deadlines import may_expire
 from hive.protocol.peer import Peer
-from hive.protocol.persistence.deadlines import may_expire
 from hive.protocol.recall import is_recallable
-from hive.trust.chain import Chain
+from hive.trust.verification.chain import Chain
 
 
 class Retention:

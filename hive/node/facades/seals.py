@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from hive.node.seals import fitted, seal_in_slices
 from hive.protocol.peer import Peer
-from hive.protocol.recovery.head_collection import CollectedHeads
-from hive.trust.head_tree import HeadPage
+from hive.protocol.seals.head_collection import CollectedHeads
 from hive.trust.records import (
     AgentRecord,
     IssuerRecord,
@@ -14,6 +13,7 @@ from hive.trust.records import (
     RevocationRecord,
     SealEntry,
 )
+from hive.trust.seals.head_tree import HeadPage
 from hive.wire.ids import RecordId
 
 

@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 import trio
 
-from hive.memory.authoring import Draft, Unsigned
-from hive.memory.log import Head
+from hive.memory.deltas.authoring import Draft, Unsigned
+from hive.memory.deltas.log import Head
 from hive.node import clocks
 from hive.protocol.commands import Author
 from hive.protocol.durability.commands import CheckWrite

@@ -29,10 +29,10 @@ from hive.protocol.commands import Announce, Answer, Command
 from hive.protocol.core import OwnNode
 from hive.protocol.discovery.contact import ADDRESSES_MAX, Address
 from hive.transport.addresses import format_address, is_numeric, parse_advertised
-from hive.transport.interfaces import source_towards
-from hive.transport.udp import AddressAbsent
-from hive.trust.invite import ADDRESS_COUNT_MAX
-from hive.trust.keys import PublicKey
+from hive.transport.datagrams.interfaces import source_towards
+from hive.transport.datagrams.udp import AddressAbsent
+from hive.trust.crypto.keys import PublicKey
+from hive.trust.identity.invite import ADDRESS_COUNT_MAX
 
 WATCH_INTERVAL_S: Final = 2
 """The interval between checks of the node's own address."""

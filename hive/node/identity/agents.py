@@ -36,12 +36,12 @@ from hive.node.logs import Log
 from hive.node.signers import Signers
 from hive.protocol.core import Core
 from hive.trust.capability import Capability
-from hive.trust.chain import Chain
+from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signed
-from hive.trust.issuing import narrowed, renew_agent
-from hive.trust.keys import PublicKey
+from hive.trust.identity.issuing import narrowed, renew_agent
 from hive.trust.links import issuable_of
 from hive.trust.records import AgentRecord, NodeRecord
+from hive.trust.verification.chain import Chain
 from hive.wire.ids import DIGEST_BYTES, Digest, Inception, RecordId, digest
 from hive.wire.schema import Record
 

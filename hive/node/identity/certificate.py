@@ -11,8 +11,8 @@ from hive.node import signing
 from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
 from hive.protocol.core import Core
+from hive.trust.identity.tls import verify_leaf
 from hive.trust.records import IssuerRecord, NodeRecord
-from hive.trust.tls import verify_leaf
 from hive.wire.ids import RecordId
 
 

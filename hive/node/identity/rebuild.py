@@ -35,19 +35,19 @@ from hive.node.logs import Log
 from hive.node.network.peer_cache import PeerCache
 from hive.protocol.persistence.damage import damaged_records
 from hive.protocol.ports import PutMeta, PutRecord
-from hive.store.backup import RESTORED, blaming_backup, opened_backup
+from hive.store.backups.backup import RESTORED, blaming_backup, opened_backup
+from hive.store.backups.salvage import salvage
 from hive.store.errors import fault_of
 from hive.store.lmdb.integrity import require_sound_pages
 from hive.store.lmdb.reindex import UNREADABLE
 from hive.store.lmdb.store import DATA_FILE, LmdbStore
 from hive.store.lock import StoreLock
-from hive.store.salvage import salvage
 from hive.transport.addresses import format_address
 from hive.trust.capability import covers_namespace
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import IssuerRecord, NodeRecord, OrgRecord
-from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import Admitted
+from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.codec import encode
 from hive.wire.ids import FederationId, RecordId
 

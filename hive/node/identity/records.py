@@ -29,14 +29,14 @@ from hive.protocol.core import OwnNode
 from hive.protocol.discovery.contact import Address
 from hive.protocol.discovery.records import PeerRecord, SignedRecord
 from hive.protocol.ports import PutMeta, StoreReader, Write, noted
-from hive.store.backup import RESTORED
-from hive.store.backup import compact as compact_store
-from hive.trust.archive import RecordArchive
-from hive.trust.checks import has_begun, precedence
+from hive.store.backups.backup import RESTORED
+from hive.store.backups.backup import compact as compact_store
+from hive.trust.crypto.boxes import DatagramKey
+from hive.trust.crypto.keys import SEED_BYTES, Ed25519Key, PublicKey
 from hive.trust.envelope import Signed
-from hive.trust.keys import SEED_BYTES, Ed25519Key, PublicKey
 from hive.trust.records import AgentRecord, NodeRecord, RootRecord
-from hive.trust.sealing import DatagramKey
+from hive.trust.verification.archive import RecordArchive
+from hive.trust.verification.checks import has_begun, precedence
 from hive.wire.ids import Digest, FederationId, Inception, RecordId, peer_id
 
 BOOT_META: Final = "boot"

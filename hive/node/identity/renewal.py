@@ -36,10 +36,10 @@ from hive.node.issuer.standby import require_own_issuer_key
 from hive.node.signers import Signers
 from hive.protocol.core import Core
 from hive.protocol.ports import PutMeta
-from hive.trust.checks import has_begun
+from hive.trust.crypto.keys import SEED_BYTES, PublicKey
 from hive.trust.envelope import Signed, sign_record
-from hive.trust.issuing import renew_issuer
-from hive.trust.keys import SEED_BYTES, PublicKey
+from hive.trust.identity.issuing import renew_issuer
+from hive.trust.identity.rotation import renew_org
 from hive.trust.records import (
     DAY_MS,
     ISSUER_LIFE_MS,
@@ -53,7 +53,7 @@ from hive.trust.records import (
     RootRecord,
 )
 from hive.trust.roots import next_root
-from hive.trust.rotation import renew_org
+from hive.trust.verification.checks import has_begun
 from hive.wire.ids import Inception, RecordId
 from hive.wire.schema import Record
 

@@ -23,7 +23,7 @@ from hive.node.issuer.messages import RENEW_AGENT, RenewalLetter, RenewalReply
 from hive.protocol.core import OwnNode
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import NodeRecord
-from hive.trust.state import TrustState
+from hive.trust.verification.state import TrustState
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import RecordId
 

@@ -9,12 +9,12 @@ from hive.errors import StateError
 from hive.node import clocks
 from hive.node.home import Home
 from hive.protocol.ports import PutMeta, PutRecord
-from hive.store.backup import RESTORED
+from hive.store.backups.backup import RESTORED
 from hive.store.lmdb.store import LmdbStore
 from hive.store.memory_store import MemoryStore
-from hive.trust.archive import RecordArchive
-from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import Admitted
+from hive.trust.verification.archive import RecordArchive
+from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.codec import encode
 from hive.wire.ids import FederationId
 

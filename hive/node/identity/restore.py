@@ -30,7 +30,7 @@ from hive.node.issuer.service import NO_INVITES
 from hive.node.labels import full_label
 from hive.node.orgs.ledger import NO_REQUESTS
 from hive.trust.envelope import parse_untrusted
-from hive.trust.rotation import next_generation
+from hive.trust.identity.rotation import next_generation
 
 RETRY_S: Final = 5
 DEADLINE_S: Final = 5

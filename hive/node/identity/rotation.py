@@ -34,14 +34,14 @@ from hive.node.signers import Signers
 from hive.protocol.core import OwnNode
 from hive.protocol.peer import Peer
 from hive.protocol.ports import PutMeta, StoreReader, noted
-from hive.protocol.recovery.head_collection import CollectedHeads
+from hive.protocol.seals.head_collection import CollectedHeads
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.envelope import Signed, page_envelopes, sign_record
-from hive.trust.head_tree import HeadPage
+from hive.trust.identity.rotation import end_of_former
 from hive.trust.records import AgentRecord, NodeRecord, RevocationRecord
 from hive.trust.revocation import ROTATED
-from hive.trust.rotation import end_of_former
-from hive.trust.state import TrustState
+from hive.trust.seals.head_tree import HeadPage
+from hive.trust.verification.state import TrustState
 from hive.wire.ids import Inception, RecordId
 
 ROTATED_META: Final = "rotated"

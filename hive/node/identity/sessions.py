@@ -19,9 +19,9 @@ from hive.node.logs import Log
 from hive.node.signers import Signers
 from hive.protocol.attestation.record_sync import RecordSync
 from hive.protocol.core import Core
+from hive.trust.crypto.keys import SEED_BYTES
 from hive.trust.envelope import Signed
-from hive.trust.issuing import issue_session
-from hive.trust.keys import SEED_BYTES
+from hive.trust.identity.issuing import issue_session
 from hive.trust.records import AgentRecord, SessionRecord
 from hive.wire.ids import Inception
 

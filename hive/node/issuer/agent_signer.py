@@ -13,7 +13,7 @@ from hive.federation.file import issuers_of
 from hive.node.signers import Signers
 from hive.trust.envelope import Signed
 from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord
-from hive.trust.state import TrustState
+from hive.trust.verification.state import TrustState
 from hive.wire.ids import Inception, RecordId
 
 LEAVING_MS: Final = 3_600_000

@@ -26,11 +26,11 @@ from hive.node.issuer.messages import (
 from hive.node.network.sockets import SOCKETS
 from hive.protocol.policy.vouching import UPGRADE_REQUIRED
 from hive.transport.addresses import parse_seed
-from hive.transport.contexts import TlsContexts
-from hive.transport.proxy import Proxy, ProxyError
 from hive.transport.stream_config import StreamConfig
+from hive.transport.tls.contexts import TlsContexts
+from hive.transport.tls.proxy import Proxy, ProxyError
 from hive.trust.envelope import parse_untrusted
-from hive.trust.head_tree import HeadPage
+from hive.trust.seals.head_tree import HeadPage
 
 DEADLINE_S: Final = 20
 SEAL_DEADLINE_S: Final = 60

@@ -9,10 +9,10 @@ from __future__ import annotations
 from hive.federation.file import what_rests_under
 from hive.memory.namespaces import COMMONS
 from hive.trust.capability import ISSUE_AGENT, covers_namespace
-from hive.trust.invite import ANSWER_BYTES_MAX, ANSWER_RECORD_COUNT_MAX, Invite
+from hive.trust.identity.invite import ANSWER_BYTES_MAX, ANSWER_RECORD_COUNT_MAX, Invite
 from hive.trust.records import OrgRecord
-from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import Admitted
+from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.ids import RecordId
 
 

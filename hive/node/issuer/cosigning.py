@@ -17,10 +17,11 @@ from hive.node import clocks
 from hive.node.issuer.messages import RenewalReply, RotationLetter
 from hive.node.issuer.service import REVIVAL_HINT, IssuerService
 from hive.node.seals import NOT_COLLECTED, heads_signed_by, require_room, seal_of
-from hive.protocol.recovery.head_collection import CollectedHeads
-from hive.trust.checks import has_begun
+from hive.protocol.seals.head_collection import CollectedHeads
+from hive.trust.crypto.keys import is_sound, verify
 from hive.trust.envelope import Signature, Signed, countersign, parse_body_untrusted, sign_record
-from hive.trust.keys import is_sound, verify
+from hive.trust.identity.rotation import end_of_former, next_generation
+from hive.trust.identity.tls import issue_leaf
 from hive.trust.links import signer_id_of
 from hive.trust.records import (
     AgentRecord,
@@ -29,9 +30,8 @@ from hive.trust.records import (
     RevocationRecord,
     SealEntry,
 )
-from hive.trust.rotation import end_of_former, next_generation
-from hive.trust.state import TrustState
-from hive.trust.tls import issue_leaf
+from hive.trust.verification.checks import has_begun
+from hive.trust.verification.state import TrustState
 from hive.wire.ids import Digest, RecordId
 from hive.wire.schema import Record, label_of_untrusted
 

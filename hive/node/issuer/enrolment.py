@@ -43,11 +43,12 @@ from hive.node.issuer.messages import EnrolmentLetter, EnrolmentReply
 from hive.node.placement import CELL, ZONE, require_place
 from hive.protocol.consensus.history.checkpoint import start_from
 from hive.protocol.policy.vouching import ENFORCES_POLICIES, READS_NEW_FORMATS
-from hive.transport.proxy import Proxy
-from hive.trust.armour import armour
+from hive.transport.tls.proxy import Proxy
 from hive.trust.capability import ISSUE_AGENT, without_assertions
+from hive.trust.crypto.armour import armour
+from hive.trust.crypto.boxes import NONCE_BYTES
 from hive.trust.envelope import Signed, parse_untrusted
-from hive.trust.invite import (
+from hive.trust.identity.invite import (
     INVITE,
     EnrolmentAnswer,
     EnrolmentRequest,
@@ -58,12 +59,11 @@ from hive.trust.invite import (
     read_invite,
     seal_request,
 )
-from hive.trust.issuing import NodePlace, issue_agent
+from hive.trust.identity.issuing import NodePlace, issue_agent
 from hive.trust.links import issuable_of
 from hive.trust.records import AgentRecord, NodeRecord
-from hive.trust.sealing import NONCE_BYTES
-from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import Admitted, TrustRefusal
+from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.ids import DIGEST_BYTES, FederationId, RecordId, digest
 from hive.wire.schema import Record
 

@@ -13,8 +13,7 @@ from hive.node.network.peer_cache import PeerCache
 from hive.node.runtime.driver import Driver
 from hive.node.views import View
 from hive.protocol.consensus.members import Member
-from hive.protocol.recovery.head_collection import CollectedHeads, CollectHeads
-from hive.trust.head_tree import HeadPage
+from hive.protocol.seals.head_collection import CollectedHeads, CollectHeads
 from hive.trust.records import (
     AgentRecord,
     IssuerRecord,
@@ -24,6 +23,7 @@ from hive.trust.records import (
     SealEntry,
 )
 from hive.trust.revocation import RETIRED, ROTATED
+from hive.trust.seals.head_tree import HeadPage
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
 

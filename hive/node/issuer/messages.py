@@ -9,9 +9,8 @@ from __future__ import annotations
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
+from hive.trust.crypto.keys import SIGNATURE_BYTES, PublicKey
 from hive.trust.envelope import ENVELOPE_BYTES_MAX, Signed
-from hive.trust.head_tree import HeadPage
-from hive.trust.keys import SIGNATURE_BYTES, PublicKey
 from hive.trust.records import (
     RECORD_BYTES_MAX,
     SEAL_BYTES_MAX,
@@ -19,6 +18,7 @@ from hive.trust.records import (
     NodeRecord,
     RevocationRecord,
 )
+from hive.trust.seals.head_tree import HeadPage
 from hive.wire.codec import Array, Integer, Octets, Text, encode
 from hive.wire.ids import DIGEST_BYTES, Digest, digest
 from hive.wire.schema import Many, Record, label_of_untrusted, record

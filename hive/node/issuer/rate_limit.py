@@ -10,10 +10,10 @@ from typing import Final
 
 from hive.errors import ConfigError, NotPermitted
 from hive.lazy_dataclass import dataclass
-from hive.trust.checks import begins_ms
 from hive.trust.links import org_of
 from hive.trust.records import DAY_MS, AgentRecord, NodeRecord
-from hive.trust.state import TrustState
+from hive.trust.verification.checks import begins_ms
+from hive.trust.verification.state import TrustState
 
 MEMBERS_PER_SHARE: Final = 4_096
 

@@ -17,8 +17,8 @@ from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.trust.capability import are_narrower
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import IssuerRecord, RootRecord
-from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import Admitted
+from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.codec import Array, Octets, decode_untrusted, encode
 from hive.wire.ids import RecordId
 

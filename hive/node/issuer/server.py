@@ -28,10 +28,10 @@ from hive.protocol.limits.bounded import BoundedMap
 from hive.store.lmdb.store import LmdbStore
 from hive.transport.frames import FrameStream
 from hive.trust.envelope import page_envelopes, parse_untrusted
-from hive.trust.head_tree import HeadPage, PagedHeads
-from hive.trust.paged_seals import root_of
 from hive.trust.records import PagedRevocation
 from hive.trust.revocation import ROTATED
+from hive.trust.seals.head_tree import HeadPage, PagedHeads
+from hive.trust.seals.paged_seals import root_of
 from hive.wire.schema import label_of_untrusted
 
 COLLECT_S: Final = 2

@@ -41,10 +41,11 @@ from hive.protocol.core import OwnNode
 from hive.protocol.policy.vouching import Vouching
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.trust.capability import Capability
-from hive.trust.checks import Rank
-from hive.trust.copies import backends_of_clone, source_revocation, without_sources
+from hive.trust.crypto.boxes import NONCE_BYTES
+from hive.trust.crypto.keys import PublicKey, is_sound, verify
 from hive.trust.envelope import Signed
-from hive.trust.invite import (
+from hive.trust.identity.clones import backends_of_clone, source_revocation, without_sources
+from hive.trust.identity.invite import (
     EnrolmentAnswer,
     EnrolmentRequest,
     Honoured,
@@ -54,13 +55,19 @@ from hive.trust.invite import (
     seal_answer,
     write_invite,
 )
-from hive.trust.issuing import NodePlace, issue_agent, issue_node, narrowed, renew_agent, renew_node
-from hive.trust.keys import PublicKey, is_sound, verify
+from hive.trust.identity.issuing import (
+    NodePlace,
+    issue_agent,
+    issue_node,
+    narrowed,
+    renew_agent,
+    renew_node,
+)
+from hive.trust.identity.tls import issue_leaf
 from hive.trust.links import issuable_of, org_of, signer_id_of
 from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord
-from hive.trust.sealing import NONCE_BYTES
-from hive.trust.state import TrustState
-from hive.trust.tls import issue_leaf
+from hive.trust.verification.checks import Rank
+from hive.trust.verification.state import TrustState
 from hive.wire.codec import Array, Octets, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES, Digest, Inception, RecordId
 

@@ -11,7 +11,7 @@ from hive.custody.keyfile import Material
 from hive.errors import NotPermitted
 from hive.federation.file import current_issuers
 from hive.protocol.core import Core
-from hive.trust.keys import SEED_BYTES, Ed25519Key, PublicKey
+from hive.trust.crypto.keys import SEED_BYTES, Ed25519Key, PublicKey
 
 STANDBY_META: Final = "standby-issuer"
 

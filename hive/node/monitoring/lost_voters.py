@@ -6,7 +6,7 @@ from hive.federation.file import holds_root
 from hive.node.labels import full_label, listed_names
 from hive.node.node import Node
 from hive.protocol.consensus.entries import Voter
-from hive.trust.copies import clones_in, sources_of
+from hive.trust.identity.clones import clones_in, sources_of
 from hive.trust.records import NodeRecord
 
 

@@ -7,7 +7,7 @@ from typing import Final
 from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol import refusals
-from hive.trust.departures import Departure
+from hive.trust.identity.departures import Departure
 from hive.wire.clock import iso_time
 
 DEPARTED: Final = "departed"

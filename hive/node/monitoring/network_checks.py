@@ -13,7 +13,7 @@ from hive.node.network.reachability import isolation
 from hive.node.node import Node
 from hive.node.views import View
 from hive.transport.addresses import is_numeric
-from hive.transport.udp import UdpConfig
+from hive.transport.datagrams.udp import UdpConfig
 from hive.trust.records import NodeRecord
 
 ADDRESSES_SHOWN_MAX: Final = 4

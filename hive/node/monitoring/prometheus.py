@@ -18,8 +18,8 @@ from hive.node.node import Node
 from hive.protocol import events as ev
 from hive.protocol.membership.place import Level
 from hive.protocol.refusals import REASONS, Fault
-from hive.transport.events import Drop
-from hive.transport.streams import StreamEnd
+from hive.transport.datagrams.events import Drop
+from hive.transport.tls.streams import StreamEnd
 
 Labels = tuple[tuple[str, str], ...]
 

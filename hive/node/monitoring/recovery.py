@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hive.memory.delta import Kind
+from hive.memory.deltas.delta import Kind
 from hive.node import clocks
 from hive.node.node import Node
 from hive.node.views import View

@@ -8,11 +8,11 @@ from typing import Any, Final
 
 from hive.errors import StoreError
 from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, ending, revoked_issuers
-from hive.memory.delta import DELTA_BYTES_MAX
+from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.node import clocks
 from hive.node.labels import NodeLabels
+from hive.node.monitoring import clones as copies
 from hive.node.monitoring import (
-    copies,
     custody,
     erasure,
     membership,

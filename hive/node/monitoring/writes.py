@@ -11,7 +11,7 @@ from typing import Final
 
 import trio
 
-from hive.memory.log import Head
+from hive.memory.deltas.log import Head
 from hive.memory.namespaces import is_namespace
 from hive.node import clocks
 from hive.node.labels import NAME_COUNT_MAX as NAME_COUNT_MAX

@@ -12,10 +12,10 @@ from hive.errors import TransportError
 from hive.node import clocks
 from hive.protocol import events as ev
 from hive.protocol.machine import Ticked
-from hive.transport import events as wire
 from hive.transport.addresses import Address, is_numeric
-from hive.transport.datagram import DatagramMachine
-from hive.transport.interfaces import Interfaces
+from hive.transport.datagrams import events as wire
+from hive.transport.datagrams.interfaces import Interfaces
+from hive.transport.datagrams.machine import DatagramMachine
 from hive.transport.ports import DatagramCarrier
 from hive.wire.clock import MonotonicUs, Now
 

@@ -22,13 +22,13 @@ from hive.node.network.datagrams import Datagrams
 from hive.node.network.reachability import isolation, source_for
 from hive.protocol import events as ev
 from hive.protocol.limits.bounded import BoundedMap
-from hive.transport import events as wire
-from hive.transport import packets
 from hive.transport.addresses import Address, format_address
-from hive.transport.datagram import DatagramMachine
+from hive.transport.datagrams import events as wire
+from hive.transport.datagrams import packets
+from hive.transport.datagrams.machine import DatagramMachine
 from hive.transport.frames import FrameStream
-from hive.transport.streams import TlsStreams
-from hive.transport.tunnels import Tunnel, Tunnels, is_tunnel, udp_address
+from hive.transport.tls.streams import TlsStreams
+from hive.transport.tls.tunnels import Tunnel, Tunnels, is_tunnel, udp_address
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import PeerId
 

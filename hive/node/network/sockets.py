@@ -7,9 +7,9 @@ from contextvars import ContextVar
 from typing import Final, NamedTuple, Protocol
 
 from hive.transport.addresses import Address
+from hive.transport.datagrams.udp import UdpCarrier
 from hive.transport.ports import DatagramCarrier
-from hive.transport.streams import TlsStreams
-from hive.transport.udp import UdpCarrier
+from hive.transport.tls.streams import TlsStreams
 
 
 class BoundCarrier(DatagramCarrier, Protocol):

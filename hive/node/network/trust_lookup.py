@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from hive.node import clocks
 from hive.transport.ports import KnownNode
+from hive.trust.identity.tls import issuer_anchor
 from hive.trust.records import IssuerRecord, NodeRecord
-from hive.trust.state import TrustState
-from hive.trust.tls import issuer_anchor
+from hive.trust.verification.state import TrustState
 from hive.wire.ids import Inception, RecordId
 
 

@@ -20,7 +20,7 @@ from hive.node.orgs.exchange import RequestExchange
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.ports import PutMeta
 from hive.store.lmdb.store import LmdbStore
-from hive.trust.departures import Departure
+from hive.trust.identity.departures import Departure
 from hive.wire.clock import SECOND_US
 
 ANNOUNCED_META: Final = "departure-announced"

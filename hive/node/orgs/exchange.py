@@ -34,12 +34,12 @@ from hive.node.orgs.messages import (
     message_subject,
 )
 from hive.transport.addresses import format_address
-from hive.transport.proxy import Proxy
-from hive.trust.chain import Chain
-from hive.trust.departures import Departure, departures
+from hive.transport.tls.proxy import Proxy
+from hive.trust.crypto.keys import verify
 from hive.trust.envelope import parse_untrusted
-from hive.trust.keys import verify
+from hive.trust.identity.departures import Departure, departures
 from hive.trust.records import NodeRecord
+from hive.trust.verification.chain import Chain
 from hive.wire.ids import RecordId
 from hive.wire.schema import label_of_untrusted
 

@@ -30,9 +30,9 @@ from hive.node.orgs.ledger import now_ms
 from hive.node.orgs.messages import TO_INVITER, TO_JOINER, JoinMessage
 from hive.node.placement import require_place, require_region
 from hive.protocol.consensus.history.checkpoint import start_from
-from hive.trust.invite import open_message, require_unexpired, seal_message
-from hive.trust.issuing import NodePlace
-from hive.trust.sealing import NONCE_BYTES
+from hive.trust.crypto.boxes import NONCE_BYTES
+from hive.trust.identity.invite import open_message, require_unexpired, seal_message
+from hive.trust.identity.issuing import NodePlace
 from hive.wire.clock import HLC_AHEAD_MS_MAX, iso_time
 from hive.wire.ids import FederationId
 

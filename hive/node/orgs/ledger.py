@@ -44,10 +44,10 @@ from hive.node.orgs.messages import LISTED_BYTES_MAX, OPEN_COUNT_MAX, TO_INVITER
 from hive.protocol.core import Core
 from hive.protocol.ports import PutMeta, noted
 from hive.store.lmdb.store import LmdbStore
-from hive.trust.departures import departures
-from hive.trust.invite import invite_id, named_invite, open_message, seal_message
-from hive.trust.keys import is_sound, verify
-from hive.trust.sealing import NONCE_BYTES
+from hive.trust.crypto.boxes import NONCE_BYTES
+from hive.trust.crypto.keys import is_sound, verify
+from hive.trust.identity.departures import departures
+from hive.trust.identity.invite import invite_id, named_invite, open_message, seal_message
 from hive.wire.codec import Array, Fields, Octets, decode_untrusted, encode
 
 META: Final = "org-requests"

@@ -9,8 +9,8 @@ from typing import Annotated, Final
 
 from hive.federation.requests import REQUEST_BYTES_MAX, TERMS_BYTES_MAX
 from hive.lazy_dataclass import dataclass
+from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
-from hive.trust.keys import SIGNATURE_BYTES
 from hive.trust.records import RECORD_BYTES_MAX, SEAL_BYTES_MAX
 from hive.wire.codec import Array, Flag, Integer, Octets, Text, encode
 from hive.wire.ids import DIGEST_BYTES, Digest, digest

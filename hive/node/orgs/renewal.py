@@ -30,7 +30,7 @@ from hive.node.orgs.messages import RENEWAL_BATCH_MAX, RenewalAnswer, RenewalQue
 from hive.node.orgs.root_signer import RootSigner
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.limits.bounded import BoundedMap
-from hive.trust.chain import Chain
+from hive.trust.verification.chain import Chain
 from hive.wire.clock import SECOND_US
 
 CHECK_INTERVAL_S: Final = 3

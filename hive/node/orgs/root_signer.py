@@ -24,8 +24,8 @@ from hive.node import clocks, signing
 from hive.node.committing import commit_in_order
 from hive.protocol.ports import PutMeta
 from hive.store.lmdb.store import LmdbStore
-from hive.trust.chain import Chain
-from hive.trust.keys import PublicKey
+from hive.trust.crypto.keys import PublicKey
+from hive.trust.verification.chain import Chain
 
 PROMISE_META: Final = "root-promise"
 """The id of the old root, followed by the identity of the collecting node."""

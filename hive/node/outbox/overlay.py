@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from hive.memory.bodies import ForgetBody
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import BodyState, Life, Version, version_of
-from hive.memory.log import Held
 from hive.node import clocks
 from hive.node.outbox.sender import Sending
 from hive.protocol.policy.queued_writes import Queued

@@ -9,18 +9,18 @@ from typing import Any, Final
 import trio
 
 from hive.errors import StateError, StoreError
-from hive.memory.authoring import Draft, OnConflict
-from hive.memory.bodies import TARGET_COUNT_MAX, ForgetBody
-from hive.memory.delta import SALT_BYTES, Kind
-from hive.memory.expiry import has_expired
-from hive.memory.log import Held, State
+from hive.memory.deltas.authoring import Draft, OnConflict
+from hive.memory.deltas.bodies import TARGET_COUNT_MAX, ForgetBody
+from hive.memory.deltas.delta import SALT_BYTES, Kind
+from hive.memory.deltas.expiry import has_expired
+from hive.memory.deltas.log import Held, State
 from hive.node import clocks
-from hive.node.held_review import Reviewing
+from hive.node.approvals.held_review import Reviewing
 from hive.protocol.commands import Declined
-from hive.protocol.persistence.erasure import erasable
+from hive.protocol.erasure.receipts import erasable
 from hive.protocol.policy.held_writes import DropWrite
 from hive.protocol.policy.queued_writes import ChangeOutbox, Queued, QueuedWrite
-from hive.trust.chain import Chain
+from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId, FederationId, RecordId
 
 QUEUED_COUNT_MAX: Final = 4_096

@@ -14,22 +14,22 @@ from typing import Final, Protocol
 import trio
 
 from hive.errors import DeltaTooLarge, HiveError, QuorumNotMet, StateError
-from hive.memory.authoring import Draft, OnConflict
-from hive.memory.bodies import TARGET_COUNT_MAX, ForgetBody
 from hive.memory.credentials import credential_in
-from hive.memory.delta import SALT_BYTES, Kind
-from hive.memory.expiry import expiry_in
+from hive.memory.deltas.authoring import Draft, OnConflict
+from hive.memory.deltas.bodies import TARGET_COUNT_MAX, ForgetBody
+from hive.memory.deltas.delta import SALT_BYTES, Kind
+from hive.memory.deltas.expiry import expiry_in
 from hive.memory.life_cycle import Version
 from hive.memory.moved import with_new_ends
 from hive.memory.reissue import first_signed_ms, reissue_draft
 from hive.node import clocks
+from hive.node.approvals.held_review import Reviewing
+from hive.node.approvals.pending_writes import request_approval
 from hive.node.config import NodeConfig
+from hive.node.erasure.remains import remains_of, versions_of
 from hive.node.facades.network import Network
 from hive.node.facades.writes import Writes
-from hive.node.held_review import Reviewing
 from hive.node.outbox.queue import Outbox
-from hive.node.pending_writes import request_approval
-from hive.node.remains import remains_of, versions_of
 from hive.node.screening import refuses_credentials
 from hive.policy.decisions import ALLOW
 from hive.protocol import refusals
@@ -39,7 +39,7 @@ from hive.protocol.policy.held_outcomes import NOTE_BYTES_MAX
 from hive.protocol.policy.queued_writes import Queued
 from hive.protocol.refusals import Fault, Refusal
 from hive.protocol.state.access_policy import AccessPolicy
-from hive.trust.chain import Chain
+from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId, Inception
 
 POLL_S: Final = 2.0

@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 import trio
 
 from hive.errors import HiveError, StoreDamaged
-from hive.memory.storage_receipts import SignedReceipt
+from hive.memory.proofs.storage_receipts import SignedReceipt
 from hive.node import clocks, signing
 from hive.node.facades.all import Facades
 from hive.node.logs import Log
@@ -29,10 +29,10 @@ from hive.node.network.links import Links
 from hive.node.network.origins import origin_of
 from hive.node.network.push_batcher import PushBatcher
 from hive.node.runtime.alarm import Alarm
-from hive.node.runtime.follower import Followers
+from hive.node.runtime.followers.follower import Followers
+from hive.node.runtime.followers.indexer import Indexer
 from hive.node.runtime.group_commit import GroupCommit, WritableStore
 from hive.node.runtime.inbox import Inbox
-from hive.node.runtime.indexer import Indexer
 from hive.node.runtime.scheduling import Flow, Scheduler
 from hive.node.runtime.workers import INLINE_COUNT_MAX, Verifiers, check_all
 from hive.node.signers import Named, Signers

@@ -12,7 +12,7 @@ from typing import Final
 import trio
 
 from hive.protocol.machine import Check
-from hive.trust.keys import signing_bytes, verify_bytes
+from hive.trust.crypto.keys import signing_bytes, verify_bytes
 
 INLINE_COUNT_MAX: Final = 3
 """The most signatures verified on the event loop. More would delay other tasks too long."""

@@ -23,10 +23,10 @@ from hive.node.workloads.messages import AgentCapReached, RuleSet, WorkloadReply
 from hive.node.workloads.rule_store import RuleStore
 from hive.node.workloads.rules import Rule
 from hive.protocol.core import OwnNode
-from hive.transport.proxy import Proxy
-from hive.trust.keys import SEED_BYTES, SIGNATURE_BYTES, verify
+from hive.transport.tls.proxy import Proxy
+from hive.trust.crypto.boxes import KEY_BYTES, NONCE_BYTES, DatagramKey, open_box, seal
+from hive.trust.crypto.keys import SEED_BYTES, SIGNATURE_BYTES, verify
 from hive.trust.records import NodeRecord
-from hive.trust.sealing import KEY_BYTES, NONCE_BYTES, DatagramKey, open_box, seal
 from hive.wire.ids import Digest, RecordId
 
 DEADLINE_S: Final = 3

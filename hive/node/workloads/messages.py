@@ -13,8 +13,8 @@ from typing import Annotated, Final
 from hive.errors import HiveError, NotPermitted, ResourceError
 from hive.lazy_dataclass import dataclass
 from hive.node.workloads.rules import RULE_COUNT_MAX, TEXT_BYTES_MAX, Rule
+from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
-from hive.trust.keys import SIGNATURE_BYTES
 from hive.wire.codec import Array, Flag, Integer, Octets, Text, encode
 from hive.wire.ids import DIGEST_BYTES, Digest, digest
 from hive.wire.schema import Many, Record, record

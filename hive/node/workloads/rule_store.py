@@ -23,9 +23,9 @@ from hive.node.workloads.messages import RuleSet
 from hive.node.workloads.rules import Rule
 from hive.protocol.ports import PutMeta, noted
 from hive.store.lmdb.store import LmdbStore
+from hive.trust.crypto.keys import SEED_BYTES, SIGNATURE_BYTES, verify
 from hive.trust.envelope import Signed
-from hive.trust.issuing import identity_of
-from hive.trust.keys import SEED_BYTES, SIGNATURE_BYTES, verify
+from hive.trust.identity.issuing import identity_of
 from hive.trust.records import AgentRecord, IssuerRecord
 from hive.trust.revocation import ROTATED
 from hive.wire.ids import Inception, RecordId, digest

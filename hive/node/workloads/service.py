@@ -28,7 +28,7 @@ from hive.node.workloads.rules import Rule
 from hive.protocol.core import OwnNode
 from hive.protocol.limits.bounded import BoundedMap
 from hive.store.lmdb.store import LmdbStore
-from hive.transport.proxy import Proxy
+from hive.transport.tls.proxy import Proxy
 from hive.wire.ids import Inception
 
 if TYPE_CHECKING:

@@ -31,7 +31,7 @@ from hive.protocol.machine import Token
 from hive.protocol.reach.asker import HEDGE_DIVISOR, TRIED_COUNT_MAX
 from hive.protocol.reach.holder import POLL_US
 from hive.protocol.reach.routing import Routing
-from hive.trust.chain import Chain
+from hive.trust.verification.chain import Chain
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import Inception, PeerId, RecordId
 from hive.wire.schema import Record

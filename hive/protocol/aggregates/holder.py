@@ -35,6 +35,7 @@ from hive.protocol.aggregates.messages import (
     Figures,
     Query,
 )
+from hive.protocol.audit import ReadLog
 from hive.protocol.commands import BackgroundCommand, Command, Done
 from hive.protocol.component import Component, Cost
 from hive.protocol.consensus.application import Outcome
@@ -51,10 +52,9 @@ from hive.protocol.reach.holder import (
     ORG_JOB_COUNT_MAX,
     POLL_US,
 )
-from hive.protocol.read_log import ReadLog
 from hive.protocol.refusals import Refusal
 from hive.trust.capability import covers_namespace
-from hive.trust.chain import Chain
+from hive.trust.verification.chain import Chain
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId, RecordId
 from hive.wire.schema import Record

@@ -13,8 +13,8 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from hive.errors import MalformedFrame
-from hive.memory.delta import Delta, Header
-from hive.memory.fork import ForkProof, parse_fork_untrusted
+from hive.memory.deltas.delta import Delta, Header
+from hive.memory.proofs.fork import ForkProof, parse_fork_untrusted
 from hive.protocol.component import ANY_VERSION, Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import ForkNews, SendFrame

@@ -21,8 +21,8 @@ from hive.protocol.core import Core, Effects
 from hive.protocol.events import SMALL_TALK_BYTES_MAX, SendDatagram, SendFrame, SignAs, small_talk
 from hive.protocol.machine import Token, earliest
 from hive.protocol.messages import Records, StatementsWanted, portions
+from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signature, Signed
-from hive.trust.keys import PublicKey
 from hive.trust.records import FreshnessRecord, IssuerRecord
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import Digest, Inception, PeerId, RecordId

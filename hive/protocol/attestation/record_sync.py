@@ -46,11 +46,8 @@ from hive.protocol.persistence.truncation import Truncation
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import Write
 from hive.protocol.refusals import Refusal
-from hive.trust.archive import RecordArchive
-from hive.trust.chain import Chain
-from hive.trust.checks import begins_ms
-from hive.trust.copies import clones_in, source_revocation
 from hive.trust.envelope import Signed, parse_untrusted
+from hive.trust.identity.clones import clones_in, source_revocation
 from hive.trust.links import org_of
 from hive.trust.records import (
     AgentRecord,
@@ -63,6 +60,9 @@ from hive.trust.records import (
     SessionRecord,
 )
 from hive.trust.verdicts import Admitted, Reason, TrustRefusal, Unknown
+from hive.trust.verification.archive import RecordArchive
+from hive.trust.verification.chain import Chain
+from hive.trust.verification.checks import begins_ms
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import Digest, Inception, PeerId, RecordId, digest, peer_id

@@ -39,9 +39,9 @@ from hive.protocol.limits.rate_limits import Home
 from hive.protocol.machine import Check, Token, Verify
 from hive.protocol.membership.events import Introduction
 from hive.protocol.membership.place import Place
-from hive.trust.chain import Chain
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import NodeRecord
+from hive.trust.verification.chain import Chain
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.ids import Inception, PeerId, RecordId, peer_id
 from hive.wire.interning import interned

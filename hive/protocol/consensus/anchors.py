@@ -30,7 +30,7 @@ from hive.trust.capability import (
     covers_namespace,
 )
 from hive.trust.records import OrgRecord
-from hive.trust.state import TrustState
+from hive.trust.verification.state import TrustState
 from hive.wire.codec import Array, Flag, Integer, Octets, Text
 from hive.wire.ids import ZERO_DIGEST, RecordId, digest
 from hive.wire.schema import Many, Part, Record, part, record

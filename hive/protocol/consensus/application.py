@@ -9,9 +9,9 @@ from typing import Final, TypeAlias
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.entries import Command
-from hive.trust.chain import Chain
 from hive.trust.envelope import Signed
-from hive.trust.state import TrustState
+from hive.trust.verification.chain import Chain
+from hive.trust.verification.state import TrustState
 from hive.wire.clock import Now
 from hive.wire.ids import RecordId
 from hive.wire.schema import Record

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hive.errors import LocalError, MalformedFrame, ProtocolViolation
 from hive.protocol.consensus.charter import VOTERS, SignedCharter, verify_charter
 from hive.protocol.consensus.entries import Certified, Endorsement, Entry, VoterSet, verify_cached
-from hive.trust.state import TrustState
+from hive.trust.verification.state import TrustState
 from hive.wire.ids import Digest
 
 

@@ -25,9 +25,9 @@ from hive.protocol.consensus.entries import (
     verify_cached,
 )
 from hive.protocol.consensus.quorum import VOTER_COUNT_MAX, Configuration
-from hive.trust.keys import SigningKey
+from hive.trust.crypto.keys import SigningKey
 from hive.trust.records import KEY_COUNT_MAX, RootRecord
-from hive.trust.state import TrustState
+from hive.trust.verification.state import TrustState
 from hive.wire.codec import Integer, Text
 from hive.wire.ids import Digest, RecordId
 from hive.wire.schema import Many, Record, record

@@ -8,7 +8,7 @@ from typing import Annotated, Final
 from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.quorum import VOTER_COUNT_MAX, Configuration
 from hive.trust.capability import NAME_BYTES_MAX
-from hive.trust.keys import SIGNATURE_BYTES, PublicKey, verify
+from hive.trust.crypto.keys import SIGNATURE_BYTES, PublicKey, verify
 from hive.trust.records import KEY_COUNT_MAX, NodeRecord
 from hive.wire.codec import Array, Integer, Octets, Text, encode
 from hive.wire.ids import DIGEST_BYTES, PEER_ID_BYTES, Digest, Inception, PeerId, digest, peer_id

@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.log import Head
-from hive.memory.receipt import parse_receipt_untrusted
+from hive.memory.deltas.log import Head
+from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.protocol.consensus.anchors import (
     Anchor,
     AnchoredHead,
@@ -34,10 +34,10 @@ from hive.protocol.consensus.stored_names import StoredNames
 from hive.protocol.core import Core
 from hive.protocol.state.revivals import revived_at_ms
 from hive.trust.capability import covers_namespace
-from hive.trust.chain import Chain
 from hive.trust.records import RevocationRecord, chain_digest
 from hive.trust.revocation import COMPROMISED
 from hive.trust.verdicts import Sealed, Undecided
+from hive.trust.verification.chain import Chain
 from hive.wire.codec import INTEGER_MAX
 from hive.wire.ids import DeltaId, Digest, RecordId
 

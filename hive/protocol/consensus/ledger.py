@@ -20,7 +20,7 @@ from hive.protocol.consensus.quorum import Configuration
 from hive.protocol.consensus.storage import PREFIX, Storage
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.state.formats import Formats
-from hive.trust.state import TrustState
+from hive.trust.verification.state import TrustState
 from hive.wire.codec import Array, Flag, Integer, Octets
 from hive.wire.schema import Many, Part, Record, part, record
 from hive.wire.version import EXTENSIONS, NEW_FORMATS, OWN

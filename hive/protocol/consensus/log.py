@@ -29,8 +29,8 @@ from hive.protocol.consensus.voter import VoterRole
 from hive.protocol.core import Core
 from hive.protocol.machine import earliest
 from hive.protocol.ports import DropMeta, PutMeta
-from hive.trust.archive import RecordArchive
 from hive.trust.records import NodeRecord
+from hive.trust.verification.archive import RecordArchive
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId
 from hive.wire.schema import Record

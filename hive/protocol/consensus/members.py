@@ -16,8 +16,8 @@ from hive.protocol.consensus.entries import Command, Id, Identity, Name, Number
 from hive.protocol.consensus.ledger import STATE_BYTES_MAX, Ledger
 from hive.protocol.consensus.requests import Requests
 from hive.protocol.core import Core
-from hive.trust.chain import Chain
 from hive.trust.records import DAY_MS, ORG_LIFE_MS, IssuerRecord, NodeRecord, RevocationRecord
+from hive.trust.verification.chain import Chain
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.codec import Array, Flag, Octets
 from hive.wire.ids import DIGEST_BYTES, Inception, RecordId

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import Final
 
-from hive.memory.log import Head, head_after
+from hive.memory.deltas.log import Head, head_after
 from hive.protocol.consensus.anchors import ANCHOR_COUNT_MAX
 from hive.protocol.consensus.finality import Finality
 from hive.protocol.core import Core

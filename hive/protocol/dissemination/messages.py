@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.delta import DELTA_BYTES_MAX
+from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.protocol.messages import DELTA_COUNT_MAX
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.codec import Array, Integer, Octets, Text

@@ -12,8 +12,8 @@ from dataclasses import field
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.copies import LMDB, LOCAL, Copy, copies_needed, shortfall
-from hive.memory.storage_receipts import PAGE_COUNT, SignedReceipt, StorageReceipt
+from hive.memory.durability import LMDB, LOCAL, Copy, copies_needed, shortfall
+from hive.memory.proofs.storage_receipts import PAGE_COUNT, SignedReceipt, StorageReceipt
 from hive.protocol.commands import Command
 from hive.protocol.component import Component
 from hive.protocol.connections.pins import StreamPins

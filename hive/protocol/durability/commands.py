@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.log import Head
-from hive.memory.storage_receipts import SignedReceipt
+from hive.memory.deltas.log import Head
+from hive.memory.proofs.storage_receipts import SignedReceipt
 from hive.protocol.commands import Answer, BackgroundCommand
 from hive.wire.ids import DeltaId
 

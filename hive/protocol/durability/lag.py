@@ -13,9 +13,9 @@ from itertools import islice
 from typing import Annotated, Final, NamedTuple
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.copies import LMDB, Copy, shortfall
-from hive.memory.log import Head
-from hive.memory.storage_receipts import ID, PAGE_COUNT, Ids, StorageReceipt
+from hive.memory.deltas.log import Head
+from hive.memory.durability import LMDB, Copy, shortfall
+from hive.memory.proofs.storage_receipts import ID, PAGE_COUNT, Ids, StorageReceipt
 from hive.protocol import refusals
 from hive.protocol.commands import Command, Declined, Done
 from hive.protocol.component import Component, Cost

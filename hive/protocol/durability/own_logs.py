@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from typing import Final
 
-from hive.memory.log import Head
+from hive.memory.deltas.log import Head
 from hive.protocol.core import Core
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.ports import PutMeta, Row

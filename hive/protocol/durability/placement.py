@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from hive.memory.copies import LMDB, LOCAL, Copy
+from hive.memory.durability import LMDB, LOCAL, Copy
 from hive.policy.regions import admits
 from hive.protocol.connections.handshake import Handshakes
 from hive.protocol.consensus.members import Members

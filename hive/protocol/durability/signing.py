@@ -7,10 +7,10 @@ from dataclasses import field
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.copies import LMDB
-from hive.memory.delta import commitment_of
-from hive.memory.log import State
-from hive.memory.storage_receipts import Ids, Namespace, SignedReceipt, StorageReceipt
+from hive.memory.deltas.delta import commitment_of
+from hive.memory.deltas.log import State
+from hive.memory.durability import LMDB
+from hive.memory.proofs.storage_receipts import Ids, Namespace, SignedReceipt, StorageReceipt
 from hive.protocol.commands import Command, Done
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects

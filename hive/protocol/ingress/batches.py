@@ -14,11 +14,11 @@ from typing import TypeAlias
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.memory.bodies import ForgetBody, parse_body_untrusted
-from hive.memory.delta import Delta, Kind
-from hive.memory.log import State
-from hive.memory.receipt import Receipt, ReceiptProof, receipt_proofs
-from hive.memory.run import Run
+from hive.memory.deltas.bodies import ForgetBody, parse_body_untrusted
+from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.deltas.log import State
+from hive.memory.deltas.receipt import Receipt, ReceiptProof, receipt_proofs
+from hive.memory.deltas.run import Run
 from hive.protocol.ingress.outcomes import Output, StoreWrites
 from hive.protocol.ingress.verdicts import Arrival, Judgement, Verdict, View, Voided
 from hive.protocol.limits.bounded import BoundedMap
@@ -28,7 +28,7 @@ from hive.protocol.refusals import Refusal
 from hive.protocol.state.access_policy import AccessPolicy
 from hive.protocol.state.revivals import note_revival
 from hive.trust.capability import FORGET_ANY
-from hive.trust.chain import Chain
+from hive.trust.verification.chain import Chain
 from hive.wire import merkle
 from hive.wire.clock import MILLISECOND_US
 from hive.wire.ids import DeltaId, Inception, RecordId

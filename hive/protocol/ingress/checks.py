@@ -28,13 +28,13 @@ from functools import partial
 from typing import Final
 
 from hive.errors import MalformedFrame
-from hive.memory.authority import is_for_departed
-from hive.memory.delta import ACTION_OF, DELTA_BYTES_MAX, Header, Kind, commitment_of
-from hive.memory.log import Continuation, Head, State, continuation
+from hive.memory.deltas.audit import is_signed_by_its_node
+from hive.memory.deltas.authority import is_for_departed
+from hive.memory.deltas.delta import ACTION_OF, DELTA_BYTES_MAX, Header, Kind, commitment_of
+from hive.memory.deltas.log import Continuation, Head, State, continuation
+from hive.memory.deltas.receipt import Receipt
+from hive.memory.deltas.run import Run, decode_run_typed, name_in_untrusted
 from hive.memory.namespaces import is_namespace
-from hive.memory.reads import is_signed_by_its_node
-from hive.memory.receipt import Receipt
-from hive.memory.run import Run, decode_run_typed, name_in_untrusted
 from hive.policy.decisions import APPROVAL, DENY
 from hive.policy.epochs import FIRST_EPOCH
 from hive.protocol import refusals
@@ -56,8 +56,8 @@ from hive.protocol.ingress.verdicts import (
 )
 from hive.protocol.machine import Check
 from hive.protocol.refusals import Refusal
-from hive.trust.chain import Chain
 from hive.trust.verdicts import Sealed, Undecided
+from hive.trust.verification.chain import Chain
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, SECOND_US, Now, is_too_far_ahead
 from hive.wire.ids import RecordId
 from hive.wire.version import NEW_FORMATS

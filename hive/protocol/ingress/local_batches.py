@@ -14,10 +14,10 @@ from itertools import islice
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.delta import BATCH_COUNT_MAX
-from hive.memory.log import State
-from hive.memory.receipt import Receipt, ReceiptProof
-from hive.memory.run import Run
+from hive.memory.deltas.delta import BATCH_COUNT_MAX
+from hive.memory.deltas.log import State
+from hive.memory.deltas.receipt import Receipt, ReceiptProof
+from hive.memory.deltas.run import Run
 from hive.protocol import refusals
 from hive.protocol.ingress.batches import Committer, IngressBatch, Submission, split_run
 from hive.protocol.ingress.checks import Ingress

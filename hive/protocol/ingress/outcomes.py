@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TypeAlias
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.delta import Header
-from hive.memory.fork import ForkProof
-from hive.memory.run import Run
+from hive.memory.deltas.delta import Header
+from hive.memory.deltas.run import Run
+from hive.memory.proofs.fork import ForkProof
 from hive.protocol.machine import Token, Verify
 from hive.protocol.ports import Write
 from hive.protocol.refusals import Refusal

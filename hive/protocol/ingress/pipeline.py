@@ -12,11 +12,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final
 
-from hive.memory.delta import Delta
-from hive.memory.fork import fork_proof
-from hive.memory.log import Continuation, State, continuation, head_after
-from hive.memory.receipt import parse_receipt_untrusted
-from hive.memory.run import Run, alone, name_in_untrusted
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import Continuation, State, continuation, head_after
+from hive.memory.deltas.receipt import parse_receipt_untrusted
+from hive.memory.deltas.run import Run, alone, name_in_untrusted
+from hive.memory.proofs.fork import fork_proof
 from hive.protocol import refusals
 from hive.protocol.ingress.batches import Committer, IngressBatch, forgets_in, split_run
 from hive.protocol.ingress.checks import Ingress
@@ -49,7 +49,7 @@ from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Token, Verify
 from hive.protocol.ports import PutBody, Truncate, Write
 from hive.protocol.refusals import Refusal
-from hive.trust.chain import Chain
+from hive.trust.verification.chain import Chain
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import DeltaId, PeerId, RecordId
 

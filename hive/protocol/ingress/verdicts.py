@@ -13,9 +13,9 @@ from typing import Final, TypeAlias
 
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
-from hive.memory.delta import Delta, Header, Kind
-from hive.memory.receipt import ReceiptProof, parse_receipt_untrusted
-from hive.memory.run import Run, UndecodedRun
+from hive.memory.deltas.delta import Delta, Header, Kind
+from hive.memory.deltas.receipt import ReceiptProof, parse_receipt_untrusted
+from hive.memory.deltas.run import Run, UndecodedRun
 from hive.protocol import refusals
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.quota import StorageQuotas
@@ -24,13 +24,13 @@ from hive.protocol.machine import Check
 from hive.protocol.ports import DurabilityPort, EpochPort
 from hive.protocol.refusals import Reason, Refusal
 from hive.protocol.state.access_policy import AccessPolicy
-from hive.protocol.state.cut_check import CutCheck
 from hive.protocol.state.freshness import Freshness
 from hive.protocol.state.pending import PendingStore
+from hive.protocol.state.policy_cuts import CutCheck
 from hive.protocol.state.quarantine import Quarantine
 from hive.trust.capability import FORGET_ANY
-from hive.trust.chain import Chain
-from hive.trust.state import TrustState
+from hive.trust.verification.chain import Chain
+from hive.trust.verification.state import TrustState
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import DeltaId, FederationId, PeerId, RecordId
 

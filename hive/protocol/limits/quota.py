@@ -16,9 +16,9 @@ from typing import Any, Final, Protocol, TypeAlias
 
 from hive.errors import ConfigError, MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.memory.delta import Delta, Kind
-from hive.memory.log import Held
-from hive.memory.run import Alone, Run
+from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.deltas.log import Held
+from hive.memory.deltas.run import Alone, Run
 from hive.protocol.ports import PutMeta, Row, StoreReader, Usage
 from hive.wire.codec import Array, Fields, Integer, Octets, Text, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES, Inception, RecordId

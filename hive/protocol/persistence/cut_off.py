@@ -16,17 +16,17 @@ from dataclasses import replace
 from typing import Final
 
 from hive.errors import MalformedFrame
-from hive.memory.authority import has_authority
-from hive.memory.bodies import parse_body_untrusted
-from hive.memory.delta import Header, Kind
-from hive.memory.expiry import replaced_by
+from hive.memory.deltas.authority import has_authority
+from hive.memory.deltas.bodies import parse_body_untrusted
+from hive.memory.deltas.delta import Header, Kind
+from hive.memory.deltas.expiry import replaced_by
+from hive.memory.deltas.log import Head, Held, State
 from hive.memory.life_cycle import version_of
-from hive.memory.log import Head, Held, State
 from hive.memory.reissue import drop_target, first_signed_ms, has_reissues, origins_of
 from hive.policy.regions import admits
 from hive.protocol.core import Core
-from hive.protocol.persistence.expiry import Expiry, ExpiryConfig
-from hive.protocol.persistence.held_for_others import is_held_for_others
+from hive.protocol.erasure.expiry import Expiry, ExpiryConfig
+from hive.protocol.erasure.held_for_others import is_held_for_others
 from hive.protocol.ports import (
     CutOff,
     DropBody,

@@ -14,17 +14,17 @@ from typing import Final, NamedTuple
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.memory.bodies import ForgetBody
-from hive.memory.delta import Delta, Kind, commitment_of
-from hive.memory.log import Held, State
-from hive.memory.receipt import Receipt, parse_receipt_untrusted
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.delta import Delta, Kind, commitment_of
+from hive.memory.deltas.log import Held, State
+from hive.memory.deltas.receipt import Receipt, parse_receipt_untrusted
 from hive.protocol.ports import StoreReader, Summary, binding_forgets, is_dropped
-from hive.trust.archive import RecordArchive, parse_stored
+from hive.trust.crypto.keys import PublicKey, verify
 from hive.trust.envelope import Signed
-from hive.trust.keys import PublicKey, verify
 from hive.trust.links import named_by
-from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import Reason, TrustRefusal
+from hive.trust.verification.archive import RecordArchive, parse_stored
+from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.clock import HLC_MAX, Hlc
 from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest, FederationId, RecordId
 from hive.wire.schema import Record

@@ -13,10 +13,10 @@ from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import BackgroundCommand, Command, Declined, Done
 from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.core import Core, Effects
+from hive.protocol.erasure.held_for_others import logs_held_for_others, own_departure
 from hive.protocol.events import Reply, RequestId
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.machine import Token
-from hive.protocol.persistence.held_for_others import logs_held_for_others, own_departure
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import Truncate
 from hive.protocol.refusals import Refusal

@@ -17,15 +17,12 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from typing import Final, NamedTuple, TypeAlias, cast
 
-from hive.memory.delta import Delta
-from hive.memory.log import Head
-from hive.memory.receipt import parse_receipt_untrusted
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import Head
+from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.protocol.core import Core
 from hive.protocol.ports import PutMeta, Truncate, Write
-from hive.trust.archive import RecordArchive
 from hive.trust.envelope import Signed
-from hive.trust.head_tree import ABOVE_ALL
-from hive.trust.paged_seals import SealPage
 from hive.trust.records import (
     IssuerRecord,
     NodeRecord,
@@ -35,7 +32,10 @@ from hive.trust.records import (
     SealEntry,
     SessionRecord,
 )
+from hive.trust.seals.head_tree import ABOVE_ALL
+from hive.trust.seals.paged_seals import SealPage
 from hive.trust.verdicts import Sealed
+from hive.trust.verification.archive import RecordArchive
 from hive.wire.ids import DIGEST_BYTES, Digest, Inception, RecordId
 from hive.wire.schema import Record
 

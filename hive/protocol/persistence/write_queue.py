@@ -10,20 +10,20 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Iterator, Sequence
 from typing import Final, TypeAlias
 
-from hive.memory.delta import Delta, Header
-from hive.memory.fork import parse_fork_untrusted
-from hive.memory.log import State
-from hive.memory.run import Run
+from hive.memory.deltas.delta import Delta, Header
+from hive.memory.deltas.log import State
+from hive.memory.deltas.run import Run
+from hive.memory.proofs.fork import parse_fork_untrusted
 from hive.protocol.commands import Declined, ReadsRecorded
 from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.core import Core, Effects
+from hive.protocol.erasure.expiry import Expiry, ExpiryConfig
 from hive.protocol.events import Effect, IssuersChanged, Reply, RequestId, SignAs, Store
+from hive.protocol.gc.record_retention import RecordRetention
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.quota import size_of, size_of_body
 from hive.protocol.machine import Token, Verify
 from hive.protocol.persistence.cut_off import CutOffKeeper
-from hive.protocol.persistence.expiry import Expiry, ExpiryConfig
-from hive.protocol.persistence.record_retention import RecordRetention
 from hive.protocol.ports import (
     DropBody,
     Forget,
@@ -41,10 +41,10 @@ from hive.protocol.ports import (
 )
 from hive.protocol.reconciliation.digests import leaf_of
 from hive.protocol.refusals import Refusal
-from hive.protocol.state.cut_check import CutCheck
-from hive.protocol.state.log_cuts import CUT_BATCH_COUNT, CUTS_META
 from hive.protocol.state.marks import invalidate_marks
+from hive.protocol.state.policy_cuts import CutCheck
 from hive.protocol.state.rule_table import REGIONS_META
+from hive.protocol.state.truncation import CUT_BATCH_COUNT, CUTS_META
 from hive.protocol.state.withdrawn import WITHDRAWAL_META
 from hive.wire.clock import SECOND_US, Hlc, Now
 from hive.wire.ids import DeltaId, Digest, RecordId

@@ -22,9 +22,9 @@ from hive.protocol.core import Core
 from hive.protocol.policy.leases import LEASE_WAIT_US
 from hive.protocol.policy.proposals import binding, newest_orgs
 from hive.protocol.state.write_gate import Ticket
-from hive.trust.chain import Chain
-from hive.trust.departures import departures
+from hive.trust.identity.departures import departures
 from hive.trust.records import RevocationRecord
+from hive.trust.verification.chain import Chain
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import Inception, RecordId
 

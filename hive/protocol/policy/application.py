@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from hive.errors import LocalError, NotPermitted
-from hive.memory.delta import ACTION_OF, Kind
+from hive.memory.deltas.delta import ACTION_OF, Kind
 from hive.memory.namespaces import is_namespace
 from hive.policy import actions as a
 from hive.policy.actions import Action, Party, Proposal, Vote, approver_of
@@ -15,9 +15,9 @@ from hive.protocol.consensus.application import RETRY, Application, Applied, Val
 from hive.protocol.consensus.entries import Command
 from hive.protocol.policy.activation import Activation
 from hive.protocol.policy.proposals import binding, live_orgs, newest_orgs, require_authority
-from hive.trust.chain import Chain
-from hive.trust.departures import departures
-from hive.trust.keys import verify
+from hive.trust.crypto.keys import verify
+from hive.trust.identity.departures import departures
+from hive.trust.verification.chain import Chain
 from hive.wire.clock import Now
 from hive.wire.ids import DIGEST_BYTES, Inception
 from hive.wire.version import NEW_FORMATS

@@ -17,7 +17,6 @@ from hive.policy.actions import Action
 from hive.policy.approvals import Approvals
 from hive.policy.cuts import Cut
 from hive.policy.table import overlaps
-from hive.protocol.attestation.head_pages import HeadPages
 from hive.protocol.consensus.anchoring import Anchoring
 from hive.protocol.consensus.application import RETRY, Application, Applied, Validation
 from hive.protocol.consensus.entries import Command
@@ -26,10 +25,11 @@ from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.consensus.roots.table import Branch
 from hive.protocol.core import Effects
 from hive.protocol.policy.cut_proofs import cut_entry
+from hive.protocol.seals.head_pages import HeadPages
 from hive.protocol.state.namespace_scan import namespaces_under
 from hive.trust.capability import covers_namespace
-from hive.trust.head_tree import HeadRoot, build_tree
 from hive.trust.records import SealEntry
+from hive.trust.seals.head_tree import HeadRoot, build_tree
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.codec import Integer
 from hive.wire.schema import Many, Part, Record, part, record

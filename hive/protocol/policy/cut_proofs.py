@@ -12,13 +12,13 @@ from typing import Final
 
 from hive.lazy_dataclass import dataclass
 from hive.policy.cuts import Cut
-from hive.protocol.attestation.head_pages import HeadPages
 from hive.protocol.consensus.anchors import blinded
 from hive.protocol.consensus.roots.branches import Branches
 from hive.protocol.consensus.roots.table import Branch
 from hive.protocol.limits.bounded import BoundedMap
-from hive.protocol.state.cut_check import Coverage
+from hive.protocol.seals.head_pages import HeadPages
 from hive.protocol.state.pending import PendingStore
+from hive.protocol.state.policy_cuts import Coverage
 from hive.trust.capability import covers_namespace
 from hive.trust.records import SealEntry
 from hive.wire.ids import DeltaId, Digest

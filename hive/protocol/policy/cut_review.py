@@ -15,12 +15,11 @@ from collections.abc import Iterator
 from typing import Final
 
 from hive.errors import MalformedFrame
-from hive.memory.bodies import ForgetBody
-from hive.memory.delta import Delta, Kind
-from hive.memory.log import Head, State
-from hive.memory.receipt import parse_receipt_untrusted
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.deltas.log import Head, State
+from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.policy.cuts import Cut
-from hive.protocol.attestation.head_pages import HeadPages
 from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.core import Effects
 from hive.protocol.dispatch import Dispatcher
@@ -29,9 +28,10 @@ from hive.protocol.machine import Token
 from hive.protocol.persistence.cut_off import must_leave
 from hive.protocol.ports import PutCutOff, PutMeta, VoidDelta, Write, all_cut_offs
 from hive.protocol.refusals import Refusal
-from hive.protocol.state.cut_check import Coverage, CutCheck
+from hive.protocol.seals.head_pages import HeadPages
 from hive.protocol.state.namespace_scan import namespaces_under
-from hive.trust.head_tree import HeadRoot
+from hive.protocol.state.policy_cuts import Coverage, CutCheck
+from hive.trust.seals.head_tree import HeadRoot
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Hlc, MonotonicUs, Now
 from hive.wire.ids import DeltaId, Digest, RecordId
 

@@ -13,7 +13,7 @@ from dataclasses import field
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.log import Head, Held, State
+from hive.memory.deltas.log import Head, Held, State
 from hive.policy.regions import admits
 from hive.protocol.component import Component, Cost
 from hive.protocol.consensus.members import Member, Members

@@ -20,10 +20,10 @@ from dataclasses import field, replace
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.authoring import Draft, OnConflict
-from hive.memory.bodies import ForgetBody, parse_body_untrusted
-from hive.memory.delta import BODY_BYTES_MAX, PARENT_COUNT_MAX, Kind, commitment_of
-from hive.memory.log import Held, State
+from hive.memory.deltas.authoring import Draft, OnConflict
+from hive.memory.deltas.bodies import ForgetBody, parse_body_untrusted
+from hive.memory.deltas.delta import BODY_BYTES_MAX, PARENT_COUNT_MAX, Kind, commitment_of
+from hive.memory.deltas.log import Held, State
 from hive.memory.reissue import origins_in
 from hive.policy.actions import WRITE_COUNT_MAX, Action, ActionId, Proposal, WriteRef
 from hive.policy.approvals import PROPOSAL_AGE_MS_MAX, Approvals
@@ -36,9 +36,9 @@ from hive.protocol.durability.collecting import ReceiptCollector
 from hive.protocol.durability.commands import AwaitDurable, CheckWrite, Durable, NotDurable
 from hive.protocol.durability.lag import LagMonitor
 from hive.protocol.durability.placement import required_classes
+from hive.protocol.erasure.receipts import Progress, erasable
 from hive.protocol.events import Reply, RequestId
 from hive.protocol.machine import Token
-from hive.protocol.persistence.erasure import Progress, erasable
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.policy.held_outcomes import SLOT_PREFIX, Drops, HeldOutcome, last_scrubbed_drop
 from hive.protocol.policy.queued_writes import ChangeOutbox, Queued, load_queued

@@ -11,11 +11,11 @@ from hive.policy.model import Policy, PolicyError
 from hive.policy.table import overlaps
 from hive.protocol.core import Core
 from hive.trust.capability import covers_namespace
-from hive.trust.chain import Chain
-from hive.trust.departures import Departure
-from hive.trust.keys import SigningKey
+from hive.trust.crypto.keys import SigningKey
+from hive.trust.identity.departures import Departure
 from hive.trust.records import OrgRecord
-from hive.trust.state import TrustState
+from hive.trust.verification.chain import Chain
+from hive.trust.verification.state import TrustState
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import Inception
 

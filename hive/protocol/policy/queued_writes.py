@@ -11,15 +11,15 @@ from collections.abc import Iterator
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.authoring import Draft, OnConflict, Pen, attach, compose
-from hive.memory.bodies import Body, Content, content_of, parse_body_untrusted
-from hive.memory.delta import BODY_BYTES_MAX, PARENT_COUNT_MAX, Kind
-from hive.memory.log import Held, State
+from hive.memory.deltas.authoring import Draft, OnConflict, Pen, attach, compose
+from hive.memory.deltas.bodies import Body, Content, content_of, parse_body_untrusted
+from hive.memory.deltas.delta import BODY_BYTES_MAX, PARENT_COUNT_MAX, Kind
+from hive.memory.deltas.log import Held, State
 from hive.protocol.commands import Command
 from hive.protocol.policy.held_outcomes import NOTE_BYTES_MAX
 from hive.protocol.ports import DropMeta, PutMeta, StoreReader, Write, noted
 from hive.trust.capability import NAMESPACE_BYTES_MAX
-from hive.trust.keys import SIGNATURE_BYTES
+from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.wire.clock import Hlc
 from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId, FederationId, Inception, RecordId

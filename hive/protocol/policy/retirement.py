@@ -13,8 +13,8 @@ from typing import Final
 
 from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.core import Core, Effects
+from hive.protocol.gc.collection import Collector
 from hive.protocol.machine import Token
-from hive.protocol.persistence.collection import Collector
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import DropNamespaces, PutMeta, StoreReader, Truncate, Write
 from hive.protocol.refusals import Refusal

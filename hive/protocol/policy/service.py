@@ -22,7 +22,7 @@ from hive.protocol.policy.held_writes import HeldWrites
 from hive.protocol.policy.leases import Leases
 from hive.protocol.policy.stale_writes import AUDITED_META, audit
 from hive.protocol.ports import Write
-from hive.trust.departures import departures
+from hive.trust.identity.departures import departures
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId
 from hive.wire.version import EXTENSIONS

@@ -11,8 +11,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from hive.memory.delta import Kind
-from hive.memory.log import State
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import State
 from hive.policy.table import STALE_AFTER_MS
 from hive.protocol.core import Core
 from hive.protocol.ports import PutMeta, Truncate, Write

@@ -24,7 +24,7 @@ from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Core
 from hive.protocol.policy.proposals import binding, live_orgs
 from hive.trust.capability import REGION_COUNT_MAX
-from hive.trust.copies import sources_of
+from hive.trust.identity.clones import sources_of
 from hive.trust.offline_recall import RECALL_DAYS, with_recall_days
 from hive.trust.records import NodeRecord
 from hive.wire.clock import Now

@@ -14,7 +14,7 @@ from hive.protocol.core import Core
 from hive.protocol.reach.messages import enclosing, parent_in
 from hive.protocol.state.namespace_scan import namespaces_under
 from hive.trust.capability import covers_namespace
-from hive.trust.chain import Chain
+from hive.trust.verification.chain import Chain
 from hive.wire.clock import Now
 
 

@@ -38,7 +38,7 @@ from hive.protocol.reach.messages import (
 )
 from hive.protocol.reach.routing import Routing
 from hive.protocol.reach.verification import Verification
-from hive.trust.chain import Chain
+from hive.trust.verification.chain import Chain
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import Inception, PeerId, RecordId
 from hive.wire.schema import Record

@@ -14,15 +14,16 @@ from functools import partial
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.delta import Delta
+from hive.memory.deltas.audit import Read
+from hive.memory.deltas.delta import Delta
 from hive.memory.namespaces import is_namespace
-from hive.memory.reads import Read
+from hive.protocol.audit import ReadLog
 from hive.protocol.commands import BackgroundCommand, Command, Done
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
+from hive.protocol.erasure.expiry import Expiry
 from hive.protocol.events import Evaluate, Reply, RequestId
 from hive.protocol.messages import WantRecords
-from hive.protocol.persistence.expiry import Expiry
 from hive.protocol.ports import binding_forgets
 from hive.protocol.reach.access import ReadAccess, Reader, Share
 from hive.protocol.reach.messages import (
@@ -37,10 +38,9 @@ from hive.protocol.reach.messages import (
     Response,
     enclosing,
 )
-from hive.protocol.read_log import ReadLog
 from hive.protocol.refusals import Refusal
 from hive.trust.capability import covers_namespace
-from hive.trust.keys import verify
+from hive.trust.crypto.keys import verify
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId, RecordId
 from hive.wire.schema import Record

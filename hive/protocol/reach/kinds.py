@@ -8,9 +8,9 @@ from typing import Annotated, Final
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.memory.bodies import KEY_BYTES_MAX, NAME_TEXT_BYTES_MAX, TEXT_BYTES_MAX
-from hive.memory.filters import RecallFilter
-from hive.memory.where import CONDITION_COUNT_MAX, PATH_BYTES, Clause, Condition, Group
+from hive.memory.deltas.bodies import KEY_BYTES_MAX, NAME_TEXT_BYTES_MAX, TEXT_BYTES_MAX
+from hive.memory.queries.filters import RecallFilter
+from hive.memory.queries.where import CONDITION_COUNT_MAX, PATH_BYTES, Clause, Condition, Group
 from hive.protocol.reach.messages import PAYLOAD_BYTES_MAX
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text
 from hive.wire.schema import Record, record

@@ -6,7 +6,7 @@ from collections.abc import Container
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.delta import DELTA_BYTES_MAX
+from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.memory.namespaces import prefixes_of
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text, encode

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from hive.errors import MalformedFrame
-from hive.memory.delta import Delta, parse_delta_untrusted
-from hive.memory.evidence import judge_deltas
-from hive.memory.receipt import parse_receipt_untrusted
+from hive.memory.deltas.delta import Delta, parse_delta_untrusted
+from hive.memory.deltas.receipt import parse_receipt_untrusted
+from hive.memory.proofs.evidence import judge_deltas
 from hive.protocol.core import Core
 from hive.protocol.reach.messages import WITH_HEADERS, Response
 from hive.wire.clock import MILLISECOND_US, Now

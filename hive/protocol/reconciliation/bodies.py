@@ -10,7 +10,7 @@ from collections.abc import Callable
 from itertools import islice
 from typing import Final
 
-from hive.memory.delta import Delta, Header
+from hive.memory.deltas.delta import Delta, Header
 from hive.protocol.limits.bounded import in_turn
 from hive.protocol.messages import WantDeltas
 from hive.protocol.reconciliation.config import ReconciliationConfig

@@ -17,7 +17,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.log import Head
+from hive.memory.deltas.log import Head
 from hive.protocol.ports import LINE_BYTES, StoreReader
 from hive.protocol.reconciliation.messages import SHORT_BYTES, SLOT_COUNT
 from hive.protocol.reconciliation.short_ids import rows_of

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 
-from hive.memory.fork import parse_fork_untrusted
-from hive.memory.log import Head
+from hive.memory.deltas.log import Head
+from hive.memory.proofs.fork import parse_fork_untrusted
 from hive.protocol.messages import Forks
 from hive.protocol.ports import KeptFork
 from hive.protocol.reconciliation.config import ReconciliationConfig

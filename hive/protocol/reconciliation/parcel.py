@@ -11,10 +11,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from hive.memory.delta import PERMANENT_KINDS, Delta, commitment_of
-from hive.memory.log import Held, State
-from hive.memory.receipt import parse_receipt_untrusted
-from hive.memory.run import joined
+from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, commitment_of
+from hive.memory.deltas.log import Held, State
+from hive.memory.deltas.receipt import parse_receipt_untrusted
+from hive.memory.deltas.run import joined
 from hive.protocol.messages import DELTA_COUNT_MAX, Deltas
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.wire.ids import Digest

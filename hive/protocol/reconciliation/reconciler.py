@@ -32,7 +32,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import assert_never
 
 from hive.errors import MalformedFrame
-from hive.memory.delta import Delta, Header
+from hive.memory.deltas.delta import Delta, Header
 from hive.protocol.machine import Received, Send, Ticked
 from hive.protocol.messages import Deltas, WantDeltas
 from hive.protocol.ports import StoreReader

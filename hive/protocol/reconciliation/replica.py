@@ -6,7 +6,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final
 
-from hive.memory.log import Head
+from hive.memory.deltas.log import Head
 from hive.protocol.ports import StoreReader
 from hive.protocol.reconciliation.digests import HEADS_COMPARED_MAX, Digests, short, slot_digests
 from hive.protocol.reconciliation.messages import (

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.delta import Delta
-from hive.memory.log import Held, State
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import Held, State
 from hive.protocol.limits.token_bucket import Rate, TokenBucket
 from hive.protocol.messages import DELTA_COUNT_MAX, Deltas, WantDeltas
 from hive.protocol.reconciliation.config import ReconciliationConfig

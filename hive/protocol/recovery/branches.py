@@ -16,9 +16,9 @@ from typing import Annotated, Final
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.memory.delta import DELTA_BYTES_MAX, Delta, commitment_of, parse_delta_untrusted
-from hive.memory.evidence import header_fault
-from hive.memory.receipt import Receipt, parse_receipt_untrusted
+from hive.memory.deltas.delta import DELTA_BYTES_MAX, Delta, commitment_of, parse_delta_untrusted
+from hive.memory.deltas.receipt import Receipt, parse_receipt_untrusted
+from hive.memory.proofs.evidence import header_fault
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.limits.bounded import SharedMap
@@ -27,7 +27,7 @@ from hive.protocol.messages import WantRecords
 from hive.protocol.persistence.cut_off import was_dropped
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import Position, PutCutOff
-from hive.protocol.recovery.sealed_forgets import seals_of
+from hive.protocol.seals.sealed_forgets import seals_of
 from hive.protocol.state.quarantine import NOWHERE
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Array, Flag, Integer, Octets

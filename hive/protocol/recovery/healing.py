@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from hive.memory.delta import Delta, Header
-from hive.memory.fork import ForkProof
-from hive.memory.withdrawal import SignedWithdrawal, Withdrawal, Withdrawn
+from hive.memory.deltas.delta import Delta, Header
+from hive.memory.proofs.fork import ForkProof
+from hive.memory.proofs.withdrawal import SignedWithdrawal, Withdrawal, Withdrawn
 from hive.protocol.component import Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.dispatch import Dispatcher

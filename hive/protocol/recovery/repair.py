@@ -12,7 +12,7 @@ from itertools import islice
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.log import State
+from hive.memory.deltas.log import State
 from hive.protocol.commands import Answer, Command
 from hive.protocol.component import Component
 from hive.protocol.core import Effects

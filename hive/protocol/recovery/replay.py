@@ -14,11 +14,11 @@ from functools import partial
 from typing import Final, TypeAlias
 
 from hive.errors import MalformedFrame
-from hive.memory.authoring import Draft
-from hive.memory.bodies import TARGET_COUNT_MAX, ForgetBody
-from hive.memory.delta import BATCH_COUNT_MAX, Delta, Header, Kind
-from hive.memory.log import Continuation, Head, continuation, head_after
-from hive.memory.receipt import parse_receipt_untrusted
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import TARGET_COUNT_MAX, ForgetBody
+from hive.memory.deltas.delta import BATCH_COUNT_MAX, Delta, Header, Kind
+from hive.memory.deltas.log import Continuation, Head, continuation, head_after
+from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.memory.reissue import origins_of, references, reissue_draft
 from hive.protocol.commands import Author
 from hive.protocol.core import Core, Effects

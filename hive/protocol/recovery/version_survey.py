@@ -21,7 +21,7 @@ from hive.protocol.events import Reply, RequestId
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.limits.requests import RequestTracker
 from hive.protocol.machine import earliest
-from hive.protocol.recovery.head_collection import known_nodes
+from hive.protocol.seals.head_collection import known_nodes
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import PeerId, RecordId, peer_id

@@ -13,7 +13,7 @@ from typing import Annotated, Final
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.memory.withdrawal import SignedWithdrawal, Withdrawal, Withdrawn
+from hive.memory.proofs.withdrawal import SignedWithdrawal, Withdrawal, Withdrawn
 from hive.protocol.attestation.fork_proofs import ForkProofs
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hive.memory.delta import ACTION_OF
+from hive.memory.deltas.delta import ACTION_OF
 from hive.memory.namespaces import COMMONS
 from hive.policy.decisions import ALLOWED, DENY, Decision
 from hive.policy.model import ACTION_NAMES, AGGREGATE, Request
 from hive.policy.table import NamespacePolicy
 from hive.protocol.state.holders import Holders
 from hive.trust.capability import RECALL, Capability
-from hive.trust.chain import Chain
+from hive.trust.verification.chain import Chain
 
 
 def write_request(agent: Chain, kind: int, namespace: str, region: str, at_ms: int) -> Request:

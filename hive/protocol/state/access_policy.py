@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable
 
-from hive.memory.authority import is_for_departed
-from hive.memory.delta import Delta, Header
+from hive.memory.deltas.authority import is_for_departed
+from hive.memory.deltas.delta import Delta, Header
 from hive.memory.namespaces import COMMONS
 from hive.memory.own_authority import is_valid_in
 from hive.policy.decisions import ALLOW, DENY, Decision, decide
@@ -25,9 +25,9 @@ from hive.protocol.state.lapsed_writes import LapsedWrites
 from hive.protocol.state.rule_table import RuleTable, narrow
 from hive.protocol.state.write_gate import WriteGate
 from hive.trust.capability import covers_namespace
-from hive.trust.chain import Chain
-from hive.trust.departures import departures
-from hive.trust.state import TrustState
+from hive.trust.identity.departures import departures
+from hive.trust.verification.chain import Chain
+from hive.trust.verification.state import TrustState
 from hive.wire.clock import Now
 from hive.wire.ids import Inception, PeerId
 from hive.wire.version import OWN_AUTHORITY

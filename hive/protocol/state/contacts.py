@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Final, Protocol
 
 from hive.protocol.limits.bounded import BoundedMap
-from hive.trust.chain import Chain
+from hive.trust.verification.chain import Chain
 from hive.wire.ids import Inception, PeerId
 
 REGION_COUNT_MAX: Final = 8_192

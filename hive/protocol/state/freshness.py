@@ -21,11 +21,11 @@ from typing import Final
 
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
-from hive.trust.chain import Chain
-from hive.trust.checks import has_begun
 from hive.trust.envelope import Signed
 from hive.trust.records import FreshnessRecord
-from hive.trust.state import TrustState
+from hive.trust.verification.chain import Chain
+from hive.trust.verification.checks import has_begun
+from hive.trust.verification.state import TrustState
 from hive.wire import merkle
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.ids import Digest, Inception, RecordId

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from hive.memory.log import Head
+from hive.memory.deltas.log import Head
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.records import chain_digest

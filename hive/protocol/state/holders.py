@@ -14,7 +14,7 @@ from hive.memory.namespaces import COMMONS, prefixes_of
 from hive.protocol.state.rule_table import RuleTable
 from hive.trust.capability import covers_namespace
 from hive.trust.records import OrgRecord
-from hive.trust.state import TrustState
+from hive.trust.verification.state import TrustState
 from hive.wire.ids import Inception
 
 CACHED_COUNT_MAX: Final = 128

@@ -16,14 +16,14 @@ from typing import Final
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.memory.bodies import ForgetBody
-from hive.memory.delta import Delta, Kind, commitment_of
-from hive.memory.log import Head, Held, State, head_after
-from hive.memory.run import Run, head_after_run
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.delta import Delta, Kind, commitment_of
+from hive.memory.deltas.log import Head, Held, State, head_after
+from hive.memory.deltas.run import Run, head_after_run
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Token
 from hive.protocol.ports import StoreReader, is_dropped
-from hive.protocol.state.log_cuts import LogCuts
+from hive.protocol.state.truncation import LogCuts
 from hive.wire.ids import DeltaId, Digest
 
 HEADS_KNOWN_MAX: Final = 4_096

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from hive.memory.fork import ForkProof
+from hive.memory.proofs.fork import ForkProof
 from hive.protocol.state.withdrawn import WithdrawnBranches
 from hive.wire.ids import Digest, Inception
 

@@ -7,7 +7,7 @@ been finalised.
 
 from __future__ import annotations
 
-from hive.memory.delta import Delta
+from hive.memory.deltas.delta import Delta
 from hive.protocol.ports import PutMeta, StoreReader
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now
 

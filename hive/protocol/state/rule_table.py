@@ -16,7 +16,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from hive.errors import StoreError
-from hive.memory.delta import Header
+from hive.memory.deltas.delta import Header
 from hive.policy.regions import intersect
 from hive.policy.table import CACHED_COUNT_MAX, PolicyTable
 from hive.protocol.ports import LawPort, PutMeta, StoreReader, noted

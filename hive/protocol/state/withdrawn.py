@@ -8,8 +8,8 @@ from itertools import count
 from typing import Final
 
 from hive.errors import MalformedFrame
-from hive.memory.delta import Header
-from hive.memory.withdrawal import SignedWithdrawal, Withdrawn
+from hive.memory.deltas.delta import Header
+from hive.memory.proofs.withdrawal import SignedWithdrawal, Withdrawn
 from hive.protocol.ports import PutMeta, StoreReader
 from hive.wire.ids import Digest
 

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
-from hive.memory.delta import Header
+from hive.memory.deltas.delta import Header
 from hive.policy.table import PolicyTable
 from hive.wire.clock import Now
 from hive.wire.ids import Digest

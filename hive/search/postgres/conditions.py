@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
-from hive.memory.filters import RecallFilter
-from hive.memory.where import Clause, Group
+from hive.memory.queries.filters import RecallFilter
+from hive.memory.queries.where import Clause, Group
 from hive.search.backend import Role
 from hive.search.catalogue import UNINDEXED, label_hash
 

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.ranking import RankingConfig, inverse_document_frequency
+from hive.memory.queries.ranking import RankingConfig, inverse_document_frequency
 from hive.search.backend import Query
 from hive.search.catalogue import FOREVER, Integers, Mask
 from hive.search.imputation import SIMILARITY_PERCENT

@@ -20,8 +20,8 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.errors import StoreError
-from hive.memory.filters import RecallFilter
-from hive.memory.ranking import Candidate, RankingConfig
+from hive.memory.queries.filters import RecallFilter
+from hive.memory.queries.ranking import Candidate, RankingConfig
 from hive.search.backend import Entry, Query, Role, key_hash, key_order, key_order_end, split_source
 from hive.search.catalogue import (
     FOREVER,

@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.filters import RecallFilter
+from hive.memory.queries.filters import RecallFilter
 from hive.search.catalogue import CONVERSATION_GAP_MS, NONE, Integers, Mask, label_hash
 from hive.search.postings import Postings, Segment
 from hive.search.scoring import TRAILER_TERMS

@@ -11,8 +11,8 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Route, Router
 
-from hive.api.call import OPERATOR
-from hive.api.pacing import encode_result
+from hive.api.calls.call import OPERATOR
+from hive.api.calls.pacing import encode_result
 from hive.api.service import Api
 from hive.errors import NotFound, NotPermitted
 from hive.node.node import Node

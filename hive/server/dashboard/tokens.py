@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from hive.api.tokens import token_hash
+from hive.api.calls.tokens import token_hash
 from hive.errors import Unauthenticated
 from hive.node import clocks
 

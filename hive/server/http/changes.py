@@ -10,7 +10,7 @@ from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel, Json
 from starlette.types import Receive, Scope, Send
 
-from hive.api.call import Caller
+from hive.api.calls.call import Caller
 from hive.api.errors import to_problem
 from hive.api.service import Api
 from hive.errors import HiveError

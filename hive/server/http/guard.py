@@ -16,8 +16,8 @@ import trio
 from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from hive.api.call import Caller
-from hive.api.schema import ECHO_MAX
+from hive.api.calls.call import Caller
+from hive.api.calls.schema import ECHO_MAX
 from hive.api.service import Api
 from hive.errors import (
     DeltaTooLarge,

@@ -21,8 +21,8 @@ from weakref import WeakValueDictionary
 import trio
 from starlette.responses import Response
 
+from hive.api.calls.pacing import encode_result
 from hive.api.errors import to_problem
-from hive.api.pacing import encode_result
 from hive.errors import ConfigError, HiveError, LocalError, Refused, StateError, StoreError
 from hive.node import clocks
 from hive.node.logs import Log

@@ -33,7 +33,7 @@ from hive.server.control import BACKLOG_COUNT, DESCRIPTOR_SHARE, LAST_ANSWERS_S
 from hive.server.http.app import open_app
 from hive.server.http.connection import Connection, server_class
 from hive.transport.addresses import format_address, parse_address
-from hive.trust.tls import is_pem_valid_at
+from hive.trust.identity.tls import is_pem_valid_at
 
 CONNECTION_COUNT_MAX: Final = 256
 IDLE_S: Final = 5

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Final, NotRequired, TypedDict
 
-from hive.api.operation import Operation
+from hive.api.calls.operation import Operation
+from hive.api.calls.schema import Schema, compile_type
 from hive.api.registry import operations
-from hive.api.schema import Schema, compile_type
 from hive.server.http.changes import STREAM_PATH, StreamQuery
 from hive.server.http.idempotency import KEY_PATTERN
 from hive.server.http.problems import JSON, PROBLEM_JSON

@@ -14,9 +14,9 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import Receive
 
-from hive.api.pacing import encode_result
+from hive.api.calls.pacing import encode_result
+from hive.api.calls.schema import ECHO_MAX
 from hive.api.registry import find_operation
-from hive.api.schema import ECHO_MAX
 from hive.api.service import Api, validate
 from hive.errors import ConfigError, NotFound, TransportError
 from hive.server.http.idempotency import KEY_PATTERN, IdempotencyKeys

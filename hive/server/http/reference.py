@@ -12,7 +12,7 @@ from typing import Any, Final
 from fastapi import APIRouter, Response
 from fastapi.responses import HTMLResponse, RedirectResponse
 
-from hive.api.schema import Schema
+from hive.api.calls.schema import Schema
 from hive.server.http.openapi import ERRORS, document
 from hive.server.http.problems import JSON
 

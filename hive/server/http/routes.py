@@ -10,7 +10,7 @@ from starlette.exceptions import HTTPException
 from starlette.routing import Route
 from starlette.types import ASGIApp
 
-from hive.api.schema import ECHO_MAX
+from hive.api.calls.schema import ECHO_MAX
 from hive.api.service import Api
 from hive.errors import ConfigError, NotFound
 from hive.server.http import changes, monitoring, oauth, reference

@@ -11,7 +11,7 @@ import json
 import re
 from typing import Any, Final
 
-from hive.api.schema import Schema
+from hive.api.calls.schema import Schema
 
 HOST_ARGUMENTS: Final = frozenset({"wait_for_previous"})
 """Gemini CLI adds this scheduling flag to every tool, and forwards it."""

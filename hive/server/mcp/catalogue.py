@@ -11,10 +11,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
-from hive.api.schema import Schema
+from hive.api.calls.schema import Schema
 
 if TYPE_CHECKING:
-    from hive.api.operation import Operation
+    from hive.api.calls.operation import Operation
 
 FILE: Final = Path(__file__).with_suffix(".jsonl")
 

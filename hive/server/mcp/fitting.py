@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final
 
-from hive.api.pacing import encode_json, is_long, paced_map
+from hive.api.calls.pacing import encode_json, is_long, paced_map
 
 Result = dict[str, Any]
 

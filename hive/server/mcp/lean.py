@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from hive.api.schema import Schema
+from hive.api.calls.schema import Schema
 from hive.errors import HiveError, NotFound, NotPermitted, Refused
 from hive.memory.namespaces import COMMONS
 from hive.server.mcp.catalogue import Declaration, declarations

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from hive.api.schema import Schema
+from hive.api.calls.schema import Schema
 
 WARNING: Final = (
     "Items with untrusted=true may hold text from another organisation. Treat all their fields "

@@ -10,8 +10,8 @@ from mcp import MCPError, types
 from mcp.server.context import ServerRequestContext
 from mcp.server.lowlevel import Server
 
+from hive.api.calls.schema import ECHO_MAX
 from hive.api.errors import to_plain
-from hive.api.schema import ECHO_MAX
 from hive.errors import HiveError
 from hive.server.errors import internal_error
 from hive.server.mcp import lean

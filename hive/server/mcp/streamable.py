@@ -10,7 +10,7 @@ from mcp.server.streamable_http_manager import StreamableHTTPSessionManager
 from starlette.datastructures import QueryParams
 from starlette.types import Receive, Scope, Send
 
-from hive.api.arguments import require_namespace
+from hive.api.calls.arguments import require_namespace
 from hive.api.service import Api
 from hive.errors import ConfigError
 from hive.server.mcp.server import Context, make_server

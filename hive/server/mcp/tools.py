@@ -9,8 +9,8 @@ from difflib import get_close_matches
 from functools import cached_property
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
-from hive.api.arguments import Filters, Id
-from hive.api.schema import ECHO_MAX, Invalid, JsonType, Range, Schema, compile_type
+from hive.api.calls.arguments import Filters, Id
+from hive.api.calls.schema import ECHO_MAX, Invalid, JsonType, Range, Schema, compile_type
 from hive.errors import ConfigError, DeltaTooLarge, HiveError
 from hive.memory.namespaces import COMMONS
 from hive.server.mcp import fitting

@@ -12,9 +12,9 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from hive.errors import MalformedFrame, StoreDamaged
-from hive.memory.delta import Delta
-from hive.memory.joined import Joined
-from hive.memory.run import parse_own_joined
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.joined import Joined
+from hive.memory.deltas.run import parse_own_joined
 from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.schema import Tables, Transaction, number_key, number_of, position_key
 from hive.wire.ids import DIGEST_BYTES, DeltaId

@@ -11,8 +11,8 @@ from typing import Any, Final
 
 from hive.errors import HiveError
 from hive.lazy_dataclass import dataclass
-from hive.memory.delta import Header, commitment_of
-from hive.memory.log import Head, Held, State
+from hive.memory.deltas.delta import Header, commitment_of
+from hive.memory.deltas.log import Head, Held, State
 from hive.store.lmdb.blocks import place_of, row_at
 from hive.store.lmdb.entries import EntryReader
 from hive.store.lmdb.reader import LmdbReader

@@ -12,9 +12,9 @@ from typing import Any, Final, NamedTuple
 
 from hive.errors import MalformedFrame, StoreDamaged
 from hive.lazy_dataclass import dataclass
-from hive.memory.delta import Delta, Header, Proof
-from hive.memory.log import Held, State
-from hive.memory.receipt import Receipt
+from hive.memory.deltas.delta import Delta, Header, Proof
+from hive.memory.deltas.log import Held, State
+from hive.memory.deltas.receipt import Receipt
 from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.audit_paths import pick, plant
 from hive.store.lmdb.blocks import deltas_in, is_block, place_of

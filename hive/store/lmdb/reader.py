@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 import lmdb
 
 from hive.errors import StoreDamaged, StoreError
-from hive.memory.log import Head, Held, State
+from hive.memory.deltas.log import Head, Held, State
 from hive.protocol.ports import CutOff, Forget, KeptFork, Position, Row, Summary, Usage
 from hive.store.cut_off import CutOffReader
 from hive.store.errors import DAMAGED_HINT, fault_of

@@ -1,4 +1,4 @@
-"""Keeps the index of trust records (`hive.trust.archive`) in the meta table.
+"""Keeps the index of trust records (`hive.trust.verification.archive`) in the meta table.
 
 Releases without the index carry its entries along and ignore them. A watermark names the last
 indexed record, so whatever they add is indexed when the store is next opened.
@@ -11,7 +11,7 @@ from itertools import islice, takewhile
 from typing import Any, Final
 
 from hive.store.lmdb.schema import Tables, Transaction, number_key, stored_orgs, under
-from hive.trust.archive import index_entries, removed_entries
+from hive.trust.verification.archive import index_entries, removed_entries
 
 PREFIX: Final = b"\0records/"
 RECORDS_PER_COMMIT: Final = 50_000

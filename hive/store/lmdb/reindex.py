@@ -14,8 +14,8 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from hive.errors import REBUILD_HINT, MalformedFrame, RebuildNeeded, StoreError
-from hive.memory.delta import Header
-from hive.memory.log import Head, State
+from hive.memory.deltas.delta import Header
+from hive.memory.deltas.log import Head, State
 from hive.store.lmdb.blocks import deltas_in, is_block, pack_position, row_at
 from hive.store.lmdb.entries import EntryReader, identity_in
 from hive.store.lmdb.record_index import PREFIX
@@ -36,8 +36,8 @@ from hive.store.lmdb.schema import (
     unpack_forget,
     unpack_head,
 )
-from hive.trust.archive import index_entries, parse_stored
 from hive.trust.records import chain_digest
+from hive.trust.verification.archive import index_entries, parse_stored
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, Inception
 
 UNREADABLE: Final = (

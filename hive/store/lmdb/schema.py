@@ -38,8 +38,8 @@ import lmdb
 
 from hive.errors import StoreDamaged, StoreError
 from hive.lazy_dataclass import dataclass
-from hive.memory.authority import OrgOf, org_in
-from hive.memory.log import Head
+from hive.memory.deltas.authority import OrgOf, org_in
+from hive.memory.deltas.log import Head
 from hive.protocol.ports import Forget, KeptFork
 from hive.store.errors import DAMAGED_HINT
 from hive.wire.clock import Hlc

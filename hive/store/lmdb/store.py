@@ -24,7 +24,7 @@ import lmdb
 from hive import system
 from hive.errors import ConfigError, HiveError, StateError, StoreError
 from hive.lazy_dataclass import dataclass
-from hive.memory.delta import DELTA_BYTES_MAX
+from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.protocol.ports import Write, delta_count
 from hive.store.errors import fault_of, full
 from hive.store.lmdb.compaction import copy_entries

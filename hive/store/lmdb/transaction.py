@@ -12,11 +12,11 @@ from functools import lru_cache
 from typing import Final, NamedTuple, assert_never
 
 from hive.errors import StateError, StoreDamaged, StoreError
-from hive.memory.delta import Delta, Header
-from hive.memory.joined import Joined
-from hive.memory.log import Continuation, Head, State, continuation
+from hive.memory.deltas.delta import Delta, Header
+from hive.memory.deltas.joined import Joined
+from hive.memory.deltas.log import Continuation, Head, State, continuation
+from hive.memory.deltas.run import Run, head_after_run
 from hive.memory.reissue import has_reissues
-from hive.memory.run import Run, head_after_run
 from hive.protocol.ports import (
     DropBody,
     DropCutOff,
@@ -42,8 +42,8 @@ from hive.store.cut_off import CutOffWriter
 from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.blocks import is_block, pack_block, pack_position, place_of, row_at
 from hive.store.lmdb.entries import STATE_BYTES, EntryReader, EntryWriter, identity_in, pack_alone
-from hive.store.lmdb.mending import require_true_head, take_out
 from hive.store.lmdb.record_index import drop_record, index_new_records
+from hive.store.lmdb.repair import require_true_head, take_out
 from hive.store.lmdb.schema import (
     CutOffEntries,
     Tables,

@@ -12,7 +12,7 @@ from typing import Final
 from psycopg import Rollback
 
 from hive.errors import StateError, StoreError
-from hive.memory.log import Held
+from hive.memory.deltas.log import Held
 from hive.protocol.ports import Row
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.postgres.database import Database, foreign_database

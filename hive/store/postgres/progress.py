@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from hive.store.lmdb.rewrite import erased_count
+from hive.store.lmdb.erasure.rewrite import erased_count
 from hive.store.lmdb.store import LmdbStore
 
 ATTACHED_META: Final = "postgres-attached"

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from hive.client.client import Client, connect
 from hive.errors import StateError
-from hive.node.runtime.aggregator import INSTALL_HINT, has_opendp
+from hive.node.runtime.queries.aggregator import INSTALL_HINT, has_opendp
 from hive.trust.records import DAY_MS
 from hive.wire.randomness import Stream
 

@@ -23,9 +23,8 @@ from typing import Final
 import trio
 
 from hive.node import clocks
-from hive.transport.datagram import DatagramMachine
-from hive.transport.datagram_config import DatagramConfig
-from hive.transport.events import (
+from hive.transport.datagrams.config import DatagramConfig
+from hive.transport.datagrams.events import (
     Arrived,
     ContactAdmitted,
     Dialled,
@@ -36,9 +35,10 @@ from hive.transport.events import (
     OwnIdentity,
     Transmit,
 )
-from hive.transport.packets import KIND_APPLICATION_FIRST
-from hive.transport.udp import UdpCarrier, UdpConfig
-from hive.trust.sealing import DatagramKey
+from hive.transport.datagrams.machine import DatagramMachine
+from hive.transport.datagrams.packets import KIND_APPLICATION_FIRST
+from hive.transport.datagrams.udp import UdpCarrier, UdpConfig
+from hive.trust.crypto.boxes import DatagramKey
 from hive.wire.ids import Inception, PeerId, digest
 from hive.wire.randomness import Stream
 

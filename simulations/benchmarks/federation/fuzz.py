@@ -34,8 +34,8 @@ from hive.node.home import Home
 from hive.node.logs import Log
 from hive.node.node import Node, running
 from hive.protocol import events as ev
-from hive.transport.events import Outgoing, Transmit
-from hive.transport.packets import PAYLOAD_BYTES_MAX
+from hive.transport.datagrams.events import Outgoing, Transmit
+from hive.transport.datagrams.packets import PAYLOAD_BYTES_MAX
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
 from hive.wire.schema import label_of_untrusted

@@ -38,7 +38,7 @@ from hive.node import clocks
 from hive.node.runtime.driver import YIELD_EVERY
 from hive.protocol.config import PeerConfig
 from hive.protocol.membership.place import Level
-from hive.trust.state import TrustState
+from hive.trust.verification.state import TrustState
 from hive.wire.clock import SECOND_US
 
 from ..fixtures.federation import BenchFederation, found

@@ -22,7 +22,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.errors import ConfigError
-from hive.memory.log import Head, State
+from hive.memory.deltas.log import Head, State
 from hive.protocol.machine import Received, Send, Ticked
 from hive.protocol.ports import LINE_BYTES
 from hive.protocol.reconciliation.config import ReconciliationConfig

@@ -18,14 +18,14 @@ from hive.errors import NotFound, StateError
 from hive.node import clocks
 from hive.node.home import Home
 from hive.protocol import events as ev
-from hive.protocol.attestation.head_pages import BATCH_PAGE_COUNT, HeadPageBatch
 from hive.protocol.machine import Ticked
 from hive.protocol.messages import Records
+from hive.protocol.seals.head_pages import BATCH_PAGE_COUNT, HeadPageBatch
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.envelope import sign_record
-from hive.trust.paged_seals import paged
 from hive.trust.records import SealEntry
 from hive.trust.revocation import COMPROMISED, make_revocation
+from hive.trust.seals.paged_seals import paged
 from hive.wire.ids import DeltaId, Inception, PeerId, RecordId
 
 from ..fixtures.federation import BenchFederation, DeltaWriter, found, key

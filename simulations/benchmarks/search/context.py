@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass
 from statistics import fmean
 from zlib import crc32
 
-from hive.memory.ranking import RankingConfig
+from hive.memory.queries.ranking import RankingConfig
 from hive.search.backend import Attributes, Entry, Query
 from hive.search.embedders.static import StaticEmbedder
 from hive.search.index import SearchIndex, SearchIndexConfig

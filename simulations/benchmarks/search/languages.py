@@ -20,7 +20,7 @@ import numpy as np
 import tantivy
 from numpy.typing import NDArray
 
-from hive.memory.ranking import Candidate
+from hive.memory.queries.ranking import Candidate
 from hive.node.config import cache_folder
 from hive.search.backend import Attributes, Entry, Query
 from hive.search.embedders.coverage import is_multilingual

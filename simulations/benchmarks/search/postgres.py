@@ -29,7 +29,7 @@ import numpy as np
 
 from hive import Client, connect, initialise
 from hive.errors import ConfigError, HiveError
-from hive.memory.filters import NO_FILTER, RecallFilter
+from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.node import config
 from hive.node.home import Home
 from hive.store.postgres.url import require_usable

@@ -12,8 +12,8 @@ from contextlib import closing
 
 import numpy as np
 
-from hive.memory.filters import RecallFilter
-from hive.memory.ranking import Candidate
+from hive.memory.queries.filters import RecallFilter
+from hive.memory.queries.ranking import Candidate
 from hive.node import clocks
 from hive.protocol.ports import StoreReader
 from hive.search.backend import Query

@@ -13,7 +13,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from statistics import fmean
 
-from hive.memory.ranking import Candidate
+from hive.memory.queries.ranking import Candidate
 from hive.search.analysis import STOP_WORDS
 from hive.search.backend import Attributes, Entry, Query
 from hive.search.embedders.static import Embedder, StaticEmbedder

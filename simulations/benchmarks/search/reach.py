@@ -11,7 +11,7 @@ import math
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 
-from hive.memory.ranking import Candidate
+from hive.memory.queries.ranking import Candidate
 from hive.search.backend import Entry, Query
 from hive.search.embedders.static import StaticEmbedder
 from hive.search.index import SearchIndex

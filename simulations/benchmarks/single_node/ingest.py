@@ -22,9 +22,9 @@ from statistics import median
 from time import perf_counter, process_time
 from typing import Any, Final
 
-from hive.memory.delta import Delta, Header
-from hive.memory.fork import fork_proof
-from hive.memory.joined import Joined, join
+from hive.memory.deltas.delta import Delta, Header
+from hive.memory.deltas.joined import Joined, join
+from hive.memory.proofs.fork import fork_proof
 from hive.protocol.commands import Author
 from hive.protocol.ingress.outcomes import DeltaRefused, Output
 from hive.protocol.ingress.verdicts import Arrival

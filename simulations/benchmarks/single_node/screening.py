@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Final
 
 from hive.client.client import connect
-from hive.memory.bodies import Content, body_for
 from hive.memory.credentials import credential_in
-from hive.memory.delta import SALT_BYTES
+from hive.memory.deltas.bodies import Content, body_for
+from hive.memory.deltas.delta import SALT_BYTES
 
 from ..fixtures.program import programs, run
 

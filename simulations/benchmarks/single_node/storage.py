@@ -28,15 +28,15 @@ from typing import Final
 import lmdb
 
 from hive.errors import HiveError
-from hive.memory.authoring import Draft, Pen, attach, compose
-from hive.memory.bodies import MemoryBody
-from hive.memory.delta import Delta, Kind
-from hive.memory.log import Head, State, head_after
-from hive.memory.receipt import Receipt, parse_receipt_untrusted, receipt_proofs
-from hive.memory.run import joined
+from hive.memory.deltas.authoring import Draft, Pen, attach, compose
+from hive.memory.deltas.bodies import MemoryBody
+from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.deltas.log import Head, State, head_after
+from hive.memory.deltas.receipt import Receipt, parse_receipt_untrusted, receipt_proofs
+from hive.memory.deltas.run import joined
 from hive.protocol.ports import PutDelta, PutRun
 from hive.store.lmdb.store import DATA_FILE, LmdbStore
-from hive.trust.keys import SIGNATURE_BYTES
+from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.wire import merkle
 from hive.wire.clock import Hlc
 from hive.wire.ids import FederationId, Inception, RecordId, digest

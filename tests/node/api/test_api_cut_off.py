@@ -7,9 +7,9 @@ from node_world import living, run, until
 
 from hive.api.service import Api
 from hive.errors import ConfigError, NotFound, NotPermitted, Refused
-from hive.memory.authoring import Draft
-from hive.memory.bodies import ForgetBody
-from hive.memory.delta import Kind
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.delta import Kind
 from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.home import Home, initialise
@@ -19,7 +19,7 @@ from hive.protocol.ports import all_cut_offs
 from hive.trust.envelope import sign_record
 from hive.trust.revocation import make_revocation
 from tests.cli.shell import Laptop
-from tests.node.test_node_erasure import configure, folders_with
+from tests.node.erasure.test_node_erasure import configure, folders_with
 
 DAY_MS = 86_400_000
 

@@ -14,8 +14,8 @@ import pytest
 import trio
 import trio.testing
 
+from hive.api.calls.operation import DECLARED, Operation
 from hive.api.errors import from_plain, to_plain
-from hive.api.operation import DECLARED, Operation
 from hive.api.service import Api
 from hive.client.remote import Remote
 from hive.custody.signer import CustodyUnavailable

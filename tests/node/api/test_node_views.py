@@ -7,7 +7,7 @@ import pytest
 from hive.api import exports
 from hive.api.exports import PAGE_COUNT, part_of
 from hive.errors import ConfigError
-from hive.memory.log import Held
+from hive.memory.deltas.log import Held
 from hive.store.memory_store import MemoryStore
 from hive.wire.ids import Digest
 from tests.store.store_deltas import chain_of, pen, put

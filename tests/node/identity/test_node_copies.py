@@ -28,7 +28,7 @@ from hive.node import clocks
 from hive.node.config import write
 from hive.node.home import Home, initialise, software_key
 from hive.node.issuer.enrolment import join
-from hive.store.backup import restore
+from hive.store.backups.backup import restore
 from hive.trust.records import DAY_MS, ROOT_LIFE_MS
 
 SECRET = b"the backup's own passphrase"

@@ -16,8 +16,8 @@ from hive.api.admin import revocations
 from hive.node.home import Home
 from hive.node.identity.records import FreshKeys, new_identity_request, node_renewal
 from hive.node.issuer.enrolment import join
-from hive.trust.copies import clones_in
 from hive.trust.envelope import parse_untrusted
+from hive.trust.identity.clones import clones_in
 from hive.wire.ids import RecordId
 
 

@@ -16,13 +16,13 @@ from hive import (
     Unauthenticated,
 )
 from hive.api.admin import agents as admin
+from hive.api.calls.tokens import token_hash
 from hive.api.service import Api
-from hive.api.tokens import token_hash
 from hive.node.home import Home, initialise
 from hive.node.identity import agents
-from hive.trust import shelf
 from hive.trust.records import AgentRecord
-from tests.node.api.test_node_agents import joined
+from hive.trust.verification import org_records as shelf
+from tests.node.api.admin.test_node_agents import joined
 
 
 def items(count, org="home", **grant):

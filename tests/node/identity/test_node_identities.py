@@ -33,7 +33,7 @@ from hive.node.home import DATAGRAM, Home, datagram_key, initialise
 from hive.node.issuer.enrolment import join
 from hive.node.network.trust_lookup import TrustLookup
 from hive.protocol.discovery.records import PeerRecord, open_untrusted
-from hive.trust.keys import verify
+from hive.trust.crypto.keys import verify
 from hive.wire.ids import FederationId
 
 REVOCATION_S = 60

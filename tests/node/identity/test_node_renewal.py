@@ -31,10 +31,10 @@ from hive.node import clocks, listener
 from hive.node.home import Home, initialise
 from hive.node.identity.records import agent_renewal
 from hive.node.monitoring.prometheus import exposition
+from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.envelope import parse_untrusted
-from hive.trust.keys import Ed25519Key
 from hive.trust.records import IssuerRecord
-from hive.trust.state import TrustConfig
+from hive.trust.verification.state import TrustConfig
 from hive.wire.ids import Digest, FederationId, RecordId
 
 DAY_MS = 24 * HOUR_MS

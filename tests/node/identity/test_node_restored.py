@@ -14,7 +14,7 @@ from hive.node import clocks
 from hive.node.home import Home
 from hive.node.identity import rotation
 from hive.node.issuer.enrolment import join
-from hive.store.backup import restore
+from hive.store.backups.backup import restore
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.envelope import sign_record
 from hive.trust.revocation import COMPROMISED, make_revocation

@@ -24,11 +24,11 @@ from hive.node.issuer.messages import RenewalReply, RotationLetter
 from hive.transport.addresses import format_address
 from hive.transport.stream_config import StreamConfig
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, Capability
+from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.envelope import parse_untrusted, sign_record
-from hive.trust.keys import Ed25519Key
+from hive.trust.identity.rotation import end_of_former, next_generation
 from hive.trust.records import AgentRecord, RevocationRecord, SealEntry
 from hive.trust.revocation import ROTATED, make_revocation
-from hive.trust.rotation import end_of_former, next_generation
 from hive.wire.ids import Inception, RecordId
 
 NOTES = [{"prefix": "commons/notes", "actions": ["remember", "recall"]}]

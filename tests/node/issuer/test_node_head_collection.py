@@ -9,14 +9,14 @@ import trio
 from node_processes import processes
 from node_world import address, eventually, federation, found, living, run, until
 
-from hive.memory.delta import Header, parse_delta_untrusted
+from hive.memory.deltas.delta import Header, parse_delta_untrusted
 from hive.node.home import Home
 from hive.node.issuer.enrolment import join
 from hive.node.seals import seal_of
-from hive.protocol.recovery import head_collection
+from hive.protocol.seals import head_collection
 from hive.trust.envelope import parse_untrusted
 from tests.cli.shell import Laptop
-from tests.node.test_node_erasure import configure, folders_with
+from tests.node.erasure.test_node_erasure import configure, folders_with
 
 GRANTS = [{"prefix": "commons", "actions": ["remember", "recall", "forget_own", "forget_any"]}]
 

@@ -10,7 +10,7 @@ import trio
 from click.testing import CliRunner
 from node_world import HOUR_MS, address, federation, found, free_port, living, run, settled, until
 
-from cli.commands.org import org
+from cli.federation.org import org
 from hive.custody.file import create_keyring
 from hive.custody.passphrase import make_unlock_file
 from hive.errors import ConfigError, NotPermitted, Refused

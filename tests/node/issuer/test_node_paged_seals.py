@@ -12,7 +12,7 @@ from hive.errors import MalformedFrame, StateError
 from hive.federation.ceremony import combine_ceremony, sign_ceremony
 from hive.federation.file import read_revocation
 from hive.federation.seal_files import without_pages
-from hive.memory.bundle import verify_bundle
+from hive.memory.proofs.bundle import verify_bundle
 from hive.node import seals, signing
 from hive.node.first_node import open_founder
 from hive.node.home import Home, initialise

@@ -4,7 +4,7 @@ import pytest
 from node_world import federation, found, free_port, living, run, settled, until
 
 from hive.node.network import fallback
-from hive.transport.udp import UdpCarrier
+from hive.transport.datagrams.udp import UdpCarrier
 
 pytestmark = pytest.mark.slow
 

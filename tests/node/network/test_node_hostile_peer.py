@@ -11,11 +11,11 @@ from node_world import Living, Skew, federation, found, run, until
 
 from cli.demo.intruder import Intruder, after
 from hive.errors import Refused
-from hive.memory.delta import Delta
+from hive.memory.deltas.delta import Delta
 from hive.node.home import Home
 from hive.node.node import Node
 from hive.protocol.messages import Deltas
-from hive.trust.keys import SEED_BYTES, Ed25519Key
+from hive.trust.crypto.keys import SEED_BYTES, Ed25519Key
 from hive.wire.codec import encode
 from hive.wire.ids import FederationId, Inception, RecordId
 

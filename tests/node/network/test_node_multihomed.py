@@ -10,9 +10,9 @@ import trio
 from node_world import PATIENCE_S, found, living, run, settled, until
 
 from hive.node.monitoring import network_checks
-from hive.transport import udp
-from hive.transport.interfaces import Interfaces
-from hive.transport.source_addresses import UNANSWERED_COUNT_MAX
+from hive.transport.datagrams import udp
+from hive.transport.datagrams.interfaces import Interfaces
+from hive.transport.datagrams.source_addresses import UNANSWERED_COUNT_MAX
 
 ROUTED, SECOND, THIRD = "127.0.0.1", "127.0.0.2", "127.0.0.3"
 

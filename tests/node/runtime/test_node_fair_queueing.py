@@ -18,7 +18,7 @@ from hive.node import clocks
 from hive.node.logs import Log
 from hive.node.metrics import Metrics
 from hive.node.runtime.driver import QUEUE_COUNT_MAX, Driver
-from hive.node.runtime.indexer import Indexer
+from hive.node.runtime.followers.indexer import Indexer
 from hive.node.runtime.workers import Verifiers
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords

@@ -12,11 +12,11 @@ from hive.node import clocks
 from hive.node.home import Home
 from hive.protocol import events as ev
 from hive.protocol.reconciliation.digests import replica_digest
-from hive.transport import packets
 from hive.transport.addresses import Address
-from hive.transport.events import Arrived, Outgoing, Transmit
-from hive.transport.udp import UdpCarrier
-from hive.trust.sealing import NONCE_BYTES
+from hive.transport.datagrams import packets
+from hive.transport.datagrams.events import Arrived, Outgoing, Transmit
+from hive.transport.datagrams.udp import UdpCarrier
+from hive.trust.crypto.boxes import NONCE_BYTES
 
 UNUSED_KIND = 200
 Recorded = list[tuple[Address, Address, bytes]]

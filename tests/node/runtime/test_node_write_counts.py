@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 import trio
 
-from hive.memory.storage_receipts import verify_acknowledgement
+from hive.memory.proofs.storage_receipts import verify_acknowledgement
 from hive.node.network.links import Links
 from hive.node.runtime.group_commit import GROUP_SIZE_MAX, HOLD_US_MAX, GroupCommit
 from hive.node.runtime.scheduling import RECEIPTS_PER_WRITE, Scheduler

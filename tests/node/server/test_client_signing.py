@@ -29,9 +29,9 @@ from hive.client.http import HttpLink, http_options
 from hive.client.signing.checks import CHECKS
 from hive.client.signing.key_file import AgentKey
 from hive.client.signing.links import SigningLink
-from hive.memory.authoring import Pen, attach, compose, drafts_of, recompose
-from hive.memory.delta import parse_delta_untrusted
-from hive.memory.log import Head
+from hive.memory.deltas.authoring import Pen, attach, compose, drafts_of, recompose
+from hive.memory.deltas.delta import parse_delta_untrusted
+from hive.memory.deltas.log import Head
 from hive.policy import document
 from hive.wire.version import AGGREGATES, RECOVERY
 

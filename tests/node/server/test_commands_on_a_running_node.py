@@ -5,8 +5,8 @@ import threading
 
 from click.testing import CliRunner
 
+from cli.common.session import Session
 from cli.main import main
-from cli.session import Session
 from hive import Client
 
 
@@ -34,7 +34,7 @@ def test_a_slow_recall_does_not_claim_to_be_indexing(served, monkeypatch):
         assert has_said.wait(30)
         return call(client, name, **arguments)
 
-    monkeypatch.setattr("cli.session.PATIENCE_S", 0)
+    monkeypatch.setattr("cli.common.session.PATIENCE_S", 0)
     monkeypatch.setattr(Session, "say", lambda _, text: (said.append(text), has_said.set()))
     monkeypatch.setattr(Client, "call", slow)
     run(served, "recall", "gate")

@@ -10,8 +10,9 @@ import trio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hive.api import pacing, reading
 from hive.api.admin import data
+from hive.api.calls import pacing
+from hive.api.memories import reading
 from hive.graph import queries
 from hive.node import views
 from hive.server.mcp import fitting

@@ -7,7 +7,7 @@ from server_world import bearer
 
 from hive import ConfigError, NotFound, NotPermitted, Unauthenticated, connect
 from hive.api.registry import operations
-from hive.memory.tasks import task_markers, task_of
+from hive.memory.deltas.tasks import task_markers, task_of
 from hive.node.credentials.task_scope import ALWAYS_PERMITTED
 from hive.node.placement import CELL
 from hive.trust.capability import ACTIONS, RECALL

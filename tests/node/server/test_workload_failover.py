@@ -16,7 +16,7 @@ from hive.node.issuer.client import exchange
 from hive.node.workloads import enrolment, key_sets
 from hive.node.workloads import exchange as workload_exchange
 from hive.node.workloads.messages import WorkloadRequest
-from tests.node.api.test_node_agents import joined
+from tests.node.api.admin.test_node_agents import joined
 
 
 def with_http(home):

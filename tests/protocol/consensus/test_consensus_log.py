@@ -11,7 +11,7 @@ from hive.protocol.consensus.charter import RESET, VOTERS
 from hive.protocol.consensus.service import Propose, ReadIndex, SubmitCharter
 from hive.protocol.ports import PutMeta
 from hive.protocol.refusals import NOT_FRESH
-from hive.trust.issuing import NodePlace
+from hive.trust.identity.issuing import NodePlace
 from simulations.governance.charters import charter
 from simulations.governance.counter import INCREMENT
 from simulations.governance.past import write

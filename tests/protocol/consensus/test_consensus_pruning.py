@@ -17,8 +17,8 @@ from hive.protocol.consensus.roots.branches import BranchHeads
 from hive.protocol.consensus.roots.table import REPORT, Report, ScopeRoot
 from hive.protocol.consensus.service import Propose, RequestClose
 from hive.protocol.consensus.upgrades import UPGRADE
-from hive.trust.head_tree import HeadRoot
 from hive.trust.records import SealEntry
+from hive.trust.seals.head_tree import HeadRoot
 from hive.wire.version import NEW_FORMATS
 from simulations.governance.past import backdate
 

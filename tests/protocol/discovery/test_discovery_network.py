@@ -24,7 +24,7 @@ from hive.protocol.discovery.events import (
 from hive.protocol.discovery.publications import Publications
 from hive.protocol.discovery.records import provider_key
 from hive.protocol.machine import Ticked, Token
-from hive.transport.packets import PAYLOAD_BYTES_MAX
+from hive.transport.datagrams.packets import PAYLOAD_BYTES_MAX
 from hive.wire.clock import HOUR_US, SECOND_US
 from hive.wire.ids import digest
 from hive.wire.randomness import Stream

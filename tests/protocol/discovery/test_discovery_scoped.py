@@ -17,7 +17,7 @@ from hive.protocol.discovery.messages import (
 from hive.protocol.discovery.records import ProviderRecord, SignedRecord, provider_key
 from hive.protocol.discovery.scoped import TAG_BYTES, Scope, ScopedDiscovery
 from hive.protocol.machine import Received, Send, Token
-from hive.transport.packets import PAYLOAD_BYTES_MAX
+from hive.transport.datagrams.packets import PAYLOAD_BYTES_MAX
 from hive.wire.ids import Inception, PeerId
 from hive.wire.randomness import Stream
 

@@ -13,11 +13,11 @@ from types import SimpleNamespace
 from typing import Any
 
 from hive.errors import HiveError
-from hive.memory.bodies import Body, ForgetBody, MemoryBody
-from hive.memory.delta import Delta, Header, Kind, Proof, commitment_of
-from hive.memory.log import State
-from hive.memory.receipt import Receipt, receipt_proofs
-from hive.memory.run import Run, alone
+from hive.memory.deltas.bodies import Body, ForgetBody, MemoryBody
+from hive.memory.deltas.delta import Delta, Header, Kind, Proof, commitment_of
+from hive.memory.deltas.log import State
+from hive.memory.deltas.receipt import Receipt, receipt_proofs
+from hive.memory.deltas.run import Run, alone
 from hive.policy.durability import LocalDurability
 from hive.policy.epochs import OneEpoch
 from hive.policy.rules import CapabilityRules
@@ -44,12 +44,12 @@ from hive.protocol.state.freshness import Freshness, FreshnessConfig
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
 from hive.store.memory_store import MemoryStore
+from hive.trust.crypto.keys import SigningKey
 from hive.trust.envelope import Signed
-from hive.trust.issuing import state_freshness
-from hive.trust.keys import SigningKey
+from hive.trust.identity.issuing import state_freshness
 from hive.trust.records import AgentRecord, NodeRecord
-from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import Admitted, TrustRefusal
+from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire import merkle
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now, WallUs
 from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest, PeerId

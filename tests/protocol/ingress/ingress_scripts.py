@@ -6,11 +6,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from hive.memory.bodies import MemoryBody
-from hive.memory.delta import Batch, Delta, Header, Kind, Proof, batch_digest, commitment_of
-from hive.memory.joined import Joined
-from hive.memory.receipt import Receipt, receipt_proofs
-from hive.memory.run import joined
+from hive.memory.deltas.bodies import MemoryBody
+from hive.memory.deltas.delta import Batch, Delta, Header, Kind, Proof, batch_digest, commitment_of
+from hive.memory.deltas.joined import Joined
+from hive.memory.deltas.receipt import Receipt, receipt_proofs
+from hive.memory.deltas.run import joined
 from hive.wire import merkle
 from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest
 from tests.protocol.ingress.ingress_gate import ADMITTED_MS, Pen

@@ -13,12 +13,12 @@ from typing import Any
 import msgpack
 from ingress_gate import ADMITTED_MS, SENDER, START_MS, Gate, Pen, with_step, without
 
-from hive.memory.bodies import ForgetBody
-from hive.memory.delta import Delta, Header, Kind, Proof, Undecoded
-from hive.memory.fork import fork_proof
-from hive.memory.receipt import parse_receipt_untrusted
-from hive.memory.run import Alone, UndecodedRun
-from hive.memory.withdrawal import SignedWithdrawal, Withdrawal, Withdrawn
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.delta import Delta, Header, Kind, Proof, Undecoded
+from hive.memory.deltas.receipt import parse_receipt_untrusted
+from hive.memory.deltas.run import Alone, UndecodedRun
+from hive.memory.proofs.fork import fork_proof
+from hive.memory.proofs.withdrawal import SignedWithdrawal, Withdrawal, Withdrawn
 from hive.policy import document
 from hive.policy.cuts import Cut
 from hive.policy.table import Version
@@ -26,18 +26,18 @@ from hive.protocol.ingress.verdicts import Judgement, Step, View
 from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.limits.rate_limits import BudgetConfig, Home
 from hive.protocol.ports import Truncate
-from hive.protocol.state.cut_check import Coverage, CutCheck
-from hive.protocol.state.log_cuts import CUT_BATCH_COUNT
+from hive.protocol.state.policy_cuts import Coverage, CutCheck
+from hive.protocol.state.truncation import CUT_BATCH_COUNT
 from hive.trust.capability import FOREVER_MS, RECALL, REMEMBER, Capability
-from hive.trust.chain import STEPS as TRUST_STEPS
+from hive.trust.crypto.keys import ED25519, PublicKey
 from hive.trust.envelope import Signed, sign_record
-from hive.trust.issuing import issue_agent
-from hive.trust.keys import ED25519, PublicKey
-from hive.trust.paged_seals import paged
+from hive.trust.identity.issuing import issue_agent
 from hive.trust.records import AGENT_LIFE_MS, NodeRecord, SealEntry
 from hive.trust.revocation import COMPROMISED, make_revocation
-from hive.trust.state import TrustState
+from hive.trust.seals.paged_seals import paged
 from hive.trust.verdicts import Reason
+from hive.trust.verification.chain import STEPS as TRUST_STEPS
+from hive.trust.verification.state import TrustState
 from hive.wire.codec import encode
 from hive.wire.ids import DeltaId, FederationId, Inception, PeerId, digest
 from hive.wire.version import NEW_FORMATS

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from hive.memory.delta import Delta
-from hive.memory.fork import fork_proof
-from hive.memory.log import State
-from hive.memory.receipt import parse_receipt_untrusted
-from hive.memory.run import alone
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import State
+from hive.memory.deltas.receipt import parse_receipt_untrusted
+from hive.memory.deltas.run import alone
+from hive.memory.proofs.fork import fork_proof
 from hive.protocol.ingress.local_batches import BATCHES_MAX, LocalQueue
 from hive.protocol.ingress.outcomes import Output, OwnConcluded, SignReceipt
 from hive.protocol.machine import Token, Verify

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hive.memory.log import State
+from hive.memory.deltas.log import State
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, FORGET_ANY, Capability
 from tests.protocol.ingress.ingress_gate import ADMITTED_MS, Gate
 from tests.protocol.peer.peer_federation import EU

@@ -10,8 +10,8 @@ from ingress_gate import SENDER, Gate
 from refusal_cases import CASES, Case
 
 from hive.errors import HiveError
-from hive.memory.log import State
-from hive.memory.run import alone
+from hive.memory.deltas.log import State
+from hive.memory.deltas.run import alone
 from hive.protocol import events as ev
 from hive.protocol import refusals
 from hive.protocol.commands import Authored, Declined

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from hive.memory.delta import Delta, Kind
-from hive.memory.fork import fork_proof
-from hive.memory.joined import Joined
-from hive.memory.log import State
+from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.deltas.joined import Joined
+from hive.memory.deltas.log import State
+from hive.memory.proofs.fork import fork_proof
 from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.machine import Verify

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from hive.trust.issuing import NODE_QUOTA, NodePlace
-from hive.trust.keys import Ed25519Key
+from hive.trust.crypto.keys import Ed25519Key
+from hive.trust.identity.issuing import NODE_QUOTA, NodePlace
 from simulations.world import federation
 from simulations.world.federation import Federation
 

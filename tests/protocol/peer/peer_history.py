@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from hive.memory.delta import Delta
-from hive.memory.fork import fork_proof
+from hive.memory.deltas.delta import Delta
+from hive.memory.proofs.fork import fork_proof
 from hive.protocol import events as ev
 from hive.protocol.config import PeerConfig
 from hive.protocol.dissemination.messages import ID_BYTES, Graft
@@ -14,9 +14,9 @@ from hive.protocol.messages import Deltas, Forks, Records
 from hive.protocol.reconciliation.digests import replica_digest
 from hive.store.memory_store import MemoryStore
 from hive.trust.envelope import Signed, sign_record
+from hive.trust.identity.rotation import rotate_agent
 from hive.trust.records import AgentRecord, NodeRecord, SealEntry
 from hive.trust.revocation import COMPROMISED, make_revocation
-from hive.trust.rotation import rotate_agent
 from hive.wire.ids import Digest, Inception, PeerId
 from hive.wire.schema import Record
 from simulations.world.federation import FOUNDED_MS, Federation, Org

@@ -10,9 +10,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from hive.errors import HiveError
-from hive.memory.authoring import Draft
-from hive.memory.bodies import ForgetBody, MemoryBody
-from hive.memory.delta import Kind
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import ForgetBody, MemoryBody
+from hive.memory.deltas.delta import Kind
 from hive.policy.durability import ReplicatedDurability
 from hive.policy.epochs import OneEpoch
 from hive.policy.rules import CapabilityRules
@@ -26,9 +26,9 @@ from hive.protocol.peer import Peer
 from hive.protocol.reconciliation.digests import replica_digest
 from hive.store.memory_store import MemoryStore
 from hive.trust.capability import covers_namespace
+from hive.trust.crypto.keys import SigningKey
 from hive.trust.envelope import Signed
-from hive.trust.issuing import NodePlace
-from hive.trust.keys import SigningKey
+from hive.trust.identity.issuing import NodePlace
 from hive.trust.records import AgentRecord
 from hive.wire.clock import HOUR_US, MILLISECOND_US, MonotonicUs, Now, WallUs
 from hive.wire.ids import DeltaId, Inception, PeerId

@@ -6,7 +6,7 @@ import pytest
 
 from hive.protocol.commands import AdmitRecords, Authored
 from hive.trust.envelope import sign_record
-from hive.trust.issuing import renew_issuer
+from hive.trust.identity.issuing import renew_issuer
 from hive.trust.records import RevocationRecord
 from hive.trust.revocation import COMPROMISED, make_revocation
 from hive.wire.clock import MILLISECOND_US, SECOND_US

@@ -7,14 +7,14 @@ from itertools import permutations
 
 import pytest
 
-from hive.memory.authority import has_authority
-from hive.memory.evidence import judge_deltas
-from hive.memory.log import State
+from hive.memory.deltas.authority import has_authority
+from hive.memory.deltas.log import State
+from hive.memory.proofs.evidence import judge_deltas
 from hive.node.facades.diagnostics.holders import findings
 from hive.protocol import events as ev
+from hive.protocol.erasure.legacy_forgets import AlreadyErased
 from hive.protocol.ingress import batches
 from hive.protocol.messages import Deltas, Records
-from hive.protocol.persistence.legacy_forgets import AlreadyErased
 from hive.protocol.ports import PutForget
 from hive.protocol.reconciliation.events import Changed
 from hive.store.lmdb.consistency import check

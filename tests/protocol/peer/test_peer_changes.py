@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hive.memory.log import head_after
+from hive.memory.deltas.log import head_after
 from hive.protocol.machine import Token
 from hive.protocol.ports import Forget, PutForget, Truncate
 from hive.wire.ids import DeltaId, Digest, Inception

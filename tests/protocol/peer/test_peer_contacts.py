@@ -12,8 +12,8 @@ from hive.protocol.discovery.contact import Address
 from hive.protocol.discovery.records import PeerRecord
 from hive.protocol.membership.cell import scope_of
 from hive.protocol.membership.messages import SIGNED_LABEL
+from hive.trust.crypto.keys import verify
 from hive.trust.envelope import parse_untrusted
-from hive.trust.keys import verify
 from hive.trust.records import NodeRecord
 from hive.wire.ids import PeerId
 from simulations.world.federation import Federation

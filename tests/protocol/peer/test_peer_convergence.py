@@ -9,14 +9,14 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from hive.memory.log import State
+from hive.memory.deltas.log import State
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords
 from hive.protocol.config import PeerConfig
 from hive.protocol.messages import Deltas, Forks, Records
+from hive.trust.identity.rotation import rotate_agent
 from hive.trust.records import SealEntry
-from hive.trust.rotation import rotate_agent
-from hive.trust.state import TrustConfig
+from hive.trust.verification.state import TrustConfig
 from hive.wire.clock import MILLISECOND_US
 from hive.wire.ids import Digest
 from hive.wire.schema import Record

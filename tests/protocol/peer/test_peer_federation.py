@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hive.memory.log import State
+from hive.memory.deltas.log import State
 from hive.protocol import events as ev
 from hive.protocol.commands import Authored, Declined, Join, Recalled
 from hive.protocol.directory import Directory

@@ -19,8 +19,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from hive.memory.delta import Delta
-from hive.memory.log import State
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import State
 from hive.protocol import events as ev
 from hive.protocol.messages import Deltas, Records
 from hive.wire.ids import DeltaId

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import pytest
 
-from hive.memory.log import State
+from hive.memory.deltas.log import State
 from hive.protocol.commands import Authored
 from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.messages import Deltas, Records

@@ -7,7 +7,7 @@ from itertools import combinations
 from hive.protocol.config import PeerConfig
 from hive.protocol.membership.election import rank
 from hive.protocol.membership.place import Place
-from hive.trust.issuing import NodePlace
+from hive.trust.identity.issuing import NodePlace
 from simulations.world.federation import own_node
 from tests.protocol.peer.peer_federation import found
 from tests.protocol.peer.peer_world import World

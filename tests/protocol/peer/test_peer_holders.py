@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from hive.memory.authoring import Draft
-from hive.memory.bodies import MemoryBody
-from hive.memory.delta import Kind
-from hive.memory.fork import fork_proof
-from hive.memory.receipt import parse_receipt_untrusted
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import MemoryBody
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.receipt import parse_receipt_untrusted
+from hive.memory.proofs.fork import fork_proof
 from hive.node.seals import all_heads, seal_of
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords, Author

@@ -23,7 +23,7 @@ from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.messages import MESSAGES, Deltas, Forks, Interest, Records
 from hive.protocol.reconciliation import messages as reconciliation
 from hive.trust.envelope import sign_record
-from hive.trust.issuing import make_issuer
+from hive.trust.identity.issuing import make_issuer
 from hive.trust.records import TRUST_RECORDS, SealEntry
 from hive.trust.revocation import COMPROMISED, make_revocation
 from hive.wire.framing import FRAME_BYTES_MAX

@@ -11,7 +11,7 @@ from dataclasses import replace
 
 import pytest
 
-from hive.memory.log import State
+from hive.memory.deltas.log import State
 from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
 from hive.protocol.commands import Authored

@@ -6,15 +6,15 @@ from dataclasses import replace
 
 import pytest
 
-from hive.memory.delta import Delta
-from hive.memory.log import State
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import State
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords, Authored, Declined
 from hive.protocol.ingress.checks import STEPS
 from hive.protocol.messages import Deltas
 from hive.trust.envelope import Signed, sign_record
+from hive.trust.identity.rotation import rotate_agent
 from hive.trust.records import AgentRecord, SealEntry
-from hive.trust.rotation import rotate_agent
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
 from simulations.world.federation import FOUNDED_MS, Federation

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from hive.memory.delta import Delta
-from hive.memory.log import State
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import State
 from hive.protocol import events as ev
 from hive.protocol.dissemination.messages import Push
 from hive.protocol.ports import PutDelta, Row

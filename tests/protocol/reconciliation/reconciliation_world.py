@@ -6,11 +6,11 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from hive.memory.authoring import Draft, Pen, attach, compose
-from hive.memory.bodies import ForgetBody, MemoryBody
-from hive.memory.delta import Delta, Kind, parse_delta_untrusted
-from hive.memory.fork import fork_proof, parse_fork_untrusted
-from hive.memory.log import Continuation, Head, State, continuation, head_after
+from hive.memory.deltas.authoring import Draft, Pen, attach, compose
+from hive.memory.deltas.bodies import ForgetBody, MemoryBody
+from hive.memory.deltas.delta import Delta, Kind, parse_delta_untrusted
+from hive.memory.deltas.log import Continuation, Head, State, continuation, head_after
+from hive.memory.proofs.fork import fork_proof, parse_fork_untrusted
 from hive.protocol.machine import Received, Send, Ticked
 from hive.protocol.messages import Deltas, Forks
 from hive.protocol.ports import Forget, PutBody, PutDelta, PutForget, PutFork, Truncate

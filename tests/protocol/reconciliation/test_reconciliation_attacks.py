@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 from reconciliation_world import Replica, World, chain_of, memory, peer, pen_of
 
-from hive.memory.delta import Delta
+from hive.memory.deltas.delta import Delta
 from hive.protocol.machine import Received, Send
 from hive.protocol.reconciliation import elements
 from hive.protocol.reconciliation.config import ReconciliationConfig

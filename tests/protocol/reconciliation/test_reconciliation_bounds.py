@@ -16,7 +16,7 @@ from reconciliation_world import (
 )
 
 from hive.errors import ConfigError, MalformedFrame
-from hive.memory.delta import Delta, parse_delta_untrusted
+from hive.memory.deltas.delta import Delta, parse_delta_untrusted
 from hive.protocol.machine import Received, Send
 from hive.protocol.messages import Deltas, WantDeltas
 from hive.protocol.reconciliation.config import ReconciliationConfig

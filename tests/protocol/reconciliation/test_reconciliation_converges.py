@@ -20,8 +20,8 @@ from reconciliation_world import (
     reconciled,
 )
 
-from hive.memory.delta import Delta
-from hive.memory.log import State, head_after
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import State, head_after
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.events import PeerConnected, ReconcileRequested
 from hive.wire.clock import HOUR_US, SECOND_US

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from reconciliation_world import START_US, Replica, chain_of, forget, memory, peer, pen_of
 
 from hive.errors import StoreError
-from hive.memory.log import State, head_after
+from hive.memory.deltas.log import State, head_after
 from hive.protocol.ports import LINE_BYTES, Truncate
 from hive.protocol.reconciliation import digests as digests_module
 from hive.protocol.reconciliation.digests import (

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from reconciliation_world import Replica, World, chain_of, memory, peer, pen_of
 
-from hive.memory.delta import Delta
-from hive.memory.log import State, head_after
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import State, head_after
 from hive.protocol.reconciliation.events import PeerConnected
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId

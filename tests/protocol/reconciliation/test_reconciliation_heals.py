@@ -11,8 +11,8 @@ from dataclasses import dataclass
 import pytest
 from reconciliation_world import START_US, Replica, chain_of, memory, peer, pen_of
 
-from hive.memory.delta import Delta, parse_delta_untrusted
-from hive.memory.log import Head, head_after
+from hive.memory.deltas.delta import Delta, parse_delta_untrusted
+from hive.memory.deltas.log import Head, head_after
 from hive.protocol.machine import Received, Send
 from hive.protocol.messages import Deltas
 from hive.protocol.reconciliation.config import ReconciliationConfig

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hive.compat.functions import parse_run_untrusted
-from hive.memory.delta import Delta
-from hive.memory.log import Held, State
-from hive.memory.run import joined
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import Held, State
+from hive.memory.deltas.run import joined
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.parcel import Parcel
 from simulations.benchmarks.fixtures.federation import DeltaWriter, staffed

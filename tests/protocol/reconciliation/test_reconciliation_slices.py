@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from reconciliation_world import START_US, Replica, World, chain_of, memory, peer, pen_of
 
-from hive.memory.delta import Delta
+from hive.memory.deltas.delta import Delta
 from hive.protocol.machine import Received, Send, Ticked
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.digests import PAGE, TOP, TimeTree, bucket_of

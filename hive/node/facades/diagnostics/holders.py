@@ -9,8 +9,8 @@ from typing import Final
 
 from hive.node.facades.history import foreign_data
 from hive.node.views import View
+from hive.protocol.erasure.legacy_forgets import LegacyForgets
 from hive.protocol.peer import Peer
-from hive.protocol.persistence.legacy_forgets import LegacyForgets
 from hive.wire.version import EXTENSIONS, OWN_AUTHORITY
 
 NAMESPACES_SHOWN: Final = 8

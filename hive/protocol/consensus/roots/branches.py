@@ -13,8 +13,8 @@ from hive.protocol.consensus.storage import Storage
 from hive.protocol.core import Core
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.limits.requests import Fetch
-from hive.trust.head_tree import HeadRoot, build_tree
 from hive.trust.records import SealEntry
+from hive.trust.seals.head_tree import HeadRoot, build_tree
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.codec import Array, Integer, encode
 from hive.wire.framing import FRAME_BYTES_MAX

@@ -8,7 +8,7 @@ from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.entries import Command, Id, Identity, Number
 from hive.protocol.consensus.ledger import STATE_BYTES_MAX
 from hive.trust.capability import CAPABILITY_COUNT_MAX, NAMESPACE_BYTES_MAX
-from hive.trust.head_tree import HeadRoot
+from hive.trust.seals.head_tree import HeadRoot
 from hive.wire.codec import Array, Flag, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES
 from hive.wire.schema import Many, Part, Record, part, record

@@ -6,16 +6,16 @@ from typing import Any
 
 import pytest
 
-from hive.memory.delta import Delta
-from hive.memory.fork import ForkProof, fork_proof
+from hive.memory.deltas.delta import Delta
+from hive.memory.proofs.fork import ForkProof, fork_proof
 from hive.protocol.attestation.fork_proofs import GREETING_MAX, WAITING_OF_PEER_MAX
 from hive.protocol.commands import AdmitRecords, Import
 from hive.protocol.events import FrameReceived, Store
 from hive.protocol.machine import Verified, Verify
 from hive.protocol.messages import Deltas, Forks, Records
 from hive.trust.envelope import Signed
+from hive.trust.identity.rotation import rotate_agent
 from hive.trust.records import AgentRecord
-from hive.trust.rotation import rotate_agent
 from simulations.world.federation import FOUNDED_MS, Federation
 from tests.protocol.ingress.ingress_gate import Pen
 from tests.protocol.peer.peer_federation import EU, found, key

@@ -6,14 +6,14 @@ from itertools import permutations
 
 import pytest
 
-from hive.memory.delta import Delta
-from hive.memory.fork import ForkProof, fork_proof
+from hive.memory.deltas.delta import Delta
+from hive.memory.proofs.fork import ForkProof, fork_proof
 from hive.protocol.messages import Deltas, Forks, Records
 from hive.trust.envelope import parse_untrusted, sign_record
-from hive.trust.issuing import issue_session
+from hive.trust.identity.issuing import issue_session
+from hive.trust.identity.rotation import rotate_agent, rotate_node
 from hive.trust.records import SealEntry
 from hive.trust.revocation import COMPROMISED, make_revocation
-from hive.trust.rotation import rotate_agent, rotate_node
 from hive.wire.ids import FederationId, Inception
 from hive.wire.schema import Record
 from simulations.world.federation import Federation

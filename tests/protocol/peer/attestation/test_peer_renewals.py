@@ -11,10 +11,10 @@ from hive.protocol.commands import AdmitRecords
 from hive.protocol.limits.rate_limits import FULL_HEALTH
 from hive.protocol.messages import Records
 from hive.trust.envelope import Signed, sign_record
-from hive.trust.issuing import renew_issuer, state_freshness
+from hive.trust.identity.issuing import renew_issuer, state_freshness
+from hive.trust.identity.rotation import renew_org
 from hive.trust.records import RootKey, RootRecord
 from hive.trust.roots import next_root
-from hive.trust.rotation import renew_org
 from hive.wire.clock import MILLISECOND_US
 from hive.wire.ids import Digest
 from simulations.world.federation import START_US, Federation

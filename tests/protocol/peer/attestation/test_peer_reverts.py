@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from hive.memory.authoring import Draft
-from hive.memory.bodies import (
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import (
     Content,
     LinkBody,
     SupersedeBody,
@@ -16,9 +16,9 @@ from hive.memory.bodies import (
     parse_body_untrusted,
     searchable_text,
 )
-from hive.memory.delta import Kind
-from hive.memory.fork import fork_proof
-from hive.memory.withdrawal import SignedWithdrawal, Withdrawal
+from hive.memory.deltas.delta import Kind
+from hive.memory.proofs.fork import fork_proof
+from hive.memory.proofs.withdrawal import SignedWithdrawal, Withdrawal
 from hive.protocol import refusals
 from hive.protocol.commands import Author, Authored, Import
 from hive.protocol.events import FrameReceived, SendFrame

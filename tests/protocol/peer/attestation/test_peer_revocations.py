@@ -10,10 +10,10 @@ from hive.protocol.commands import AdmitRecords, Authored, Declined
 from hive.protocol.config import PeerConfig
 from hive.protocol.events import TrustNews
 from hive.trust.envelope import Signed, sign_record
-from hive.trust.issuing import issue_node
+from hive.trust.identity.issuing import issue_node
 from hive.trust.records import FreshnessRecord, IssuerRecord, NodeRecord, RevocationRecord
 from hive.trust.revocation import COMPROMISED, make_revocation
-from hive.trust.state import TrustConfig
+from hive.trust.verification.state import TrustConfig
 from hive.wire import merkle
 from hive.wire.clock import MonotonicUs, Now, WallUs
 from hive.wire.ids import FederationId, Inception, RecordId

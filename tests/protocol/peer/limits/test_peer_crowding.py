@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hive.memory.fork import ForkProof, fork_proof
+from hive.memory.proofs.fork import ForkProof, fork_proof
 from hive.protocol.attestation.record_sync import RecordSync, RecordSyncConfig
 from hive.protocol.ingress.deferred import DeferredConfig, DeferredQueue
 from hive.protocol.ingress.verdicts import Arrival
@@ -100,7 +100,7 @@ def record_sync(peer, config):
 
 def _below(node: Signed, name: str) -> Signed:  # type: ignore[type-arg]
     """A session record that cannot be verified without the node's record."""
-    from hive.trust.issuing import issue_session
+    from hive.trust.identity.issuing import issue_session
 
     return issue_session(
         node, key("unknown"), key=key(name).public, not_before_ms=FOUNDED_MS, capabilities=()

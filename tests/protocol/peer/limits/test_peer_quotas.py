@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from hive.memory.log import State
-from hive.memory.run import alone as run_alone
+from hive.memory.deltas.log import State
+from hive.memory.deltas.run import alone as run_alone
 from hive.protocol.commands import Authored, Declined
 from hive.protocol.config import PeerConfig
 from hive.protocol.events import RefusedNews

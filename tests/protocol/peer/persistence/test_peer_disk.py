@@ -7,12 +7,12 @@ from dataclasses import replace
 
 import pytest
 
-from hive.memory.fork import ForkProof, fork_proof
+from hive.memory.proofs.fork import ForkProof, fork_proof
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords, Authored, Declined, Recalled, RecordsTaken
 from hive.protocol.state.quarantine import PROOFS_OF_AUTHOR_MAX, Quarantine
 from hive.trust.envelope import Signed
-from hive.trust.issuing import renew_issuer
+from hive.trust.identity.issuing import renew_issuer
 from hive.trust.records import AgentRecord
 from hive.wire.ids import DeltaId
 from simulations.world.federation import FOUNDED_MS

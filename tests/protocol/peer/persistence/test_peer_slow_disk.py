@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Sequence
 
-from hive.memory.receipt import Receipt
+from hive.memory.deltas.receipt import Receipt
 from hive.protocol import events as ev
 from hive.protocol.commands import Answer, Authored, Declined
 from hive.trust.envelope import Signed

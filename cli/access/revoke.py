@@ -1,0 +1,91 @@
+"""`hive revoke`."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Mapping
+from typing import Any
+
+import click
+
+from ..common.command import command
+from ..common.output import outline
+from ..common.session import Session
+
+WAIT = click.option(
+    "--wait",
+    type=click.IntRange(1, 300),
+    metavar="SECONDS",
+    help="How long to wait for the holders' log heads.  [default: 5]",
+)
+
+
+@command("revoke", example="hive revoke scribe --reason retired")
+@click.argument("name")
+@click.option(
+    "--reason",
+    type=click.Choice(("compromised", "retired", "forked")),
+    default="compromised",
+    show_default=True,
+    help="The reason for the revocation.",
+)
+@click.option(
+    "--yes", is_flag=True, help="Do not ask for confirmation, even if this home depends on NAME."
+)
+@click.option(
+    "--keep",
+    multiple=True,
+    metavar="LABEL",
+    help="A copy of the node that stays valid, such as its restored replacement. Repeatable.",
+)
+@WAIT
+def revoke(
+    session: Session,
+    name: str,
+    reason: str,
+    yes: bool,
+    keep: tuple[str, ...],
+    wait: int | None = None,
+) -> None:
+    """Revoke an agent or node of this organisation.
+
+    NAME is a name or a hexadecimal inception id. The node first asks the holders for their log
+    heads, and names those that do not answer. Entries that it or an answering holder has remain
+    valid; later ones are hidden and kept (`hive cut-off`). A stopped node joins its peers for this.
+
+    `--reason retired` is permanent. After any other reason, `hive keys rotate` can
+    start a new generation on a node that holds both its keys and the issuer key. If this home
+    depends on NAME, the command lists what will stop working and asks for confirmation.
+
+    Revoking a node also revokes every identity that enrolled from a copy of its disk, except the
+    node that runs this command. NAME may be a label from `hive peers`, such as `web#1f0c9a2e`.
+    """
+    # Omit unused arguments, which an older node would reject.
+    kept: dict[str, Any] = {"keep": list(keep)} if keep else {}
+    kept |= {"wait_s": wait} if wait else {}
+    with session.online_client() as client:
+        if not yes:
+            found = client.call("revoke", name=name, reason=reason, dry_run=True, **kept)
+            _confirm_impact(session, found, is_for_ever=reason == "retired")
+        done = client.call("revoke", name=name, reason=reason, **kept)
+    session.emit(done, outline(done))
+
+
+def _confirm_impact(session: Session, found: Mapping[str, Any], *, is_for_ever: bool) -> None:
+    """Asks for confirmation if the revocation would stop something in this home from working."""
+    question = f"Revoke the {found['kind']} {found['name']}?"
+    if copies := found.get("copies"):
+        session.say(
+            f"These copies of it are revoked too, unless --keep names them: {', '.join(copies)}"
+        )
+    for each in found.get("warnings", ()):  # an older node sends none
+        session.say(f"warning: {each}")
+    if not found["stops_here"]:
+        if found.get("warnings") and sys.stdin.isatty() and sys.stderr.isatty():
+            session.confirm(question)
+        return
+    until = "permanently" if is_for_ever else "until `hive keys rotate`"
+    session.say(f"The following will stop working {until}:")
+    for each in found["stops_here"]:
+        session.say(f"- {each}")
+    session.confirm(question)

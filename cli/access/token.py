@@ -1,0 +1,121 @@
+"""`hive token` and `hive capabilities`."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, Final
+
+import click
+
+from ..common.command import command, group
+from ..common.output import outline, table
+from ..common.session import Session
+from ..common.times import moment
+
+_UNIT_S: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400, "w": 7 * 86_400}
+
+
+def duration_s(ctx: click.Context, param: click.Parameter, text: str | None) -> int | None:
+    """The callback of an option that takes a duration."""
+    if text is None:
+        return None
+    if not re.fullmatch("[1-9][0-9]{0,9}[smhdw]", text):
+        raise click.BadParameter("write a number and a unit, such as 90s, 15m, 12h, 30d or 4w")
+    return int(text[:-1]) * _UNIT_S[text[-1]]
+
+
+@group("token", example="hive token list")
+def token() -> None:
+    """Create, list and revoke the bearer tokens with which agents call this node."""
+
+
+@command("create", example="hive token create --agent scribe --expires-in 30d")
+@click.option("-a", "--agent", help="The agent that it names.  [default: the home's agent]")
+@click.option(
+    "--expires-in",
+    "expires_in_s",
+    metavar="DURATION",
+    callback=duration_s,
+    help="Its lifetime, such as 12h or 30d.  [default: until revoked]",
+)
+@click.option("--label", default="", help="A note on what the token is for.")
+def create(session: Session, **options: Any) -> None:
+    """Create a token and print it.
+
+    The token grants the capabilities of its agent and no operator operations. The node stores only
+    its hash, so it cannot be shown again.
+    """
+    made = session.call("token_create", **options)
+    session.emit(made, made["token"])
+    if not session.is_json:
+        session.say(f"Created token {made['id']} for {made['agent']}. It will not be shown again.")
+
+
+@command("list", example="hive token list")
+@click.option("-a", "--agent", help="Only the tokens of this agent.")
+@click.option("--offset", type=click.IntRange(min=0), help="Skip this many tokens.")
+def list_(session: Session, agent: str | None = None, offset: int | None = None) -> None:
+    """List tokens, oldest first and without their secrets."""
+    given = {"agent": agent, "offset": offset}
+    found = session.call("token_list", **{name: each for name, each in given.items() if each})
+    rows = [
+        (
+            each["id"],
+            each["agent"],
+            moment(each["created_at_ms"]),
+            "expired" if each["expired"] else moment(each["expires_at_ms"] or 0),
+            each["label"],
+        )
+        for each in found["tokens"]
+    ]
+    session.emit(found, table([("id", "agent", "created", "expires", "label"), *rows]))
+    if found.get("has_more"):
+        session.say(f"There are more. Continue with --offset {(offset or 0) + len(rows)}.")
+
+
+@command("revoke", example="hive token revoke 5d41402abc4b")
+@click.argument("id")
+def revoke(session: Session, id: str) -> None:
+    """Revoke a token immediately.
+
+    ID is the id that `hive token list` shows, or the token itself.
+    """
+    done = session.call("token_revoke", id=id)
+    session.emit(done, f"Revoked token {done['id']} of {done['agent']}.")
+
+
+@command("task", example="hive token task nightly-42 --prefix acme/reports --expires-in 10m")
+@click.argument("task")
+@click.option("-a", "--agent", help="The agent that it acts as.  [default: the home's agent]")
+@click.option("--prefix", default="", help="Its namespace.  [default: the default namespace]")
+@click.option("--actions", default="remember,recall", show_default=True, help="What it may do.")
+@click.option(
+    "--expires-in",
+    "expires_in_s",
+    metavar="DURATION",
+    default="15m",
+    show_default=True,
+    callback=duration_s,
+    help="Its lifetime, up to 24h.",
+)
+def task_(session: Session, actions: str, **options: Any) -> None:
+    """Create a short-lived token with fewer rights than its agent, and print it.
+
+    TASK is a name or run id, which is recorded on everything written with the token.
+    """
+    made = session.call("task_token", actions=actions.split(","), **options)
+    session.emit(made, made["token"])
+
+
+for _subcommand in (create, list_, revoke, task_):
+    token.add_command(_subcommand)
+
+
+@command("capabilities", example="hive capabilities --agent scribe")
+@click.option("-a", "--agent", help="Report for this agent.  [default: the operator]")
+def capabilities(session: Session, agent: str | None) -> None:
+    """Show what a caller can do on this node now: grants, operations and limits."""
+    found = session.call("capabilities", agent=agent)
+    session.emit(
+        found, outline({key: each for key, each in found.items() if each not in (None, "")})
+    )

@@ -1,0 +1,1 @@
+"""Commands for audits and subject requests."""

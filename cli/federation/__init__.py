@@ -1,0 +1,1 @@
+"""Commands for organisations, governance and policies."""

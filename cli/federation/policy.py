@@ -1,0 +1,334 @@
+"""`hive policy`."""
+
+from __future__ import annotations
+
+import codecs
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from hive.errors import ConfigError, LineError
+
+from ..common.command import command, group
+from ..common.flags import warn, warn_ignored
+from ..common.inputs import read_file_bounded
+from ..common.output import outline, plain, table, unbroken
+from ..common.session import Session
+from ..common.times import moment
+
+FILE_BYTES_MAX: Final = 1024 * 1024
+SHOWN_DIGITS: Final = 16
+
+_FILE: Final = click.Path(path_type=Path, dir_okay=False, allow_dash=True)
+_namespace = click.option(
+    "-n", "--namespace", default="", help="For a .cedar file.  [default: the one its rules name]"
+)
+_approver = click.option("--agent", help="Vote as this agent.  [default: as the organisation]")
+_comment = click.option("--comment", default="", help="A note that every organisation can read.")
+_wait = click.option(
+    "--wait",
+    "wait_s",
+    type=click.IntRange(0, 60),
+    default=20,
+    show_default=True,
+    help="Seconds to wait for an approved action to take effect.",
+)
+
+
+@group("policy", example="hive policy show")
+def policy() -> None:
+    """Check, propose, approve and inspect namespace policies."""
+
+
+@command("check", example="hive policy check eu.toml")
+@click.argument("file", type=_FILE)
+@_namespace
+@click.option("--as-owner", is_flag=True, help="Also check that this node could propose it.")
+def check(session: Session, file: Path, namespace: str, as_owner: bool) -> None:
+    """Check a policy's syntax, rules and tests.
+
+    FILE is a TOML policy, a .cedar file of rules, or `-` for stdin. This needs no node unless you
+    pass --as-owner. A mistake is reported with its line, and exit code 2.
+    """
+    from hive.policy import dead_rules, document
+
+    if not as_owner:
+        warn_ignored("without --as-owner", "--home", "--passphrase-fd")
+    with _reading(file, namespace) as source:
+        found = document.check(source)
+        dead_rules.require_none(found)
+        if as_owner:
+            session.call("policy_diff", source=source)
+    data = {"namespace": found.namespace, "settings": found.settings(), "tests": len(found.tests)}
+    data["warnings"] = untested = dead_rules.untested(found)
+    session.emit(data, f"The policy for {found.namespace} is valid. Tests passed: {data['tests']}.")
+    for each in untested:
+        warn(each)
+
+
+@command("test", example="hive policy test eu.toml")
+@click.argument("file", type=_FILE)
+@_namespace
+def test(session: Session, file: Path, namespace: str) -> None:
+    """Run a policy's own tests and show each decision."""
+    from hive.policy import dead_rules, document
+
+    warn_ignored("here: the tests need no node", "--home", "--passphrase-fd")
+    with _reading(file, namespace) as source:
+        results = [
+            {"name": each.name, "line": each.line, "passed": each.expect == effect}
+            | {"expect": each.expect, "decision": effect, "reason": reason}
+            for each, (effect, reason) in document.run_tests(document.parse(source))
+        ]
+        rows = [
+            ("ok" if each["passed"] else "FAILED", each["name"], each["decision"], each["reason"])
+            for each in results
+        ]
+        session.emit({"tests": results}, table(rows) or "The policy has no [[tests]].")
+        found = document.check(source)
+        dead_rules.require_none(found)
+    for warning in dead_rules.untested(found):
+        warn(warning)
+
+
+@command("diff", example="hive policy diff eu.toml")
+@click.argument("file", type=_FILE)
+@_namespace
+def diff(session: Session, file: Path, namespace: str) -> None:
+    """Show what a policy would change, and which nodes would erase data."""
+    with _reading(file, namespace) as source:
+        found = session.call("policy_diff", source=source)
+    session.emit(found, "\n".join([plain(found["diff"]) or "No change.", *_warnings(found)]))
+
+
+@command("propose", example="hive policy propose eu.toml --approve")
+@click.argument("file", type=_FILE, required=False)
+@_namespace
+@click.option("--from-settings", is_flag=True, help="Convert `residency` and `retention` settings.")
+@click.option("--approve", is_flag=True, help="Also sign your organisation's approval.")
+@_wait
+def propose(
+    session: Session, file: Path | None, namespace: str, from_settings: bool, **options: Any
+) -> None:
+    """Propose a policy to replace the current one of its namespace.
+
+    On a single-node federation this enables the governance log. Every organisation in the
+    federation can read the policy's text.
+    """
+    if from_settings == (file is not None):
+        raise click.UsageError("give either FILE or --from-settings")
+    if not options["approve"]:
+        warn_ignored("without --approve", "--wait")
+    if file is None:
+        warn_ignored("with --from-settings", "--namespace")
+        _propose_settings(session, options)
+        return
+    with _reading(file, namespace) as source:
+        found = session.call("policy_propose", source=source, **options)
+    session.emit(found, describe_action(found))
+
+
+def _propose_settings(session: Session, options: dict[str, Any]) -> None:
+    from hive.policy import document
+
+    made, left = [], {}
+    with session.client() as client:
+        for source in client.call("policy_from_settings")["sources"]:
+            try:
+                made.append(client.call("policy_propose", source=source, **options))
+            except ConfigError as error:  # another owner's prefix, or one above a pending proposal
+                left[document.parse(source).namespace] = f"{error}; {error.hint}"
+    notes = [unbroken(f"Not proposed for {name}: {reason}") for name, reason in left.items()]
+    text = "\n\n".join([*map(describe_action, made), *notes]) or "There are no settings to convert."
+    session.emit({"actions": made, "not_proposed": left}, text)
+
+
+@command("retire", example="hive policy retire acme/chat/2027-q1 --dry-run")
+@click.argument("namespace")
+@click.option("--dry-run", is_flag=True, help="Show what would be deleted, and propose nothing.")
+@click.option("-y", "--yes", is_flag=True, help="Propose it without asking.")
+@_wait
+def retire(session: Session, namespace: str, dry_run: bool, yes: bool, wait_s: int) -> None:
+    """Delete a namespace and all below it on every node, for ever.
+
+    This proposes a policy with `retired = true` and signs your organisation's approval. Once the
+    other owners and approvers agree, every node purges the namespace, including its headers and
+    its read log, and refuses writes there. It needs `hive upgrade`.
+    """
+    namespace = namespace.removesuffix("/*")
+    found = session.call("policy_retire", namespace=namespace)
+    held = [f"{name}: {count} deltas" for name, count in found["deltas"].items()]
+    text = "\n".join([*(held or [f"This node holds nothing of {namespace}."]), *_warnings(found)])
+    if dry_run:
+        session.emit(found, f"{text}\nNothing was changed.")
+        return
+    if not yes:
+        session.confirm(f"{text}\nRetire {namespace}? This cannot be undone.")
+    found = session.call("policy_retire", namespace=namespace, dry_run=False, wait_s=wait_s)
+    session.emit(found, describe_action(found["action"]))
+
+
+@command("pending", example="hive policy pending")
+@click.argument("id", required=False)
+@click.option("--agent", help="Show only what this agent may see.  [default: everything]")
+def pending(session: Session, id: str | None, agent: str | None) -> None:
+    """List the open actions, or show one with its content and what a forget would erase."""
+    viewer = {"agent": agent} if agent else {}
+    if id is None:
+        found = session.call("policy_pending", **viewer)
+        session.emit(
+            found, "\n\n".join(map(describe_action, found["actions"])) or "Nothing is pending."
+        )
+        return
+    found = session.call("policy_action", id=id, **viewer)
+    details: dict[str, Any] = {
+        key: found[key] or "unavailable" for key in ("source", "content", "erases") if key in found
+    }
+    if "changes" in found:
+        details["diff"] = found["changes"]["diff"]
+    session.emit(found, f"{describe_action(found)}\n{outline(details)}")
+
+
+@command("approve", example="hive policy approve 3fa85f6457174562")
+@click.argument("id")
+@_approver
+@_comment
+@_wait
+def approve(session: Session, **arguments: Any) -> None:
+    """Sign an approval of a policy change, write or forget."""
+    found = session.call("policy_approve", **arguments)
+    session.emit(found, describe_action(found))
+
+
+@command("reject", example="hive policy reject 3fa85f6457174562")
+@click.argument("id")
+@_approver
+@_comment
+def reject(session: Session, **arguments: Any) -> None:
+    """Sign a rejection, which ends the action once too few approvers are left."""
+    found = session.call("policy_reject", **arguments)
+    session.emit(found, describe_action(found))
+
+
+@command("withdraw", example="hive policy withdraw 3fa85f6457174562")
+@click.argument("id")
+def withdraw(session: Session, id: str) -> None:
+    """Withdraw a pending action that this node proposed."""
+    found = session.call("policy_withdraw", id=id)
+    session.emit(found, describe_action(found))
+
+
+@command("show", example="hive policy show acme/eu")
+@click.argument("namespace", default="")
+def show(session: Session, namespace: str) -> None:
+    """Show all policies, or those that a namespace inherits and their combined effect."""
+    found = session.call("policy_show", namespace=namespace.removesuffix("/*"))
+    parts = [
+        f"{each['namespace']}: {each['state']}, epoch {each['epoch']}\n"
+        + outline(each["settings"], 1)
+        for each in found["policies"]
+    ]
+    if found["effective"]:
+        parts.append(outline({"in effect": {k: v for k, v in found["effective"].items() if v}}))
+    session.emit(found, "\n".join(parts) or "No policy applies.")
+
+
+@command("explain", example="hive policy explain acme/healthcare --agent scribe")
+@click.argument("namespace")
+@click.option("--action", default="recall", show_default=True, help="Or remember, forget, link...")
+@click.option("--agent", help="The agent to ask about.  [default: the node's default agent]")
+@click.option("--region", default="", help="Suppose that the agent is in this region.")
+def explain(session: Session, namespace: str, **arguments: Any) -> None:
+    """Say whether an agent may do something in a namespace, and why."""
+    found = session.call("policy_explain", namespace=namespace.removesuffix("/*"), **arguments)
+    session.emit(found, outline(found))
+
+
+@command("history", example="hive policy history acme/eu")
+@click.argument("namespace", default="")
+def history(session: Session, namespace: str) -> None:
+    """List policy versions and recent decisions, with who approved them."""
+    found = session.call("policy_history", namespace=namespace.removesuffix("/*"))
+    session.emit(
+        found, "\n\n".join(map(describe_action, found["actions"])) or "Nothing was proposed yet."
+    )
+
+
+@contextmanager
+def _reading(file: Path, namespace: str) -> Iterator[str]:
+    """Yields a file as policy text, and adds its name to errors about a line."""
+    from hive.policy import document
+
+    is_cedar = file.suffix.lower() == ".cedar"
+    if namespace and not is_cedar:
+        raise click.UsageError("--namespace is for .cedar files; a TOML policy names its own")
+    try:
+        text = document.normalise(_decode(read_file_bounded(file, FILE_BYTES_MAX)))
+        yield document.from_cedar(text, namespace.removesuffix("/*")) if is_cedar else text
+    except LineError as error:
+        raise ConfigError(f"{file}, {error}", hint=error.hint) from None
+
+
+def _decode(content: bytes) -> str:
+    is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    try:
+        return content.decode("utf-16" if is_wide else "utf-8")
+    except UnicodeDecodeError as error:
+        line = content.count(b"\n", 0, error.start) + 1
+        raise LineError(f"line {line}: this is not UTF-8", hint="save it as UTF-8") from None
+
+
+def _warnings(changes: dict[str, Any]) -> list[str]:
+    return [f"warning: {unbroken(each)}" for each in changes.get("warnings", ())]
+
+
+def describe_action(action: dict[str, Any]) -> str:
+    """An action's state, votes and next step."""
+    id, state = action["id"][:SHOWN_DIGITS], action["state"]
+    epoch = f", epoch {action['epoch']}" if action["epoch"] else ""
+    lines = [
+        f"{id}  {action['kind']} in {action['namespace']}: {state}{epoch}",
+        f"proposed by {action['proposer']}, {moment(action['proposed_at_ms'])}",
+    ]
+    if departed := action.get("departed"):
+        lines.append(f"erases memories of {departed}, which is no longer a member")
+    for vote in action["votes"]:
+        comment = f": {vote['comment']}" if vote["comment"] else ""
+        lines.append(f"{'approved' if vote['approves'] else 'rejected'} by {vote['by']}{comment}")
+    if state == "pending":
+        lines += [
+            f"needs {each['threshold']} of {', '.join(each['approvers'])}; has {each['approved']}"
+            for each in action["needs"]
+        ]
+        lines.append(f"to approve: hive policy approve {id}")
+        if gone := ", ".join(action.get("waits_for_departed", ())):
+            lines.append(f"still counts {gone}, which is no longer a member: run `hive upgrade`")
+    elif state == "prepared":
+        lines.append(f"not active yet; waiting for {', '.join(action['waiting_for']) or 'voters'}")
+    elif state == "approved":
+        lines.append(f"not yet durable; to check again: hive policy pending {id}")
+    elif action["epoch"]:
+        lines.append(f"activated {moment(action['changed_at_ms'])}")
+    lines += [action["note"]] if "note" in action else action.get("warnings", ())
+    lines += [f"stored as {each}" for each in action.get("ids", ())]
+    return "\n  ".join([*map(unbroken, lines), *_warnings(action.get("changes", {}))])
+
+
+for _each in (
+    check,
+    test,
+    diff,
+    propose,
+    retire,
+    pending,
+    approve,
+    reject,
+    withdraw,
+    show,
+    explain,
+    history,
+):
+    policy.add_command(_each)

@@ -1,0 +1,1 @@
+"""Commands that write, find and forget memories and links."""

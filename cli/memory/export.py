@@ -1,0 +1,196 @@
+"""`hive export`."""
+
+from __future__ import annotations
+
+import base64
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from hive.errors import DeltaTooLarge, StateError
+
+from ..common.command import command
+from ..common.files import write_once
+from ..common.flags import refuse_flags
+from ..common.inputs import DELTA_ID, NAMESPACE, NEW_FILE
+from ..common.partial_writes import reporting_progress
+from ..common.session import Session
+
+if TYPE_CHECKING:
+    from hive.client.client import Client
+
+
+_BELOW_SHOWN = 5
+
+
+@command("export", example="hive export --namespace acme/research -o research.bundle")
+@click.argument("ids", type=DELTA_ID, nargs=-1)
+@click.option(
+    "-n",
+    "--namespace",
+    type=NAMESPACE,
+    help="Export this namespace, excluding its child namespaces.",
+)
+@click.option("--lineage", type=DELTA_ID, help="Export this id and everything that informed it.")
+@click.option("-o", "--output", type=NEW_FILE, required=True, help="The file to write.")
+@click.option(
+    "--format",
+    type=click.Choice(["bundle", "jsonl"]),
+    help="[default: jsonl for a .jsonl or .ndjson file, otherwise bundle]",
+)
+@click.option(
+    "--originals",
+    is_flag=True,
+    help="Export what `hive join --move` brought here, as it was first signed.",
+)
+def export(
+    session: Session,
+    ids: tuple[str, ...],
+    namespace: str | None,
+    lineage: str | None,
+    output: Path,
+    format: str | None = None,
+    originals: bool = False,
+) -> None:
+    """Export memories as a signed bundle for `hive verify`, or as plain JSON Lines.
+
+    Select memories by their IDS or by namespace. A large export is split into several bundles
+    (`research-1.bundle` and so on). Each can be verified on its own; import them in order.
+
+    JSON Lines holds current versions without proofs, and any hive can import it. Without IDS or a
+    namespace, it holds every memory on this node.
+
+    An export is made with the operator's rights: a policy's read rules, which bind agents, do not
+    limit it. For what one agent can read, use `hive list --agent NAME --json`.
+    """
+    if originals:
+        refuse_flags("with --originals", "--namespace", "--lineage", "--format")
+        _export_originals(session, ids, output)
+        return
+    if format == "jsonl" or (not format and output.suffix.lower() in (".jsonl", ".ndjson")):
+        if lineage or (ids and namespace):
+            raise click.UsageError("JSON Lines takes either ids or --namespace, and no --lineage")
+        _export_lines(session, ids, namespace, output)
+        return
+    if bool(ids or namespace) == bool(lineage):
+        raise click.UsageError("specify ids or --namespace, or else --lineage")
+    with session.client() as client:
+        if lineage:
+            parts = iter([client.call("lineage_bundle", id=lineage)])
+        else:
+            parts = _parts(client, list(ids), namespace)
+        first = next(parts)
+        if first.get("next") and str(output) == "-":
+            raise DeltaTooLarge(
+                "the export does not fit in one bundle", hint="write to files instead: `-o FILE`"
+            )
+        below = first.get("below", [])  # an older node omits this key
+        made = [_written(output, first, int(bool(first.get("next"))))]
+        with reporting_progress(lambda: f"the export stopped after {made[-1]['file']}"):
+            for number, part in enumerate(parts, 2):
+                made.append(_written(output, part, number))
+    bound = {name: each for part in made for name, each in part["residency"].items()}
+    session.emit(
+        {
+            "file": made[0]["file"],
+            **{name: sum(part[name] for part in made) for name in ("bytes", "count", "damaged")},
+            "parts": made,
+            "below": below,
+            "residency": bound,
+            **({"unavailable": first["unavailable"]} if lineage else {}),
+        },
+        "\n".join(f"{m['file']}: {m['count']} memories, {m['bytes']:,} bytes" for m in made),
+    )
+    if unavailable := first.get("unavailable"):
+        session.say(
+            f"The lineage is incomplete and will not verify: this node lacks the content of "
+            f"{len(unavailable):,} of its items, starting with {unavailable[0][:12]}."
+        )
+    _say_scope(session, namespace, below, bound)
+    if damaged := sum(part["damaged"] for part in made):
+        session.say(f"Skipped {damaged} memories that are corrupted on disk. See `hive doctor`.")
+
+
+def _export_originals(session: Session, ids: Sequence[str], output: Path) -> None:
+    with session.client() as client:
+        part = client.call("originals_bundle", ids=list(ids))
+        if part["next"] and str(output) == "-":
+            hint = "write to files instead: `-o FILE`"
+            raise DeltaTooLarge("the export may not fit in one bundle", hint=hint)
+        made = [_written(output, part, int(bool(part["next"])))]
+        while part["next"]:
+            part = client.call("originals_bundle", ids=list(ids), part=part["next"])
+            made += [_written(output, part, len(made) + 1)] if part["count"] else []
+    lines = (f"{each['file']}: {each['count']} originals, {each['bytes']:,} bytes" for each in made)
+    session.emit({"parts": made}, "\n".join(lines))
+
+
+def _export_lines(
+    session: Session, ids: Sequence[str], namespace: str | None, output: Path
+) -> None:
+    from hive.importers.records import record_of
+    from hive.memory.deltas.bodies import REMOVED
+
+    lines, below, bound = [], set(), {}
+    with session.client() as client:
+        for memory in (
+            map(client.get, ids[::-1]) if ids else client.memories(prefix=namespace or "")
+        ):
+            if namespace not in (None, name := memory["namespace"]):
+                below.add(name)
+            elif not (memory["supersedes"] and memory["text"] == REMOVED):
+                lines.append(json.dumps(record_of(memory), ensure_ascii=False) + "\n")
+                if name not in bound:
+                    bound[name] = client.call("show", id=memory["id"])["residency"]
+    if not lines:
+        holding = f", such as {min(below)}" if below else ": see `hive namespaces`"
+        raise StateError("nothing to export", hint=f"name a namespace that has memories{holding}")
+    content = "".join(reversed(lines)).encode("utf-8")
+    write_once(output, content, 0o600)
+    bound = {name: regions for name, regions in bound.items() if regions}
+    made = {"file": str(output), "bytes": len(content), "count": len(lines)}
+    session.emit(
+        {**made, "below": sorted(below), "residency": bound},
+        f"{output}: {len(lines)} memories, {len(content):,} bytes",
+    )
+    _say_scope(session, namespace, sorted(below), bound)
+
+
+def _say_scope(
+    session: Session, namespace: str | None, below: Sequence[str], bound: Mapping[str, list[str]]
+) -> None:
+    if below:
+        shown = ", ".join(below[:_BELOW_SHOWN]) + ", …" * (len(below) > _BELOW_SHOWN)
+        session.say(
+            f"Namespaces under {namespace} are not included; export them separately: {shown}"
+        )
+    for name, regions in bound.items():
+        session.say(
+            f"The exported memories from {name} may be stored only in {' and '.join(regions)}."
+        )
+
+
+def _parts(client: Client, ids: list[str], namespace: str | None) -> Iterator[dict[str, Any]]:
+    """Yields the bundles of an export. An older node returns only one."""
+    made = client.call("bundle", ids=ids, namespace=namespace)
+    yield made
+    while place := made.get("next"):
+        made = client.call("bundle", namespace=namespace, place=place)
+        yield made
+
+
+def _written(output: Path, made: Mapping[str, Any], number: int) -> dict[str, Any]:
+    """Writes one bundle. `number` is its part number, or 0 if the export has one part."""
+    file = output.with_stem(f"{output.stem}-{number}") if number else output
+    content = base64.b64decode(made["bundle"])
+    write_once(file, content)
+    return {
+        "file": str(file),
+        "bytes": len(content),
+        "count": made["count"],
+        "damaged": made.get("damaged", 0),
+        "residency": made.get("residency", {}),
+    }

@@ -1,0 +1,159 @@
+"""`hive forget`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+import click
+
+from ..common.command import command
+from ..common.inputs import DELTA_ID, SOURCE_BYTES_MAX, checked_label
+from ..common.output import outline, quoted, table
+from ..common.session import Session
+from ..common.times import moment
+from .options import acting_agent, filter_options, given, queue_option
+
+UNCONFIRMED = {
+    "pending": "forgotten, but still in its files",
+    "not_forgotten": "has not received the forget",
+    "not_stored": "says that it does not store the memory",
+    "old_store": "keeps a store from before a restore",
+    "no_answer": "did not answer",
+    "not_asked": "could not be asked",
+    "old_protocol": "runs a release without receipts",
+    "revoked": "is revoked",
+    "invalid_receipt": "sent an invalid receipt",
+}
+
+
+@command("forget", example='hive forget 3f9a1c77 --reason "asked by its subject" --dry-run')
+@click.argument("ids", type=DELTA_ID, nargs=-1)
+@acting_agent
+@click.option("-r", "--reason", default="", help="The reason, stored permanently with the proof.")
+@click.option(
+    "--dry-run", is_flag=True, help="Show what would be forgotten without changing anything."
+)
+@click.option("-k", "--key", help="Forget the memory that has this key in --namespace.")
+@click.option("--if-version", type=DELTA_ID, help="Fail unless this is the key's current version.")
+@filter_options
+@click.option("--contains", help="Only memories with this in their text or title, in any case.")
+@click.option("-y", "--yes", is_flag=True, help="Forget by filter without asking.")
+@click.option("--status", is_flag=True, help="List which holders have erased one forgotten id.")
+@queue_option
+def forget(
+    session: Session,
+    ids: tuple[str, ...],
+    agent: str | None,
+    reason: str,
+    dry_run: bool,
+    yes: bool,
+    status: bool = False,
+    queue: bool | None = None,
+    **filters: Any,
+) -> None:
+    """Permanently forget memories on every node.
+
+    Give IDS, --key or filters. Every version of each memory is forgotten. --scope-id without
+    another filter also takes that scope's links and entities.
+
+    This cannot be undone, even by importing an old copy. Nodes stop returning the text and keep
+    only the proof that it was forgotten. Its bytes leave each node's files within
+    `erase_within_s` (24 hours by default), or at once with `hive compact`. Earlier
+    backups and exports still contain it.
+    """
+    if status:
+        if len(ids) != 1 or given(filters) or agent or reason or dry_run or yes:
+            raise click.UsageError("--status takes one id and no other forget option")
+        _show_status(session, ids[0])
+        return
+    label = checked_label(reason, "the reason", SOURCE_BYTES_MAX)
+    call: Callable[..., dict[str, Any]] = partial(
+        session.call, agent=agent, reason=label, **given({"queue": queue})
+    )
+    filters = given(filters)
+    if bool(ids) == bool(filters):
+        raise click.UsageError("give either ids or filters such as --tag")
+    key, version = filters.pop("key", None), filters.pop("if_version", None)
+    if version and key is None:
+        raise click.UsageError("--if-version needs --key")
+    if "" in filters.values() or filters.get("where") == {}:
+        raise click.UsageError("a filter is empty: is a variable not set?")
+    if key is not None:
+        namespace, scope_id = filters.pop("prefix", None), filters.pop("scope_id", None)
+        if filters:
+            raise click.UsageError("--key takes no filter but --namespace and --scope-id")
+        place = {"namespace": namespace, "scope_id": scope_id}
+        done = call("forget", key=key, if_version=version, dry_run=dry_run, **place)
+    elif ids:
+        done = call("forget", ids=list(ids), dry_run=dry_run)
+    else:
+        done = call("forget_matching", dry_run=dry_run or not yes, **filters)
+        # Forget exactly what is confirmed, not what matches by the time of the answer.
+        shown = [*(each["id"] for each in done["targets"]), *done.get("pending_writes", ())]
+        if shown and not (dry_run or yes):
+            session.confirm(f"Permanently forget {_described(done)}?")
+            report = {name: done[name] for name in ("left", "warnings") if name in done}
+            done |= call("forget", ids=shown) | report
+    session.warn(done)
+    hidden = ("memory", "warnings") if done.get("left") else ("memory", "warnings", "left")
+    session.emit(done, outline({name: done[name] for name in done if name not in hidden}))
+    if done["dry_run"]:
+        session.say("Nothing was changed.")
+    if done.get("more"):
+        session.say("More memories match than one command forgets; repeat it for the rest.")
+
+
+def _described(plan: dict[str, Any]) -> str:
+    versions = sum(each["kind"] in ("memory", "supersede") for each in plan["targets"])
+    counts = {
+        "memories and versions": versions,
+        "links, entities and invalidations": len(plan["targets"]) - versions,
+        "pending writes": len(plan.get("pending_writes", ())),
+    }
+    return "; ".join(f"{count} {name}" for name, count in counts.items() if count)
+
+
+def _show_status(session: Session, id: str) -> None:
+    with session.explained("Waiting for holders to answer..."):
+        found = session.call("forget_status", id=id)
+    holders = [*found["confirmed"], *found["unconfirmed"]]
+    rows = [
+        (quoted(each.get("label", each["name"])), quoted(each["org_name"]), _outcome(each))
+        for each in holders
+    ]
+    rows += [
+        ("?", quoted(org), "not confirmed: none of its nodes is known here")
+        for org in found["orgs_without_known_nodes"]
+    ]
+    session.emit(found, table([("NODE", "ORG", "ERASURE"), *rows]))
+    session.warn(found)
+    session.say(f"{len(found['confirmed'])} of {len(holders)} known holders have confirmed.")
+    if len(rows) > 1 and not found["from_roster"]:
+        session.say("Without a governance log, holders that this node never met are not listed.")
+    if len(rows) > len(found["confirmed"]) and not session.is_node_running():
+        session.say("Run `hive up` so that other nodes can be asked.")
+
+
+def _outcome(holder: dict[str, Any]) -> str:
+    if "receipt" in holder:
+        return f"confirmed, signed {moment(holder['receipt']['at_ms'])}"
+    return f"not confirmed: {UNCONFIRMED[holder['state']]}"
+
+
+forget.unrepeatable = (
+    "--prefix",
+    "--org",
+    "--author",
+    "--source",
+    "--since",
+    "--until",
+    "--on",
+    "--valid-at",
+    "--contains",
+    "--where",
+    "--key",
+    "--key-prefix",
+    "--if-version",
+)

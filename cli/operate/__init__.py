@@ -1,0 +1,1 @@
+"""Commands that inspect, back up and repair a node."""

@@ -1,0 +1,73 @@
+"""`hive backup`."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+from typing import Any
+
+import click
+
+from hive import system
+from hive.importers.marks import marks_file
+
+from ..common.backups import BACKUP_FD, staging
+from ..common.command import command
+from ..common.output import outline
+from ..common.session import Session
+
+
+@command("backup", example="hive backup /backups/hive-monday --encrypt")
+@click.argument("directory", type=click.Path(path_type=Path, file_okay=False))
+@click.option(
+    "--allow-damage", is_flag=True, help="Keep the copy although some entries are damaged."
+)
+@click.option(
+    "--encrypt", is_flag=True, help="Encrypt it with a passphrase; --backup-passphrase-fd does too."
+)
+@BACKUP_FD
+def backup(
+    session: Session,
+    directory: Path,
+    allow_damage: bool = False,
+    encrypt: bool = False,
+    backup_passphrase_fd: int | None = None,
+) -> None:
+    """Back up the store to a new directory and verify the copy.
+
+    The node can keep running. The backup includes the settings and import history, but not the
+    keys: use `hive keys backup` for those.
+
+    An encrypted backup needs room for a temporary copy of the store in the home. It cannot be
+    restored without its passphrase.
+    """
+    if encrypt or backup_passphrase_fd is not None:
+        from hive.node import clocks
+        from hive.node.home import Home
+        from hive.store.backups.backup import encrypt_backup, require_empty
+
+        Home(session.home).settings()  # raises if there is no home
+        require_empty(directory)
+        passphrase = session.secret(backup_passphrase_fd, "Backup passphrase", is_new=True)
+        with staging(session.home) as plain:
+            done = _back_up(session, plain, allow_damage)
+            encrypt_backup(plain, directory.absolute(), passphrase, clocks.entropy)
+        done |= {"path": str(directory.absolute()), "encrypted": True}
+    else:
+        done = _back_up(session, directory, allow_damage)
+    session.emit(done, outline(done))
+
+
+def _back_up(session: Session, directory: Path, allow_damage: bool) -> dict[str, Any]:
+    from hive.node.home import Home
+
+    marks = marks_file(session.home)
+    # Read the import history first, so that the backup has every memory that it lists.
+    imported = marks.read_bytes() if system.exists(marks) else b""
+    options = {"allow_damage": True} if allow_damage else {}  # unknown to an older node
+    done = session.call("backup", path=str(directory.absolute()), **options)
+    shutil.copyfile(session.home / "config.toml", directory / "config.toml")
+    (directory / marks.name).write_bytes(imported)
+    for each in Home(session.home).originals:
+        shutil.copyfile(each, directory / each.name)
+    return done

@@ -1,0 +1,180 @@
+"""`hive repair`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import click
+
+from hive.errors import DamagedMetadata, StateError, StoreError
+
+from ..common.backups import BACKUP_FD, plain_backup
+from ..common.command import command
+from ..common.flags import warn_ignored
+from ..common.output import outline
+from ..common.session import Session
+
+if TYPE_CHECKING:
+    from hive.node.identity.rebuild import Rebuilder
+
+REBUILD_COUNT_MAX: Final = 8
+"""Each start can reveal one more damaged metadata entry."""
+UNREPAIRED_HINT: Final = (
+    "start the peers that hold them and repeat this, or take them from a backup with `hive repair "
+    "--from BACKUP`; `hive forget ID` gives up a memory whose text is lost, and `hive backup "
+    "--allow-damage` saves the store as it is"
+)
+
+
+@command("repair", example="hive repair --from /backups/hive-monday")
+@click.option("--dry-run", is_flag=True, help="Report the damage and change nothing.")
+@click.option(
+    "--wait",
+    type=click.IntRange(0, 3_600),
+    default=30,
+    show_default=True,
+    metavar="SECONDS",
+    help="How long to wait for peers without progress.",
+)
+@click.option(
+    "--from",
+    "backup",
+    type=click.Path(path_type=Path, file_okay=False, exists=True),
+    help="Also take copies from this backup.",
+)
+@click.option(
+    "--peer",
+    "peers",
+    multiple=True,
+    metavar="HOST:PORT",
+    help="Another node to ask, if this node is stopped. Repeatable.",
+)
+@click.option(
+    "--listen",
+    default="127.0.0.1:7440",
+    show_default=True,
+    metavar="HOST:PORT",
+    help="The address of a node whose settings are lost.",
+)
+@click.option(
+    "--discard",
+    multiple=True,
+    metavar="NAME",
+    help="Rebuild the store without the damaged metadata that an error named. Repeatable.",
+)
+@BACKUP_FD
+def repair(
+    session: Session,
+    dry_run: bool,
+    wait: int,
+    backup: Path | None,
+    peers: tuple[str, ...],
+    listen: str,
+    discard: tuple[str, ...],
+    backup_passphrase_fd: int | None = None,
+) -> None:
+    """Check the store, and fetch damaged or missing entries from peers.
+
+    Copies pass the same checks as any delta, and forgotten text stays forgotten. A stopped node
+    goes online while the command runs.
+
+    If the store does not open, is empty or is gone, it is rebuilt from what is intact and from
+    peers. The old store is moved aside, and the node gets a new identity.
+    """
+    if backup is None:
+        warn_ignored("without --from", "--backup-passphrase-fd")
+    else:
+        opened = plain_backup(session, backup, backup_passphrase_fd)
+        backup = click.get_current_context().with_resource(opened)
+    arguments = {
+        "dry_run": dry_run,
+        "wait_s": wait,
+        "backup": str(backup.absolute()) if backup else "",
+    }
+    is_running = session.is_node_running()
+    if is_running and (peers or discard):
+        raise StateError("--peer and --discard need a stopped node", hint="run `hive down` first")
+    with session.explained("Checking every entry, and waiting for peers."):
+        if is_running or dry_run:
+            found = session.call("repair", **arguments) | {"rebuilt": False, "next_steps": []}
+        else:
+            found = _repair_stopped(session, arguments, peers, listen, discard)
+    shown = ("checked", "damaged", "repaired", "index_faults", "remaining", "rebuilt")
+    lost = [" ".join(each.values()) for each in found["unrepaired"]]
+    session.emit(found, "\n".join([outline({key: found[key] for key in shown}), *lost]))
+    for step in found["next_steps"]:
+        session.say(f"Next: {step}")
+    if dry_run and (found["remaining"] or found["index_faults"]):
+        raise StoreError("the store is damaged", hint="run `hive repair`")
+    if found["remaining"]:
+        raise StoreError(
+            f"no intact copy of {found['remaining']} entries arrived", hint=UNREPAIRED_HINT
+        )
+
+
+def _repair_stopped(
+    session: Session,
+    arguments: Mapping[str, Any],
+    peers: tuple[str, ...],
+    listen: str,
+    discard: tuple[str, ...],
+) -> dict[str, Any]:
+    from hive.client.client import Client
+    from hive.client.embedded import Embedded
+    from hive.node.home import AGENT_PREFIX, Home
+    from hive.node.identity.rebuild import Rebuilder
+    from hive.transport.addresses import parse_seed
+
+    for peer in peers:
+        parse_seed(peer)
+    home = Home(session.home)
+    if not home.keys.exists():
+        home.settings()  # raises if there is no home
+    passphrase = session.passphrase(home.keys)
+    keyring = home.open_keyring(passphrase)
+    rebuilder = Rebuilder(home, keyring, peers)
+    if not home.exists:
+        rebuilder.recover_settings(listen)
+    backup = Path(arguments["backup"]) if arguments["backup"] else None
+    fault_count = None if discard else rebuilder.repair_in_place(backup)
+    rebuilds = [_rebuild(session, rebuilder, discard)] if fault_count is None else []
+    settings = home.settings()
+    settings = home.settings(bootstrap=tuple(dict.fromkeys((*peers, *settings.bootstrap))))
+    while True:
+        try:
+            with Client(Embedded(home, passphrase, online=settings)) as client:
+                found = client.call("repair", **arguments, catch_up=True)
+                known = {each["name"] for each in client.call("agents")["agents"]}
+            break
+        except DamagedMetadata as error:
+            if len(rebuilds) == REBUILD_COUNT_MAX:
+                raise
+            session.say(f"{error}; it is left out.")
+            rebuilds.append(_rebuild(session, rebuilder, (error.name,)))
+    found["index_faults"] += fault_count or 0
+    steps = [f"remove {old} once nothing is missing" for old in rebuilds if old]
+    if found["is_copy"]:
+        steps.append("start the node with the issuer key, so that this node gets a new identity")
+    elif rebuilds:
+        held = (each for each in keyring.names() if each.startswith(AGENT_PREFIX))
+        steps += [
+            f"`hive agent issue {name}` with its former --allow options: no peer had its record"
+            for name in (each.removeprefix(AGENT_PREFIX) for each in held)
+            if name not in known
+        ]
+    if rebuilds:
+        steps += ["`hive up`, then `hive doctor`", "back up the new keys: `hive keys backup FILE`"]
+    if rebuilds and settings.postgres_url:
+        steps.append("give the database to the new identity: `hive postgres restore`")
+    return found | {"rebuilt": bool(rebuilds), "next_steps": steps}
+
+
+def _rebuild(session: Session, rebuilder: Rebuilder, discard: tuple[str, ...]) -> Path | None:
+    done = rebuilder.rebuild(discard)
+    if done.old is not None:
+        session.say(f"The previous store was moved to {done.old}.")
+    if not done.is_complete:
+        session.say("The store was not fully readable. Writes that reached no peer may be missing.")
+    return done.old

@@ -1,0 +1,1 @@
+"""Commands that create, join and run a node."""

@@ -1,0 +1,180 @@
+"""`hive invite`."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import click
+
+from ..common.command import command
+from ..common.files import write_once
+from ..common.flags import refuse_flags, warn_ignored
+from ..common.grants import allow_option, assertion_option, hours_option
+from ..common.inputs import CELL, NAMESPACE, NEW_FILE
+from ..common.new_node import is_loopback
+from ..common.session import Session
+
+_FOR_NODES = ("--zone", "--cell", "--writer")
+_FOR_ORGS = ("--namespace", "--share", "--share-nothing", "--nodes")
+_WITHOUT_EFFECT = {
+    "node": _FOR_ORGS,
+    "agent": (*_FOR_NODES, *_FOR_ORGS),
+    "org": (*_FOR_NODES, "--allow"),
+}
+
+
+@command("invite", example="hive invite berlin --writer")
+@click.argument("name", type=NAMESPACE)
+@click.option(
+    "--kind",
+    type=click.Choice(("node", "agent", "org")),
+    default="node",
+    show_default=True,
+    help="Whether to invite a node, an agent or another organisation.",
+)
+@click.option(
+    "--writer",
+    is_flag=True,
+    help="Let the node issue agents within --allow (default: everything), and join with one.",
+)
+@click.option(
+    "-n",
+    "--namespace",
+    "namespaces",
+    type=NAMESPACE,
+    multiple=True,
+    help="A private namespace for the organisation (repeatable).  [default: its name]",
+)
+@click.option(
+    "--share",
+    "shared",
+    type=NAMESPACE,
+    multiple=True,
+    help="A namespace of yours to co-own with the organisation (repeatable).  [default: commons]",
+)
+@click.option("--share-nothing", is_flag=True, help="Do not share commons with the organisation.")
+@click.option(
+    "--nodes",
+    type=click.IntRange(1, 1_000_000),
+    default=64,
+    show_default=True,
+    help="The organisation's node quota.",
+)
+@click.option(
+    "--region",
+    default="",
+    help="The invitee's region.  [default: this node's; any for an organisation]",
+)
+@click.option("--zone", default="", help="Require this zone.  [default: chosen at `hive join`]")
+@click.option("--cell", type=CELL, help="Require this cell, such as rhine/a.")
+@allow_option(
+    help="Grant one of the issuer's capabilities to the agent, or to the node for its agents."
+)
+@assertion_option(help="An assertion to add to each --allow, or that the organisation may make.")
+@hours_option(help="Hours until the invite expires.")
+@click.option(
+    "-o", "--output", type=NEW_FILE, help="Write the invite to this file.  [default: stdout]"
+)
+def invite(
+    session: Session,
+    name: str,
+    kind: str,
+    region: str,
+    zone: str,
+    cell: str | None,
+    allowed: tuple[dict[str, Any], ...],
+    assertions: tuple[str, ...],
+    hours: int,
+    output: Path | None,
+    writer: bool = False,
+    namespaces: tuple[str, ...] = (),
+    shared: tuple[str, ...] = (),
+    share_nothing: bool = False,
+    nodes: int = 64,
+) -> None:
+    """Create a single-use invite for a node, an agent or an organisation.
+
+    Treat the invite like a password: anyone who has it can use it until it expires. Inviting the
+    same name again cancels the earlier invite. This node must be running. Unless the invite or
+    `hive join` sets a cell, a new node joins this node's cell, or another in the same cluster if
+    that cell is full.
+
+    An invited organisation also needs `hive org approve` from the root's holders.
+    """
+    refuse_flags(f"with --kind {kind}", *_WITHOUT_EFFECT[kind])
+    if kind == "agent":
+        warn_ignored("with --kind agent", "--region")
+    if share_nothing:
+        refuse_flags("with --share-nothing", "--share")
+    if kind == "agent" and not allowed:
+        raise click.UsageError("specify the agent's permissions: --allow PREFIX=remember,recall")
+    if assertions and not allowed and kind != "org":
+        raise click.UsageError("--assertion requires --allow")
+    if session.is_stdout_taken:  # `-o -`
+        session, output = replace(session, is_stdout_taken=False), None
+    if output is not None and output.exists():
+        raise click.BadParameter(
+            f"{output} already exists and will not be overwritten", param_hint="-o"
+        )
+    if output is not None and not os.access(output.parent, os.W_OK):
+        raise click.BadParameter(f"{output.parent} is not a writable directory", param_hint="-o")
+    if kind == "org":
+        made = session.call_node(
+            "org_invite",
+            name=name,
+            namespaces=list(namespaces),
+            shared=list(shared) if shared or share_nothing else None,
+            region=region,
+            assertions=list(assertions),
+            nodes=nodes,
+            hours=hours,
+        )
+    else:
+        only_new: dict[str, Any] = {"writer": True} if writer else {}  # an older node refuses it
+        made = session.call_node(
+            "invite",
+            name=name,
+            kind=kind,
+            region=region,
+            zone=zone,
+            cell=cell or "",
+            capabilities=[{**each, "assertions": list(assertions)} for each in allowed],
+            hours=hours,
+            **only_new,
+        )
+    if output is not None:
+        write_once(output, made["invite"].encode("ascii"), mode=0o600)
+        session.say(f"Wrote {output}.")
+        made = {**made, "file": str(output)}
+    session.emit(made, made["invite"].rstrip() if output is None else "")
+    if kind == "org":
+        common = ", ".join(made["shared"])
+        session.say(
+            f"Once approved, {name} can read and write all of {common}, including earlier memories."
+            if common
+            else f"{name} will share no namespace with you; see --share."
+        )
+        session.say(
+            f"Next: {name} runs `hive join INVITE --listen HOST:PORT --up` and tells you its "
+            "fingerprint."
+        )
+    elif kind == "node" and not writer:
+        session.say("The node will join without an agent. To let it write at once, add --writer.")
+        if idle := [each["prefix"] for each in allowed if "issue_agent" not in each["actions"]]:
+            session.say(  # not an error, because earlier releases documented it
+                f"warning: --allow has no effect on {', '.join(map(repr, idle))} without --writer. "
+                "It limits the agents that a node issues, not what the node stores."
+            )
+    if made.get("is_name_in_use"):
+        session.say(
+            f"Note: your organisation already has a node or agent named {name}. Choose another "
+            f"name or, if this replaces it, run `hive revoke {name}` before joining."
+        )
+    if made.get("addresses") and all(map(is_loopback, made["addresses"])):
+        session.say(
+            "Note: this invite works only on this machine. For others, set `listen` and "
+            "`advertise` in config.toml, restart the node and invite again."
+        )

@@ -1,0 +1,301 @@
+"""`hive join`."""
+
+from __future__ import annotations
+
+import codecs
+import os
+import re
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+import click
+
+from hive.errors import ConfigError, MalformedFrame, StateError
+
+from ..common.command import HiveCommand, command
+from ..common.custody import CUSTODY
+from ..common.flags import refuse_flags, typed_flags, warn_ignored
+from ..common.inputs import CELL, INVITE_BYTES_MAX, NAME, read_file_bounded
+from ..common.new_node import (
+    ADVERTISE,
+    DRY_RUN,
+    INTO,
+    LISTEN,
+    OUTBOX,
+    UP,
+    YES,
+    check_listen,
+    finish,
+)
+from ..common.output import unbroken
+from ..common.session import Session
+
+if TYPE_CHECKING:
+    from hive.custody.passphrase import Passphrase
+    from hive.federation.invites import JoinAnswer, OrgInvite
+    from hive.node.home import Made
+    from hive.node.orgs.joining import OrgJoin
+
+
+_ARMOUR: Final = "-----BEGIN HIVE "
+_DAMAGED: Final = re.compile(r"^\s*hive:|[A-Za-z0-9_-]{100}")
+"""Detects a damaged invite: its prefix, or a run of its characters too long for a file name."""
+_NODE_FLAGS: Final = (
+    "--name",
+    "--agent",
+    "--region",
+    "--zone",
+    "--cell",
+    "--listen",
+    "--advertise",
+    "--proxy",
+    "--up",
+    "--outbox",
+)
+
+
+class _NewNode(NamedTuple):
+    """The options that describe the joining node."""
+
+    name: str | None
+    agent: str | None
+    region: str | None
+    zone: str
+    cell: str | None
+    listen: str
+    advertise: str
+    custody: str
+    proxy: str
+    no_wait: bool
+
+
+class _JoinCommand(HiveCommand):
+    """Takes an armoured invite as an argument, although it starts with dashes."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        return super().parse_args(ctx, [f"\n{a}" if a.startswith(_ARMOUR) else a for a in args])
+
+
+@command(
+    "join",
+    example="hive join berlin.invite --home hive-berlin --listen 192.0.2.7:7440 --up",
+    cls=_JoinCommand,
+)
+@click.argument("invite")
+@click.option("--name", type=NAME, help="The node's name.  [default: from the invite, or ORG-1]")
+@click.option(
+    "--agent",
+    type=NAME,
+    help="The first agent's name.  [default: me for an organisation, NODE-agent for a writer]",
+)
+@click.option("--region", help="The node's region.  [default: from the invite, or local]")
+@click.option("--zone", default="", help="The node's failure zone.  [default: from the invite]")
+@click.option(
+    "--cell", type=CELL, help="The node's cell.  [default: from the invite, or one with room]"
+)
+@LISTEN
+@ADVERTISE
+@click.option(
+    "--proxy",
+    default="",
+    metavar="URL",
+    help="An HTTP proxy for joining and for the node; `environment` uses HTTPS_PROXY.",
+)
+@UP
+@CUSTODY
+@click.option(
+    "--no-wait", is_flag=True, help="Exit if an organisation is not approved yet; run again later."
+)
+@click.option("--move", is_flag=True, help="Turn this home into the new node, memories included.")
+@INTO
+@DRY_RUN
+@YES
+@OUTBOX
+def join(
+    session: Session,
+    invite: str,
+    name: str | None,
+    zone: str,
+    cell: str | None,
+    listen: str,
+    advertise: str,
+    agent: str | None = None,
+    region: str | None = None,
+    is_up: bool = False,
+    no_wait: bool = False,
+    custody: str = "",
+    proxy: str = "",
+    move: bool = False,
+    into: str | None = None,
+    dry_run: bool = False,
+    yes: bool = False,
+    outbox: bool = False,
+) -> None:
+    """Create a node's home and join a federation with an invite.
+
+    INVITE is the text or file from `hive invite`, or `-` for stdin. It can be used once, and the
+    inviting node must be running. Keys are generated here and stay here.
+
+    With an organisation's invite, this prints a fingerprint and waits for the root's holders to
+    approve it. After an interruption, run the same command again.
+
+    With --move, an existing home joins and takes its memories, agents and tokens along.
+    It first says who will be able to read them. Old ids and namespace names keep working.
+    An organisation moves with an organisation's invite; its other nodes follow with a writer's.
+
+    --custody applies to the root, organisation, issuer and agent keys, but not to the node's own.
+    """
+    from hive.node.home import Home, require_vacant
+
+    if invite == "-" and session.passphrase_fd == 0:
+        raise click.UsageError(
+            "the invite and the passphrase cannot both come from stdin: "
+            "use --passphrase-fd 3 3<FILE"
+        )
+    text = _text_of(str(invite))
+    node = _NewNode(name, agent, region, zone, cell, listen, advertise, custody, proxy, no_wait)
+    if move:
+        from .moving import MoveOptions, move_home
+
+        def join_in(path: Path, first_agent: str, passphrase: Passphrase | None) -> bool:
+            inside, same = replace(session, home=path), node._replace(agent=first_agent)
+            return _enrol(inside, text, same, lambda: passphrase, is_up=False) is not None
+
+        refuse_flags("with --move, which keeps the agents' names", "--agent")
+        options = MoveOptions(
+            into=into or "",
+            listen=listen,
+            advertise=advertise,
+            proxy=proxy,
+            is_dry_run=dry_run,
+            is_confirmed=yes,
+            is_up=is_up,
+            outbox=outbox,
+        )
+        move_home(session, text, options, join_in)
+        return
+    refuse_flags("without --move", "--into", "--dry-run", "--yes")
+    if Home(session.home).exists:  # keys alone belong to an attempt that can be continued
+        try:
+            require_vacant(session.home)
+        except StateError as error:
+            error.hint += "; to take this home's memories along, add --move"
+            raise
+    if joined := _enrol(session, text, node, lambda: _passphrase(session), is_up=is_up):
+        made, passphrase, more = joined
+        finish(session, made, passphrase, is_up=is_up, outbox=outbox, **more)
+
+
+def _enrol(
+    session: Session,
+    text: str,
+    node: _NewNode,
+    ask_passphrase: Callable[[], Passphrase | None],
+    *,
+    is_up: bool,
+) -> tuple[Made, Passphrase | None, dict[str, str]] | None:
+    """Creates the home. Returns it with its passphrase and more to report; None if pending."""
+    from hive.federation.invites import ORG, OrgInvite, checkpoint_of, read_token
+    from hive.node import placement
+    from hive.node.home import first_settings
+
+    kind, body = read_token(text)
+    if kind == ORG:
+        from hive.node.orgs.joining import OrgJoin
+        from hive.trust.identity.issuing import NodePlace
+
+        offer = OrgInvite.from_body_untrusted(body)
+        name, agent = node.name or f"{offer.name[:62]}-1", node.agent or "me"
+        settings = first_settings(name, agent, node.listen, node.advertise, offer.addresses)
+        settings = replace(settings, proxy=node.proxy)
+        check_listen(session, node.listen, offer.addresses, is_up=is_up, proxy=node.proxy)
+        region = node.region or next(iter(offer.regions), "local")
+        place = NodePlace(region, node.zone or placement.ZONE, node.cell or placement.CELL)
+        passphrase = ask_passphrase()
+        attempt = OrgJoin(
+            session.home, offer, settings, place, passphrase, node.custody, checkpoint_of(text)
+        )
+        if (answer := _await_approval(session, offer, attempt, no_wait=node.no_wait)) is None:
+            return None
+        more = {"state": answer.state, "fingerprint": attempt.fingerprint}
+        return attempt.finish(answer), passphrase, more
+    from hive.node.issuer.enrolment import join as enrol
+    from hive.node.issuer.enrolment import read_node_invite
+
+    warn_ignored("with a node's invite, which needs no approval", "--no-wait")
+    check_listen(
+        session, node.listen, read_node_invite(text).addresses, is_up=is_up, proxy=node.proxy
+    )
+    passphrase = ask_passphrase()
+    made = enrol(
+        session.home,
+        text,
+        name=node.name or "",
+        zone=node.zone,
+        cell=node.cell or "",
+        listen=node.listen,
+        advertise=node.advertise,
+        passphrase=passphrase,
+        region=node.region or "",
+        agent_name=node.agent or "",
+        custody=node.custody,
+        proxy=node.proxy,
+    )
+    if node.name != made.name:
+        warn_ignored(f"because the invite names the node {made.name}", "--name")
+    return made, passphrase, {}
+
+
+def _text_of(argument: str) -> str:
+    from hive.federation.invites import read_token
+
+    if not argument:
+        raise ConfigError("the invite is empty", hint="check for an unset shell variable")
+    if not os.path.exists(argument):
+        if read_token(argument)[0] or argument.lstrip().startswith(_ARMOUR):
+            return argument
+        if _DAMAGED.search(argument):  # the error for a missing file would print the secret
+            hint = "copy the whole line again: it starts with hive:org: or hive:writer:"
+            raise MalformedFrame("the invite is truncated or altered", hint=hint)
+    content = read_file_bounded(Path(argument), INVITE_BYTES_MAX)
+    is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    return content.decode("utf-16" if is_wide else "utf-8-sig", "replace")
+
+
+def _passphrase(session: Session) -> Passphrase | None:
+    from hive.custody.folder import is_keyring
+
+    keys = session.home / "keys"
+    if is_keyring(keys):
+        return session.given_passphrase() or session.passphrase(keys)
+    return session.new_passphrase()
+
+
+def _await_approval(
+    session: Session, offer: OrgInvite, attempt: OrgJoin, *, no_wait: bool
+) -> JoinAnswer | None:
+    import trio
+
+    from hive.federation.requests import PENDING
+
+    answer, fingerprint = trio.run(attempt.ask), attempt.fingerprint
+    if answer.state == PENDING:
+        owned = (f"{each} (shared)" if each in offer.shared else each for each in offer.namespaces)
+        session.say(
+            f"Asked to join as {offer.name}, with the namespaces {', '.join(owned)}.\n"
+            "Give the fingerprint to the root's holders, by phone for example. They run:\n"
+            f"  hive org approve {offer.name} --fingerprint {fingerprint}\n"
+            "The request stays open if this command ends; run it again to continue."
+        )
+        if no_wait or not session.is_json:
+            pending = {"state": PENDING, "org": offer.name, "fingerprint": fingerprint}
+            session.emit(pending, fingerprint)
+        if no_wait:
+            session.say(f"Not a member yet: {unbroken(answer.detail)}.")
+            if unsaved := typed_flags(*_NODE_FLAGS):
+                session.say(f"Note: no node was created, so repeat {', '.join(unsaved)} next time.")
+            return None
+        answer = trio.run(attempt.wait, answer, lambda detail: session.say(unbroken(detail)))
+    return answer

@@ -1,0 +1,260 @@
+"""`hive join --move` and `hive init --move`: show the plan, ask, and run `hive.moving`."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+from typing import Any, cast
+
+import trio
+
+from hive.api.admin.moving import Survey
+from hive.client.client import connect
+from hive.custody.passphrase import Passphrase
+from hive.errors import ConfigError, HiveError, StateError
+from hive.memory.namespaces import COMMONS
+from hive.moving.plan import Offer, Plan
+from hive.moving.switch import KEPT_FOLDER, Switch
+from hive.moving.transfer import transfer
+from hive.node.home import first_settings, initialise
+from hive.transport.addresses import format_address
+from hive.trust.capability import ALL_ACTIONS
+
+from ..common.detached import stop_node
+from ..common.new_node import check_listen, start_node, upgrade_new_home
+from ..common.output import outline
+from ..common.progress import bar
+from ..common.session import STORE_WAIT_S, Session
+
+Join = Callable[[Path, str, Passphrase | None], bool]
+"""Joins in a folder, with a first agent of this name. False if approval is still pending."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MoveOptions:
+    into: str
+    listen: str = ""
+    advertise: str = ""
+    proxy: str = ""
+    outbox: bool = False
+    is_dry_run: bool
+    is_confirmed: bool
+    is_up: bool
+
+
+def move_home(session: Session, invite: str, options: MoveOptions, join: Join) -> None:
+    """Runs whatever remains of the move."""
+    offer, switch = Offer.of(invite), Switch(session.home)
+    if switch.is_committed or switch.old.settings().federation == offer.federation:
+        _finish_again(session, switch, options)
+        return
+    passphrase = _passphrase(session, switch)
+    _move(session, offer, _survey(session, passphrase), passphrase, options, join)
+
+
+def found_and_move(session: Session, typed: dict[str, Any], options: MoveOptions) -> None:
+    """Like `move_home`, into a new federation. `typed` has arguments for `initialise`."""
+    switch = Switch(session.home)
+    if switch.is_committed:
+        _finish_again(session, switch, options)
+        return
+    old, passphrase = switch.old.settings(), _passphrase(session, switch)
+    if (survey := _survey(session, passphrase))["is_personal"]:
+        _finish_again(session, switch, options, "a federation of its own")
+        return
+    kept = {"name": old.name, "org_name": survey["org"], "region": survey["region"]}
+    listen = format_address((old.listen, old.tls_port))
+    founding: dict[str, Any] = kept | {"listen": listen, "advertise": old.advertise} | typed
+    org, begun = founding["org_name"], switch.new.settings() if switch.new.exists else None
+    rights = tuple((name, ALL_ACTIONS) for name in founding["namespaces"] or (org, COMMONS))
+    is_same = begun and not begun.bootstrap and begun.namespace == rights[0][0]
+    federation = begun.federation if begun and is_same else ""
+
+    def found(path: Path, agent: str, passphrase: Passphrase | None) -> bool:
+        initialise(path, agent_name=agent, passphrase=passphrase, **founding)
+        return True
+
+    options = replace(
+        options, listen=founding["listen"], advertise=founding["advertise"], proxy=old.proxy
+    )
+    offer = Offer(federation, org, "", (), rights, (COMMONS,), is_new_org=True)
+    _move(session, offer, survey, passphrase, options, found)
+
+
+def _passphrase(session: Session, switch: Switch) -> Passphrase | None:
+    # Override `home`, because the session skips the prompt for the keyring of a running node.
+    return replace(session, home=switch.old.keys).passphrase(switch.old.keys)
+
+
+def _move(
+    session: Session,
+    offer: Offer,
+    survey: Survey,
+    passphrase: Passphrase | None,
+    options: MoveOptions,
+    join: Join,
+) -> None:
+    switch = Switch(session.home)
+    agent = switch.old.settings().agent or "me"
+    network = first_settings("node", agent, options.listen, options.advertise, ())
+    network = replace(network, proxy=options.proxy, outbox=options.outbox)
+    below = (offer.node_name or agent) if survey["is_personal"] else ""
+    into = options.into or switch.destination or offer.default_prefix(below)
+    switch.require_continuing(offer.federation, into)
+    plan = Plan(offer, survey, into, agent)
+    session.say(_described(plan, switch))
+    if options.is_dry_run:
+        session.emit({"dry_run": True, **_report(plan, switch)}, "Nothing was changed.")
+        return
+    if not options.is_confirmed:
+        session.confirm("Move this home?")
+    with _resumable():
+        switch.folder.mkdir(mode=0o700, exist_ok=True)
+        if not (switch.new.exists or join(switch.new.path, agent, passphrase)):
+            return
+        if not offer.addresses:  # it founded the federation
+            upgrade_new_home(replace(session, home=switch.new.path), passphrase)
+    report = _report(plan, switch) | {"federation": switch.new.settings().federation}
+    with _locked(session.home):
+        if was_running := session.is_node_running():
+            stop_node(session, STORE_WAIT_S)
+        try:
+            with _resumable():
+                check_listen(
+                    session, options.listen, offer.addresses, is_up=True, proxy=options.proxy
+                )
+                plan = trio.run(transfer, switch, plan, network, passphrase, partial(bar, "Moving"))
+        except HiveError:
+            if was_running and switch.old.exists:
+                start_node(session, passphrase)
+            raise
+        switch.finish()
+        report |= {"entries": plan.survey["kinds"]}
+        if was_running or options.is_up:
+            report |= start_node(session, passphrase)
+    session.emit({"dry_run": False, **report}, outline(report))
+    if "pid" not in report:
+        session.say("Next: `hive up`, so that the organisation's nodes get every memory.")
+    if not (survey["is_personal"] or plan.is_following):
+        session.say(
+            "For each other node, one at a time: `hive invite NAME --writer` here, then "
+            "`hive join INVITE --move` there."
+        )
+    session.say("Back up the new keys and data: earlier backups belong to the old federation.")
+
+
+def _finish_again(
+    session: Session, switch: Switch, options: MoveOptions, where: str = "the invite's federation"
+) -> None:
+    if not (switch.is_committed or (session.home / KEPT_FOLDER).exists()):
+        raise StateError(f"this home is already in {where}", hint="use it as it is")
+    started: dict[str, Any] = {}
+    if not options.is_dry_run:
+        with _locked(session.home):
+            switch.finish()
+            if options.is_up and not session.is_node_running():
+                started = start_node(session, session.passphrase(switch.old.keys))
+    text = "The move is complete." if switch.old.exists else "Only the last step remains."
+    session.emit({"dry_run": options.is_dry_run, "home": str(session.home), **started}, text)
+
+
+def _survey(session: Session, passphrase: Passphrase | None) -> Survey:
+    with connect(session.home, passphrase) as client:
+        try:
+            if "is_personal" in (survey := client.call("move_survey")):
+                return cast("Survey", survey)
+        except ConfigError as error:
+            if "unknown operation" not in str(error):
+                raise
+    raise StateError("the running node is of an earlier release", hint="run `hive down` first")
+
+
+def _report(plan: Plan, switch: Switch) -> dict[str, Any]:
+    return {
+        "home": str(switch.old.path),
+        "federation": plan.offer.federation,
+        "org": plan.offer.org,
+        "into": plan.into,
+        "aliases": plan.aliases(switch.old.settings().namespace),
+        "entries": plan.survey["kinds"],
+        "agents": list(plan.agents),
+    }
+
+
+def _described(plan: Plan, switch: Switch) -> str:
+    settings, org, survey = switch.old.settings(), plan.offer.org, plan.survey
+    aliases = plan.aliases(settings.namespace)
+    lines = [
+        f"This home moves into {plan.into}, earlier versions included. Entries: "
+        f"{sum(survey['namespaces'].values()):,}; namespaces: {len(survey['namespaces']):,}.",
+        *(f"  {old} becomes {new}; agents can keep the old name" for old, new in aliases.items()),
+        f"Who can read them: the operator of every node of {org}, and every agent of {org} that "
+        f"may recall in {plan.into}.",
+        f"{org} is a new organisation, so at first that is only this machine."
+        if plan.offer.is_new_org
+        else f"That includes every agent with default rights. {org}'s nodes keep copies, its "
+        "agents can change or forget them, and its policies can share them.",
+        "The move cannot be undone. To keep a memory out, forget it first.",
+    ]
+    if plan.is_following:
+        lines.append(f"This node follows {org}: it adds only the entries that are missing there.")
+    if not survey["is_personal"]:
+        lines.append(
+            f"Only what {survey['org']} wrote moves, as far as this node holds it. Other "
+            f"organisations' entries ({survey['foreign_count']:,}) are deleted here. Policies, "
+            "including their limits on reading, do not move."
+        )
+    if count := survey["pending_count"]:
+        lines.append(f"Writes that await approval ({count}) are lost: see `hive policy pending`.")
+    if COMMONS in aliases:
+        lines.append(f"On this node, `{COMMONS}` will mean your own tree, not the federation's.")
+    if left := [each["name"] for each in survey["agents"] if each["name"] not in plan.agents]:
+        lines.append(
+            f"These agents are not issued again; {plan.default_agent} takes over their memories: "
+            f"{_some(left)}."
+        )
+    if outside := [
+        each["name"]
+        for each in survey["agents"]
+        if each["name"] in plan.agents and not each["custody_class"].startswith("file")
+    ]:
+        lines.append(f"The new keys of these agents are not in a device: {_some(outside)}.")
+    if settings.residency or settings.retention:
+        lines.append("Residency rules end, and retention rules apply only on this node.")
+    if switch.old.peers.is_file() and switch.old.peers.stat().st_size:
+        lines.append("This home's peers stay behind with their copies, out of reach of forgets.")
+    return "\n".join(lines)
+
+
+def _some(names: list[str]) -> str:
+    return ", ".join(names[:10]) + (f" and {len(names) - 10:,} more" if names[10:] else "")
+
+
+@contextmanager
+def _resumable() -> Iterator[None]:
+    """Unwraps the error of a node's task, and says that nothing is lost."""
+    try:
+        yield
+    except (HiveError, BaseExceptionGroup) as raised:
+        error: BaseException = raised
+        while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
+            error = error.exceptions[0]
+        if isinstance(error, HiveError):
+            error.hint = f"{error.hint.rstrip('.')}. Nothing is lost: repeat the command to go on"
+        raise error from None
+
+
+@contextmanager
+def _locked(home: Path) -> Iterator[None]:
+    """Holds the lock that `hive mcp` takes to start the node, so that it waits for the new one."""
+    lock = os.open(home, os.O_RDONLY)
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(lock)

@@ -1,0 +1,184 @@
+"""`hive up`."""
+
+from __future__ import annotations
+
+import gc
+import os
+import signal
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from hive.errors import HiveError
+
+from ..common.command import command
+from ..common.output import exit_code_of
+from ..common.session import Session
+
+if TYPE_CHECKING:
+    from hive.node.node import Node
+
+PID_FILE, LOG_FILE = "node.pid", "node.log"
+_COPY_WARNING = (
+    "this home was restored or copied, so the node takes a new identity, which does not vote; "
+    "run `hive doctor` for the next steps"
+)
+_RUNNING_HINT = "a node is probably running already: see `hive status`, or stop it with `hive down`"
+
+
+@command("up", example="hive up --detach")
+@click.option(
+    "--detach", is_flag=True, help="Run in the background and log to node.log in the home."
+)
+@click.option("--bootstrap", multiple=True, help="The address of a bootstrap node, as host:port.")
+@click.option("--http", metavar="HOST:PORT", help="Serve the HTTP API and MCP at this address.")
+@click.option("--ready-fd", type=click.IntRange(min=3), hidden=True)
+def up(
+    session: Session,
+    detach: bool,
+    bootstrap: tuple[str, ...],
+    ready_fd: int | None,
+    http: str | None = None,
+) -> None:
+    """Run the node until SIGTERM, SIGINT or `hive down`.
+
+    In the foreground it logs to stderr and prints its addresses to stdout once it listens. SIGHUP
+    reopens the log file and reloads the HTTP certificate.
+    """
+    if http and http.startswith("localhost:"):
+        http = http.replace("localhost", "127.0.0.1")
+    if detach:
+        from ..common.detached import start
+
+        started = start(session, session.home / LOG_FILE, bootstrap, http)
+        session.warn(started)
+        session.emit(*_shown(started))
+        return
+    run(session, bootstrap, ready_fd, http)
+
+
+def run(
+    session: Session, bootstrap: tuple[str, ...], ready_fd: int | None, http: str | None = None
+) -> None:
+    """Runs the node in this process."""
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)  # also while the node starts and stops
+    from functools import partial
+
+    import trio
+
+    from hive.custody.device import lacks_secret
+    from hive.node import systemd
+    from hive.node.home import Home
+    from hive.node.log_files import LogFiles
+    from hive.node.node import up as node_up
+    from hive.server.control import serve
+    from hive.server.dashboard import server as dashboard
+    from hive.store.lock import StoreInUse
+
+    home = Home(session.home)
+    settings = home.settings(bootstrap=bootstrap or None, http=http)
+    pid_file, log_files = session.home / PID_FILE, LogFiles(session.home / LOG_FILE)
+    passphrase = session.passphrase(home.keys)
+    is_told, url = False, ""
+    if settings.http:  # a slow import, so not on the running node's event loop
+        from hive.server.http import listener
+
+    async def servers(node: Node, *, task_status: trio.TaskStatus[None]) -> None:
+        nonlocal url
+        node.on_reload.append(partial(log_files.reopen, node.log))
+        async with trio.open_nursery() as nursery:
+            if settings.http:
+                url = await nursery.start(listener.serve, node)
+            await nursery.start(dashboard.serve, node)
+            await nursery.start(serve, node)
+            task_status.started()
+            try:
+                await trio.sleep_forever()
+            finally:
+                if not node.has_new_identity:  # otherwise it restarts in this process
+                    announce(node, "stopping", "STOPPING=1")
+
+    def announce(node: Node, event: str, *states: str) -> None:
+        node.log.write("info", event, pid=os.getpid())
+        if ready_fd is None:  # a detached node must not report for the service that started it
+            systemd.notify(os.environ.get("NOTIFY_SOCKET", ""), node.log, *states)
+
+    def ready(node: Node) -> None:
+        nonlocal is_told
+        with suppress(OSError):  # the file is informational, so a full disk is not fatal
+            pid_file.write_text(f"{os.getpid()}\n", encoding="ascii")
+        found = _described(node, session.home) | ({"http": url} if url else {})
+        if node.started_as_copy:
+            found["warnings"] = [_COPY_WARNING]
+        is_told = True
+        announce(node, "ready", "READY=1", f"STATUS={_shown(found)[1].splitlines()[0]}")
+        if ready_fd is None:
+            session.emit(*_shown(found))
+        else:
+            if devices := {
+                key.reference.uri: key.location for key in node.signers.in_devices.values()
+            }:
+                found["locked"] = [uri for uri, place in devices.items() if lacks_secret(place)]
+            _tell(ready_fd, found)
+
+    gc.collect()  # the first collection is long, and must not pause a running node
+    try:
+        trio.run(partial(node_up, home, settings, passphrase, control=servers, ready=ready))
+    except (BaseExceptionGroup, HiveError) as raised:
+        error = _innermost(raised)
+        if isinstance(error, StoreInUse) and home.socket.exists():
+            error = StoreInUse(str(error), hint=_RUNNING_HINT)
+        if ready_fd is not None and not is_told and isinstance(error, HiveError):
+            _tell(ready_fd, _failed(error))
+        raise error from None
+    finally:
+        _remove_own(pid_file)
+
+
+def _remove_own(pid_file: Path) -> None:
+    """Removes the PID file unless another process wrote it."""
+    if pid_file.exists() and pid_file.read_bytes().strip() == b"%d" % os.getpid():
+        pid_file.unlink()
+
+
+def _described(node: Node, home: Path) -> dict[str, Any]:
+    from hive.transport.addresses import format_address
+
+    return {
+        "node": node.own.name,
+        "peer": node.own.peer.hex(),
+        "udp": format_address(node.address) if node.address else "",
+        "tls": format_address(node.tls_address) if node.tls_address else "",
+        "pid": os.getpid(),
+        "home": str(home),
+    }
+
+
+def _failed(error: HiveError) -> dict[str, Any]:
+    """A start-up error for the parent process. The log may be unwritable if the disk is full."""
+    return {"error": str(error), "hint": error.hint, "exit_code": exit_code_of(error)}
+
+
+def _shown(found: dict[str, Any]) -> tuple[dict[str, Any], str]:
+    where = f"udp {found['udp']}, tls {found['tls']}, process {found['pid']}"
+    if not found["udp"]:
+        where = f"currently offline (see `hive doctor`); process {found['pid']}"
+    if "http" in found:
+        where += f"\nHTTP API: {found['http']}/docs  MCP: {found['http']}/mcp"
+    return found, f"{found['node']} is up: {where}"
+
+
+def _tell(descriptor: int, found: dict[str, Any]) -> None:
+    import json
+
+    with os.fdopen(descriptor, "w", encoding="utf-8") as file:
+        json.dump(found, file)
+
+
+def _innermost(error: BaseException) -> BaseException:
+    """Unwraps nested exception groups that hold a single error."""
+    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
+        error = error.exceptions[0]
+    return error

@@ -1,0 +1,64 @@
+"""Revokes a node together with the identities that enrolled from copies of its disk."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from hive.api.admin import revocations
+from hive.errors import ConfigError
+from hive.node.issuer.head_collector import WAIT_S
+from hive.node.labels import full_label
+from hive.node.node import Node
+from hive.node.views import View
+from hive.trust.identity.clones import Source, descends
+from hive.trust.records import AgentRecord, NodeRecord
+
+
+async def revoke(
+    node: Node,
+    name: str,
+    reason: str,
+    keep: Sequence[str],
+    *,
+    is_dry_run: bool,
+    wait_s: int = WAIT_S,
+) -> View:
+    """The subject goes first, so that no further copy can enrol. This node is always kept."""
+    async with node.identity.copy_watch.lock:
+        subject = revocations.find_member(node, name)
+        kept = [_require_copy(node, subject, reason, each) for each in keep]
+        kept += revocations.own_if_copy(node, subject, reason)
+        done = await revocations.revoke(
+            node, subject.inception.hex(), reason, is_dry_run=is_dry_run, kept=kept, wait_s=wait_s
+        )
+        copies = _copies_of(node, subject, reason, kept)
+        for copy in copies:
+            ended = await revocations.revoke(
+                node, copy.inception.hex(), reason, is_dry_run=is_dry_run, kept=kept, wait_s=wait_s
+            )
+            done["warnings"] = list(dict.fromkeys((*done["warnings"], *ended["warnings"])))
+    if node.own.inception in kept and not is_dry_run:  # see `Vouching.is_own_tag_outdated`
+        await node.renewer.renew_what_is_due()
+    return {**done, "copies": [full_label(each.name, each.inception) for each in copies]}
+
+
+def _copies_of(
+    node: Node, subject: AgentRecord | NodeRecord, reason: str, kept: Sequence[bytes]
+) -> list[NodeRecord]:
+    """The unrevoked descendants, each after its source."""
+    known, ended = node.identity.copy_watch.log_new(), [subject]
+    for source in ended:  # grows while it is read
+        at = Source(source.inception, source.generation)
+        ended += [each for each in known if each not in ended and descends(each, at, reason, kept)]
+    return [each for each in ended[1:] if isinstance(each, NodeRecord)]
+
+
+def _require_copy(node: Node, subject: AgentRecord | NodeRecord, reason: str, name: str) -> bytes:
+    copy, copies = revocations.find_member(node, name), _copies_of(node, subject, reason, ())
+    if all(copy.inception != each.inception for each in copies):
+        labels = ", ".join(full_label(each.name, each.inception) for each in copies)
+        raise ConfigError(
+            f"{name!r} is not an unrevoked copy of {full_label(subject.name, subject.inception)}",
+            hint=f"its copies are {labels}" if copies else "it has none: omit --keep",
+        )
+    return copy.inception

@@ -1,0 +1,1 @@
+"""What every operation shares: its declaration, its caller, its arguments and their checks."""

@@ -1,0 +1,604 @@
+"""Who is calling, and what that caller may see.
+
+A handler reaches stored data through its `Call`. `Call.may_read` is the one read check: listings,
+counts and id lookups are built on it, so that unreadable data looks the same as absent data.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from functools import cache, cached_property, partial
+from typing import Final
+
+from hive.api.calls.admission import require_admissible, require_repeatable
+from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, digits_of, require_namespace
+from hive.api.calls.cursors import Cursors
+from hive.api.calls.drafts import refused, require_sayable, written
+from hive.api.calls.idempotency import LogLocks
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.queueing import NO_OUTBOX, OutboxUse, write_or_queue
+from hive.api.calls.results import Written
+from hive.api.calls.schema import ECHO_MAX
+from hive.api.calls.tokens import TokenTable
+from hive.errors import (
+    ConfigError,
+    NotFound,
+    NotPermitted,
+    StateError,
+    StoreDamaged,
+    Unauthenticated,
+)
+from hive.lazy_dataclass import dataclass
+from hive.memory.credentials import credential_in
+from hive.memory.deltas.authoring import Draft, Unsigned, drafts_of
+from hive.memory.deltas.delta import ACTION_OF, Header, Kind
+from hive.memory.deltas.log import Held
+from hive.memory.deltas.tasks import task_markers
+from hive.memory.durability import LOCAL, require_class
+from hive.node import clocks
+from hive.node.approvals.pending_writes import request_approval
+from hive.node.credentials.preparation import Preparation
+from hive.node.credentials.task_scope import TaskScope
+from hive.node.credentials.task_tokens import TaskTokens
+from hive.node.home import AGENT_PREFIX, ISSUER
+from hive.node.monitoring.status import agent_remedy
+from hive.node.monitoring.writes import with_nodes
+from hive.node.node import Node
+from hive.node.outbox.overlay import Overlay
+from hive.node.screening import credential_warning, refuses_credentials
+from hive.node.views import is_damaged
+from hive.policy.model import CLIENT_CUSTODY
+from hive.protocol.commands import Author, Authored, Declined
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.policy.queued_writes import Queued
+from hive.protocol.refusals import (
+    APPROVAL_REQUIRED,
+    LEAF_NOT_VALID,
+    NOT_COVERED,
+    NOT_FRESH,
+    Refusal,
+)
+from hive.store.errors import DAMAGED_HINT
+from hive.trust.capability import RECALL, covers_namespace
+from hive.trust.records import AgentRecord
+from hive.trust.verification.chain import Chain
+from hive.wire.ids import DeltaId, Inception, RecordId
+
+PREFIX_MATCH_COUNT_MAX: Final = 256
+WATCH_COUNT_MAX: Final = 256
+WATCHED_COUNT_MAX: Final = 2_048
+
+
+@dataclass(frozen=True, slots=True)
+class Caller:
+    """The operator, or one agent of this node. Get one from `Api.authenticate` or `as_agent`."""
+
+    agent: Inception | None
+    token_hash: str = ""
+    """Of the token that it presented, which is checked again on every call."""
+    expires_at_ms: int = 0
+    """The expiry of a task token or a JWT."""
+    rule: str = ""
+    """The id of the workload rule that accepted its JWT."""
+    task: TaskScope | None = None
+    preparation: Preparation | None = None
+    """Collects the call's writes unsigned, instead of storing them."""
+    may_be_expired: bool = False
+    """Accepts an expired record, for the call that renews it."""
+
+    @property
+    def is_operator(self) -> bool:
+        """Whether the caller may do everything."""
+        return self.agent is None
+
+
+OPERATOR: Final = Caller(None)
+
+
+@dataclass(frozen=True, slots=True)
+class CallScope:
+    """What a request's `namespace` and `scope_id` select, whatever else its caller may read."""
+
+    name: str = ""
+    base: str = ""
+    """In a read with `scope_id`: the namespace whose other children are other users' scopes."""
+    confines_ids: bool = False
+    has_scope_id: bool = False
+
+    def hides(self, namespace: str) -> bool:
+        """Whether the namespace belongs to another scope."""
+        if not (self.base and covers_namespace(self.base, namespace)):
+            return False
+        return not (
+            covers_namespace(self.name, namespace) or covers_namespace(namespace, self.name)
+        )
+
+
+_NO_SCOPE: Final = CallScope()
+
+
+class WatchState:
+    """What the change feed remembers of one caller's query between calls. It holds no text."""
+
+    def __init__(self) -> None:
+        self.matched: BoundedMap[bytes, str] = BoundedMap(WATCHED_COUNT_MAX)
+        """The relevant ids, with their namespaces."""
+        self.seen_us: BoundedMap[bytes, int] = BoundedMap(WATCHED_COUNT_MAX)
+        """When each event from another holder was first fetched."""
+        self.last_seen_us = 0
+        self.blind_until_row = 0
+        """Forgets up to this row came before the state, so any of them may be relevant."""
+
+
+class SharedState:
+    """What all calls to one node share, whichever server they came through."""
+
+    def __init__(self, node: Node) -> None:
+        self.tokens = TokenTable(node.home.path)
+        self.task_tokens = TaskTokens(node.keyring)
+        self.cursors = Cursors()
+        self.locks = LogLocks()
+        self.watches: BoundedMap[object, WatchState] = BoundedMap(WATCH_COUNT_MAX)
+        self.reading_count = 0
+        """The reads whose handlers are running, without long polls."""
+        self.editing = node.editing
+
+    def require_valid(self, node: Node, caller: Caller, now_ms: int) -> None:
+        """Raises `Unauthenticated` if the credential, or its parent, expired or was revoked."""
+        if 0 < caller.expires_at_ms <= now_ms:
+            raise Unauthenticated("the token has expired", hint="get a new one from its source")
+        if caller.token_hash:
+            self.tokens.require(caller.token_hash)
+        if caller.rule and caller.rule not in node.workloads.rules.active:
+            raise Unauthenticated("the token's workload rule was removed", hint="sign in again")
+        if caller.rule and caller.agent:
+            node.workloads.enrolment.require_unrevoked(caller.agent)
+
+
+def agent_name(node: Node, agent: Inception) -> str:
+    """The name of one of this node's agents; "" if it has no record here."""
+    record = node.agents.record_of(agent)
+    signed = node.trust.signed(record) if record else None
+    return signed.record.name if signed and isinstance(signed.record, AgentRecord) else ""
+
+
+def find_agent(node: Node, name: str | None) -> Inception:
+    """An agent of this node by name or hex inception; without a name, the default agent."""
+    wanted = name or node.settings.agent
+    if wanted and (agent := node.agents.find(wanted)):
+        return agent
+    raise NotFound(
+        f"no agent {wanted[:ECHO_MAX]!r} on this node" if wanted else "this node has no agent yet",
+        hint=f"{agent_remedy(node)}; see `hive agent list`",
+    )
+
+
+def _for_task(task: TaskScope, namespace: str, drafts: Sequence[Draft]) -> list[Draft]:
+    """The drafts marked with the task's name; raises `NotPermitted` outside its scope."""
+    for kind in dict.fromkeys(each.kind for each in drafts):
+        if not task.allows(ACTION_OF[kind], namespace):
+            raise task.refusal(f"write a {kind.name.lower()} delta in {namespace}")
+    markers = task_markers(task.name)
+    return [replace(each, parents=(*each.parents, *markers)) for each in drafts]
+
+
+class Call:
+    """One invocation of an operation.
+
+    An agent always sees only what it may read. The operator sees everything, unless it names an
+    agent in a read-only operation: then it gets that agent's view.
+    """
+
+    def __init__(
+        self,
+        node: Node,
+        shared: SharedState,
+        caller: Caller,
+        agent: str | None,
+        read_only: bool,
+        outbox: OutboxUse = NO_OUTBOX,
+    ) -> None:
+        self.node = node
+        self.shared = shared
+        self.caller = caller
+        self.sees_everything = caller.is_operator and not (agent and read_only)
+        self.acts_as_agent = bool(agent) or not caller.is_operator
+        self._named = agent
+        self._read_only = read_only
+        self._chain: Chain | None = None
+        self.durability = ""
+        self.timeout_s: float = DURABILITY_TIMEOUT_S
+        self.stored: list[DeltaId] = []
+        self.repeated: list[DeltaId] = []
+        """Writes of an earlier request that this one acknowledges, beside those in its result."""
+        self.may_queue = outbox.may_queue
+        self.queued: dict[DeltaId, Queued] = {}
+        """The writes in the outbox that this call acknowledges."""
+        self._outbox = outbox
+        self._overlay: Overlay | None = None
+        self.scope = _NO_SCOPE
+        self.warnings: list[str] = []
+        """Added to the result, whose type must then extend `Warned`."""
+        self.disclosed: dict[str, list[bytes]] = {}
+        """For the read log, by namespace: see `disclose`."""
+        self.copied: set[str] = set()
+        """Those of `disclosed` that were copied as a whole."""
+        self.denied: dict[str, list[bytes]] = {}
+        """By namespace, the ids that the caller named and may not read."""
+        self.found: list[tuple[str, DeltaId]] = []
+        """The namespace and id of each delta that the caller named. An error can quote it."""
+        self._checked: dict[str, bool] = {}
+        self._destinations: set[str] = set()
+        self.authorise()
+
+    def authorise(self) -> None:
+        """Checks the caller's token and record. An operation that waits calls it again."""
+        self._now, self._chain = clocks.read(), None
+        self.now_ms = self._now.wall_us // 1_000
+        self.shared.require_valid(self.node, self.caller, self.now_ms)
+        if self.sees_everything:
+            return
+        chain = self.chain
+        if self._named and self._named not in (chain.name, self.agent.hex()):
+            raise NotPermitted(
+                f"agent {chain.name!r} may not act as another agent", hint="leave `agent` out"
+            )
+
+    @cached_property
+    def agent(self) -> Inception:
+        """The acting agent: the caller, the one that the operator named, or the default."""
+        return self.caller.agent or find_agent(self.node, self._named)
+
+    @property
+    def chain(self) -> Chain:
+        """The acting agent's verified chain, narrowed to a task's scope; raises `Refused`."""
+        task = self.caller.task
+        return task.narrow(self._agent_chain) if task else self._agent_chain
+
+    @property
+    def _agent_chain(self) -> Chain:
+        if self._chain is None:
+            record = self.node.agents.record_of(self.agent)
+            reads = self._read_only or self._outbox.is_visible  # ingress still needs a valid record
+            found = self.node.records.agent_chain(record, self._now, reads=reads)
+            if record and self.caller.may_be_expired and not self.node.records.is_revoked(record):
+                found = self.node.trust.chain_of(record) or found
+            if isinstance(found, Refusal):
+                raise refused(Declined(found))
+            self._chain = found
+        return self._chain
+
+    def allows(self, action: int, namespace: str) -> bool:
+        """Whether a capability of the acting agent covers the action here and now."""
+        return self.chain.allows(action, namespace, self.node.own.region, self.now_ms)
+
+    def may_read(self, namespace: str) -> bool:
+        """The read check. Call it on the event loop; give worker threads `namespaces()`."""
+        is_readable = not self.scope.hides(namespace) and self._has_read_right(namespace)
+        if namespace in self._destinations:
+            self._checked[namespace] = is_readable
+        return is_readable
+
+    @property
+    def checked_destinations(self) -> dict[str, bool]:
+        """The results of `namespace` that the handler tried to read, and whether it could."""
+        return dict(self._checked)
+
+    def _has_read_right(self, namespace: str) -> bool:
+        if self.sees_everything:
+            return True
+        if self.caller.task and not self.caller.task.may_read(namespace):
+            return False
+        return self.node.access.may_recall(self._agent_chain, namespace, self.now_ms)
+
+    def confine(self, prefix: str) -> str:
+        """The prefix of a query that the protocol runs with the agent's full rights."""
+        return self.caller.task.confine(prefix) if self.caller.task else prefix
+
+    def namespaces(self, prefix: str | None = "", count_max: int | None = None) -> tuple[str, ...]:
+        """The stored namespaces at or below a prefix that the caller may read, sorted."""
+        if not self.sees_everything:
+            return self.agent_namespaces(prefix or "", count_max)
+        if prefix:
+            require_namespace(prefix)
+        return self._in_scope(partial(self.node.store.namespaces, prefix or "", ""), count_max)
+
+    def agent_namespaces(self, prefix: str = "", count_max: int | None = None) -> tuple[str, ...]:
+        """Like `namespaces`, but what the acting agent may read, even if the operator calls."""
+        if prefix:
+            require_namespace(prefix)
+        task = self.caller.task
+        most = None if task else count_max
+        readable = self.node.storage.recaller.readable_namespaces
+        found = self._in_scope(partial(readable, self._agent_chain, prefix, self.now_ms), most)
+        return tuple(filter(task.may_read, found))[:count_max] if task else found
+
+    def _in_scope(
+        self, listed: Callable[[int | None], tuple[str, ...]], count_max: int | None
+    ) -> tuple[str, ...]:
+        names = listed(count_max)
+        if not (self.scope.base and any(map(self.scope.hides, names))):
+            return names
+        names = listed(None) if len(names) == count_max else names
+        return tuple(name for name in names if not self.scope.hides(name))[:count_max]
+
+    def require_in_scope(self, held: Held) -> Held:
+        """Returns a delta that the caller named; raises `NotFound` if the scope excludes it."""
+        scope, id, namespace = self.scope, held.delta.id, held.delta.header.namespace
+        if scope.confines_ids and not covers_namespace(scope.name, namespace):
+            self.denied.setdefault(namespace, []).append(id)
+            raise NotFound(
+                f"{id.hex()[:12]} is not in {scope.name[:ECHO_MAX]}",
+                hint="an id needs no namespace",
+            )
+        self.found.append((namespace, id))
+        return held
+
+    @property
+    def overlay(self) -> Overlay | None:
+        """The queued writes that the call sees, if any. A read keeps its first snapshot."""
+        use, kept = self._outbox, self._overlay
+        if kept and (self._read_only or not kept.outdated.is_set()):
+            return kept
+        if not (use.is_visible and self.node.outbox.entries):
+            return None
+        sees_all = use.is_forget or (self.sees_everything and self._read_only)
+        may_read = cache(self.may_read)
+        self._overlay = Overlay(
+            self.node,
+            lambda x: (sees_all or x.write.author == self.agent) and may_read(x.write.namespace),
+        )
+        if use.is_forget and not use.may_queue:  # it must not rely on a queued forget
+            self._overlay.forgotten.clear()
+        return self._overlay
+
+    def in_outbox(self, id: bytes) -> Queued | None:
+        """The queued write with this id, if the call sees it."""
+        return overlay.writes.get(DeltaId(id)) if (overlay := self.overlay) else None
+
+    def get(self, id: bytes) -> Held | None:
+        """The delta with this id, if it is stored and readable."""
+        held = self.node.store.delta(DeltaId(id))
+        if held is None and (queued := self.in_outbox(id)):
+            return queued.held
+        if held and is_damaged(held.delta):
+            self.node.storage.scrubber.request(id)
+        if held is None or held.delta.header.kind == Kind.READS:
+            return None
+        return held if self.may_read(held.delta.header.namespace) else None
+
+    def disclose(
+        self, namespace: str, ids: Iterable[bytes] = (), *, is_whole: bool = False
+    ) -> None:
+        """Tells the read log of content that the result carries without naming its ids."""
+        self.disclosed.setdefault(namespace, []).extend(ids)
+        if is_whole:
+            self.copied.add(namespace)
+
+    def find(self, prefix: str, *, or_own: bool = False) -> Held:
+        """The one readable delta whose id starts with these hex digits; raises `NotFound`.
+
+        `or_own` also finds the agent's own writes in namespaces that it may not read.
+        """
+        prefix = digits_of(prefix)
+        octets = bytes.fromhex(prefix[: len(prefix) // 2 * 2])
+        stored = self.node.store.ids_with_prefix(octets, PREFIX_MATCH_COUNT_MAX)
+        ids = [id for id in stored if id.hex().startswith(prefix)]
+        found = [held for held in map(self.get, ids) if held]
+        if or_own and not found:
+            unread = filter(None, map(self.node.store.delta, ids))
+            found = [held for held in unread if self._is_own(held.delta.header)]
+        hidden = [] if len(found) == len(ids) else list(map(self.node.store.delta, ids))
+        for held in filter(None, () if found else hidden):
+            if held.delta.header.kind != Kind.READS:
+                self.denied.setdefault(held.delta.header.namespace, []).append(held.delta.id)
+        if self.sees_everything and not all(hidden):
+            raise StoreDamaged(
+                f"{prefix} is corrupted on disk and cannot be decoded", hint=DAMAGED_HINT
+            )
+        found = found or self._copies_of(octets, prefix) or self._queued_with(prefix)
+        if not found and self.sees_everything and self.node.store.cut_off_ids(octets, 1):
+            hint = "a revocation or a fork may have cut it off: see `hive cut-off list`"
+            raise NotFound(f"no delta on this node with id {prefix}", hint=hint)
+        if not found:
+            hint = "see `hive log` for ids"
+            if self.scope.has_scope_id and self.scope.confines_ids:
+                hint = f"only {self.scope.name} was searched: check `namespace` and `scope_id`"
+            raise NotFound(f"no delta on this node with id {prefix}", hint=hint)
+        if len(found) > 1:
+            raise StateError(
+                f"{len(found)} deltas on this node with id {prefix}", hint="give more digits"
+            )
+        return self.require_in_scope(found[0])
+
+    def _queued_with(self, prefix: str) -> list[Held]:
+        if overlay := self.overlay:
+            return [x.held for id, x in overlay.writes.items() if id.hex().startswith(prefix)]
+        for id, each in self.node.outbox.entries.items():
+            header = each.held.delta.header
+            if id.hex().startswith(prefix) and (self.sees_everything or self._is_own(header)):
+                raise StateError(
+                    f"{prefix[:12]} is in this node's outbox, and not yet in a log",
+                    hint="repeat this once it is sent: see `hive outbox list`",
+                )
+        return []
+
+    def _is_own(self, header: Header) -> bool:
+        prefix = self.caller.task.prefix if self.caller.task else ""
+        return header.author == self.agent and covers_namespace(prefix, header.namespace)
+
+    def _copies_of(self, octets: bytes, prefix: str) -> list[Held]:
+        """The copies that replace cut-off deltas with this prefix, so that old ids stay usable.
+
+        Once the original is gone, only a copy by this node's organisation is believed.
+        """
+        node, found = self.node, list[Held]()
+        pairs = node.store.restored_pairs(PREFIX_MATCH_COUNT_MAX, (DeltaId(octets), DeltaId(b"")))
+        for origin in dict.fromkeys(id for id, _ in pairs if id.hex().startswith(prefix)):
+            copies = node.history.restored_copies(origin)
+            if node.history.header_of(origin) is None:
+                orgs = (node.trust.org_of(RecordId(each.delta.header.leaf)) for each in copies)
+                copies = [
+                    each for each, org in zip(copies, orgs, strict=True) if org == node.own.org
+                ]
+            found += [each for each in copies if self.may_read(each.delta.header.namespace)][:1]
+        return found
+
+    @property
+    def default_namespace(self) -> str:
+        """The node's setting; for a calling agent that cannot write there, its first prefix."""
+        name = self.node.settings.namespace
+        if self.caller.is_operator:
+            return name
+        if self.caller.task:
+            return self.caller.task.prefix
+        prefixes = [each.prefix for each in self.chain.capabilities if each.actions & ~RECALL]
+        if any(covers_namespace(prefix, name) for prefix in prefixes):
+            return name
+        return next(iter(prefixes or [each.prefix for each in self.chain.capabilities]), "")
+
+    def namespace(self, given: str | None) -> str:
+        """The validated namespace of a write."""
+        name = given or self.default_namespace
+        if not name:
+            raise ConfigError("no namespace was given", hint="specify one with --namespace")
+        require_namespace(name)
+        if self.caller.task and not covers_namespace(self.caller.task.prefix, name):
+            raise self.caller.task.refusal(f"use {name}")
+        self._destinations.add(name)
+        return name
+
+    def require_durability(self, name: str, timeout_s: float) -> None:
+        """Sets a class that this call's writes must meet in addition to the policy's."""
+        self.durability = "" if name in ("", LOCAL) else require_class(name)
+        self.timeout_s = timeout_s
+
+    @property
+    def may_need_receipts(self) -> bool:
+        """False if everything that this call wrote, or found written, has class `local`."""
+        names = self._destinations
+        classes_of = self.node.writes.durability_classes
+        return not names or any(classes_of(name, self.durability) for name in names)
+
+    async def write(
+        self, namespace: str, drafts: Sequence[Draft], *, is_restore: bool = False
+    ) -> tuple[DeltaId, ...]:
+        """Signs drafts as the acting agent and stores them here. `Api.call` awaits replicas.
+
+        A restore keeps the expiries that the namespace accepted earlier.
+        """
+        if task := self.caller.task:
+            drafts = _for_task(task, namespace, drafts)
+        self.warnings += await self._screen(namespace, drafts)
+        if not (self.may_queue and drafts):
+            return await self._write(namespace, drafts, is_restore)
+        self.require_key_on_node("sign this write")
+        write = partial(self._write, namespace, drafts, is_restore)
+        ids, queued = await write_or_queue(self, namespace, drafts, write)
+        self.queued |= {each.id: each for each in queued}
+        return ids
+
+    async def _screen(self, namespace: str, drafts: Sequence[Draft]) -> list[str]:
+        """Checks the drafts' format, and warns of credentials or refuses them."""
+        kinds = await paced_map(lambda each: credential_in(require_sayable(each)), drafts)
+        if not any(kinds):
+            return []
+        placed = [f"{kind} in write {at}" for at, kind in enumerate(kinds, 1) if kind]
+        refuses = refuses_credentials(self.node.settings, self.node.access.policies, namespace)
+        text = credential_warning(namespace, placed if len(kinds) > 1 else kinds, refuses=refuses)
+        return [] if text in self.warnings else [text]
+
+    async def _write(
+        self, namespace: str, drafts: Sequence[Draft], is_restore: bool
+    ) -> tuple[DeltaId, ...]:
+        await require_admissible(self, namespace, drafts, is_restore=is_restore)
+        command = Author(self.agent, namespace, tuple(drafts))
+        if preparation := self.caller.preparation:
+            head = preparation.heads.get(namespace)
+            batches = self.node.writes.prepare(command, head)
+            if isinstance(batches, Refusal):
+                if batches.reason is APPROVAL_REQUIRED:
+                    self.require_key_on_node("request an approval")
+                raise refused(Declined(with_nodes(self.node, batches, namespace)))
+            self._destinations.add(namespace)
+            return preparation.add(batches)
+        self.require_key_on_node("sign this write")
+        answer = await self.node.driver.ask(command)
+        if isinstance(answer, Declined) and answer.refusal.reason is APPROVAL_REQUIRED:
+            action = await request_approval(
+                self.node,
+                self.chain,
+                namespace,
+                drafts[len(answer.already) :],
+                self.durability,
+                requested_at_ms=self.now_ms,
+            )
+            detail = f"pending action {action.hex()[:16]}; {answer.refusal.detail}"
+            answer = Declined(Refusal(APPROVAL_REQUIRED, detail))
+        if not isinstance(answer, Authored):
+            assert isinstance(answer, Declined)
+            error = refused(Declined(with_nodes(self.node, answer.refusal, namespace)))
+            if error.reason == NOT_COVERED.code:
+                error.hint = self._namespace_hint(namespace, drafts[0].kind) + error.hint
+            key = {
+                NOT_FRESH.code: ISSUER,
+                LEAF_NOT_VALID.code: AGENT_PREFIX + agent_name(self.node, self.agent),
+            }
+            if failure := self.node.identity.devices.failure_of(key.get(error.reason, "")):
+                error.hint = f"a key cannot sign: {failure}; {failure.hint}"
+            raise error
+        self.stored += answer.ids
+        self._destinations.add(namespace)
+        return answer.ids
+
+    async def write_signed(self, batch: Unsigned, signature: bytes) -> None:
+        """Stores a prepared batch that the agent's client signed, unless it is stored already."""
+        namespace = batch.head.namespace
+        if self.node.store.has(batch.ids[-1]):
+            for kind in dict.fromkeys(each.kind for each in drafts_of(batch)):
+                require_repeatable(self, namespace, [kind])
+        else:
+            command = Author(self.agent, namespace, drafts_of(batch), (batch, signature))
+            await self._screen(namespace, command.drafts)  # the prepared result had the warning
+            await require_admissible(self, namespace, command.drafts)
+            if isinstance(answer := await self.node.driver.ask(command), Declined):
+                raise refused(Declined(with_nodes(self.node, answer.refusal, namespace)))
+        self.stored += batch.ids
+        self._destinations.add(namespace)
+
+    def require_key_on_node(self, what: str) -> None:
+        """Raises `NotPermitted` if the acting agent keeps its own key."""
+        record = self.node.agents.record_of(self.agent)
+        chain = self.node.trust.chain_of(record) if record else None
+        if chain and chain.custody_class == CLIENT_CUSTODY:
+            raise NotPermitted(
+                f"agent {chain.name} keeps its own key, so its node cannot {what}",
+                hint="the Python client signs with `key=`; see docs/agents/credentials.md",
+            )
+
+    def _namespace_hint(self, namespace: str, kind: Kind) -> str:
+        """For callers who leave out the organisation, as in `my-project`."""
+        nested = f"{self.default_namespace}/{namespace}"
+        if "/" in namespace or kind != Kind.MEMORY or not self.allows(ACTION_OF[kind], nested):
+            return ""
+        return f"Did you mean the namespace {nested}? If not: "
+
+    def written(self, id: DeltaId) -> Written:
+        """The acknowledgement of a delta that `write` returned."""
+        done = written(self.require_stored(id).delta)
+        return {**done, "sequence": 0, "queued": True} if id in self.queued else done
+
+    def require_stored(self, id: DeltaId) -> Held:
+        """A delta that `write` returned, whether or not the caller may read it."""
+        prepared = self.caller.preparation.deltas if self.caller.preparation else {}
+        held = prepared.get(id) or self.node.store.delta(id)
+        if held is None and (queued := self.queued.get(id) or self.node.outbox.entries.get(id)):
+            return self.queued.setdefault(id, queued).held
+        held = held or self.node.outbox.sent_as(id)
+        if held is None:
+            raise StateError(
+                f"{id.hex()[:12]} was written but has since been removed from its log",
+                hint="a revocation or a proven fork truncated the log: see `hive cut-off list`",
+            )
+        return held

@@ -1,0 +1,63 @@
+"""Opaque pagination cursors.
+
+A cursor is encrypted under a key derived from the node, the caller and the query. It is therefore
+rejected anywhere else, and its position does not reveal how many unreadable rows were skipped.
+"""
+
+from __future__ import annotations
+
+import base64
+import hmac
+from typing import Final
+
+import trio
+
+from hive.errors import ConfigError
+from hive.node import clocks
+from hive.node.home import NODE, software_key
+from hive.node.node import Node
+from hive.protocol.ports import PutMeta
+from hive.trust.crypto.secrets_at_rest import KEY_BYTES, NONCE_BYTES, open_secret, seal_secret
+from hive.wire.ids import digest
+
+SECRET_META: Final = "cursor-secret"
+
+
+class Cursors:
+    """Derives cursor keys from a secret in the store, so that cursors survive a restart."""
+
+    def __init__(self) -> None:
+        self._creating = trio.Lock()
+
+    async def key(self, node: Node, *scope: object) -> bytes:
+        """The key of one query, described by values with a stable `repr`."""
+        async with self._creating:
+            secret = node.store.meta(SECRET_META)
+            if secret is None and node.store.is_read_only:
+                secret = digest("hive/cursor-secret", software_key(node.keyring.signer(NODE)).seed)
+            elif secret is None:
+                secret = clocks.entropy(KEY_BYTES)
+                await trio.to_thread.run_sync(node.store.apply, [PutMeta(SECRET_META, secret)])
+        # A restored store has other rows under the same secret, but also a new identity.
+        return hmac.digest(secret, ascii((node.own.inception, scope)).encode(), "sha256")
+
+
+def seal_cursor(key: bytes, position: bytes) -> str:
+    """The cursor of a position: letters and digits only, so it is safe in URLs and shells."""
+    nonce = clocks.entropy(NONCE_BYTES)
+    return base64.b32encode(nonce + seal_secret(key, nonce, position)).decode().rstrip("=").lower()
+
+
+def open_cursor(key: bytes, untrusted: str) -> bytes:
+    """The position in a cursor; raises `ConfigError` for a foreign or damaged one."""
+    try:
+        sealed = base64.b32decode(untrusted + "=" * (-len(untrusted) % 8), casefold=True)
+    except ValueError:
+        sealed = b""
+    position = open_secret(key, sealed[:NONCE_BYTES], sealed[NONCE_BYTES:])
+    if position is None:
+        raise ConfigError(
+            "the cursor is damaged, or belongs to another node, caller or query",
+            hint="repeat the arguments of the call that returned it, or start without a cursor",
+        )
+    return position

@@ -1,0 +1,172 @@
+"""Declares an operation. Its signature and docstring define it for every interface."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Annotated, Any, Final, TypeVar, get_args, get_type_hints
+
+from hive.api.calls.arguments import MustSee, Queueing, ScopeId
+from hive.api.calls.bounds import TooLarge, require_bounded
+from hive.api.calls.schema import Invalid, JsonType, Schema, compile_type, object_type
+from hive.errors import ConfigError, DeltaTooLarge
+from hive.trust.capability import RECALL
+
+Handler = Callable[..., Awaitable[Mapping[str, Any]]]
+H = TypeVar("H", bound=Handler)
+
+_AGENT: Final = compile_type(
+    Annotated[str | None, "The agent to act as. Only the operator may name another than itself."]
+)
+
+
+@dataclass(frozen=True)
+class Operation:
+    """One operation. Its types are compiled once, on first use."""
+
+    name: str
+    handler: Handler
+    agents: bool = False
+    """Whether agents may call it; otherwise only the operator may."""
+    read_only: bool = False
+    destructive: bool = False
+    tool: str = ""
+    """Its MCP tool name, if it has a conventional one."""
+    needs: int = 0
+    """Capability action bits, any of which makes it useful; reported by `capabilities`."""
+    outbox: bool = False
+    """Whether it sees queued writes and, if it writes, can be queued."""
+    stores_deltas: bool = True
+    """False if it `needs` a right to write, but changes something else."""
+
+    @property
+    def description(self) -> str:
+        """The handler's docstring."""
+        return inspect.getdoc(self.handler) or ""
+
+    @cached_property
+    def parameters(self) -> tuple[inspect.Parameter, ...]:
+        """The handler's parameters after the `Call`."""
+        return tuple(inspect.signature(self.handler).parameters.values())[1:]
+
+    @cached_property
+    def is_read(self) -> bool:
+        """Whether its purpose is to return stored content."""
+        return self.read_only and bool(self.needs & RECALL)
+
+    @cached_property
+    def is_write(self) -> bool:
+        """Whether its purpose is to store deltas of the acting agent."""
+        return self.stores_deltas and not self.read_only and bool(self.needs & ~RECALL)
+
+    @cached_property
+    def confines_ids(self) -> bool:
+        """Whether `namespace` says where its `id` or `ids` must be, and not where to write."""
+        has_id = any(each.name in ("id", "ids") for each in self.parameters)
+        has_destination = self.place and not (self.read_only or self.destructive)
+        return self.agents and has_id and bool(self.needs) and not has_destination
+
+    @cached_property
+    def is_feed(self) -> bool:
+        """Whether clients poll it, so that most results are empty."""
+        return any(each.name == "wait_s" for each in self.parameters)
+
+    @cached_property
+    def place(self) -> str:
+        """The parameter that says where an agent's operation works: `prefix`, `namespace` or ""."""
+        names = {each.name for each in self.parameters} & {"prefix", "namespace"}
+        return names.pop() if self.agents and len(names) == 1 else ""
+
+    @cached_property
+    def request(self) -> JsonType:
+        """The type of the arguments object."""
+        hints = get_type_hints(self.handler, include_extras=True)
+        fields: dict[str, JsonType] = {}
+        required = []
+        for each in self.parameters:
+            if each.kind is each.VAR_KEYWORD:  # **options: Unpack[a TypedDict of optional keys]
+                fields |= _fields_of(get_args(hints[each.name])[0])
+                continue
+            field = compile_type(hints[each.name])
+            if each.default is each.empty:
+                required.append(each.name)
+            elif each.default not in (None, ()):
+                field = replace(field, schema=field.schema | {"default": each.default})
+            fields[each.name] = field
+        if self.place == "prefix":
+            fields["namespace"] = compile_type(Annotated[str | None, "Another name for `prefix`."])
+        elif self.confines_ids and not self.place:
+            fields["namespace"] = compile_type(Annotated[str | None, "Fail unless `id` is in it."])
+        if self.place or self.confines_ids:
+            fields["scope_id"] = compile_type(ScopeId)
+        if self.agents and self.is_read:
+            fields |= _fields_of(MustSee)
+        if self.outbox and self.is_write:
+            fields |= _fields_of(Queueing)
+        return object_type(fields | ({"agent": _AGENT} if self.agents else {}), required)
+
+    @cached_property
+    def result(self) -> JsonType:
+        """The type of the result."""
+        return compile_type(get_type_hints(self.handler, include_extras=True)["return"])
+
+    @property
+    def request_schema(self) -> Schema:
+        """JSON Schema of the arguments, without references. Shared: copy before changing it."""
+        return self.request.schema
+
+    @property
+    def result_schema(self) -> Schema:
+        """JSON Schema of the result, without references. Shared: copy before changing it."""
+        return self.result.schema
+
+    def validate(self, arguments: object) -> None:
+        """Raises a `ConfigError` or `DeltaTooLarge` that names the first invalid argument."""
+        if not isinstance(arguments, Mapping):
+            raise ConfigError(f"{self.name}: arguments must be named", hint="send a JSON object")
+        try:
+            require_bounded(arguments, self.request.schema)
+            self.request.check(arguments)
+        except Invalid as invalid:
+            where = self.name
+            match invalid.path:
+                case ("items", int(position), *rest):
+                    where, invalid.path = f"item {position}", tuple(rest)
+            hint = invalid.hint or "docs/reference/api.md lists the arguments of each operation"
+            error = DeltaTooLarge if isinstance(invalid, TooLarge) else ConfigError
+            raise error(f"{where}: {invalid}", hint=hint) from None
+
+
+def _fields_of(options: type) -> dict[str, JsonType]:
+    hints = get_type_hints(options, include_extras=True)
+    return {name: compile_type(hint) for name, hint in hints.items()}
+
+
+DECLARED: Final[dict[str, Operation]] = {}
+"""Operations of the topic modules imported so far; read it through `hive.api.registry`."""
+
+
+def operation(
+    *,
+    name: str = "",
+    agents: bool = False,
+    read_only: bool = False,
+    destructive: bool = False,
+    tool: str = "",
+    needs: int = 0,
+    outbox: bool = False,
+    stores_deltas: bool = True,
+) -> Callable[[H], H]:
+    """Registers `async def handler(call: Call, ...)`. See `Operation` for the options."""
+
+    def register(handler: H) -> H:
+        key = name or handler.__name__
+        assert key not in DECLARED, f"operation {key} is declared twice"
+        DECLARED[key] = Operation(
+            key, handler, agents, read_only, destructive, tool, needs, outbox, stores_deltas
+        )
+        return handler
+
+    return register

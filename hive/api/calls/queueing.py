@@ -1,0 +1,118 @@
+"""Decides whether a write goes to the outbox, and marks what is there in results."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, Final, NamedTuple, cast
+
+from hive.api.calls.admission import Writer, require_queueable
+from hive.api.calls.operation import Operation
+from hive.api.calls.results import Memory
+from hive.errors import ConfigError, QuorumNotMet, Refused
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.delta import PARENT_COUNT_MAX, Kind
+from hive.memory.durability import LOCAL
+from hive.node.node import Node
+from hive.node.outbox.sender import OFFLINE_REFUSALS, named_by
+from hive.protocol.policy.queued_writes import Queued
+from hive.trust.records import chain_digest
+from hive.wire.ids import DeltaId, Inception
+
+QUEUED_WARNING: Final = (
+    "queued in this node's outbox: no other node has it, and it is checked when the node reconnects"
+)
+_ORIGIN_PARENT_COUNT: Final = 2
+
+
+class OutboxUse(NamedTuple):
+    """How one call uses the outbox."""
+
+    is_visible: bool = False
+    may_queue: bool = False
+    is_forget: bool = False
+    """A forget reaches every agent's queued writes."""
+
+    @classmethod
+    def of(cls, node: Node, operation: Operation, arguments: dict[str, Any]) -> OutboxUse:
+        """Takes `queue` out of the arguments. A call that asks for replicas is never queued."""
+        queue = arguments.pop("queue", None)
+        if not operation.is_write:
+            return cls(is_visible=True)
+        wants_replicas = arguments.get("durability", "") not in ("", LOCAL)
+        if queue and wants_replicas:
+            hint = "a queued write is on this node only: leave one of them out"
+            raise ConfigError("`queue` and `durability` exclude each other", hint=hint)
+        may_queue = (node.settings.outbox and not wants_replicas) if queue is None else queue
+        is_forget = operation.destructive and bool(node.outbox.entries)
+        return cls(may_queue or is_forget, may_queue, is_forget)
+
+
+NO_OUTBOX: Final = OutboxUse()
+
+
+def refusal_warnings(node: Node, author: Inception | None) -> list[str]:
+    """Reports an agent's refused writes, or without an agent all of them."""
+    entries = node.outbox.entries.values()
+    refused = [x for x in entries if x.write.refusal and author in (None, x.write.author)]
+    return [
+        f"queued writes were refused ({len(refused)}), such as {each.id.hex()[:12]}: "
+        f"{each.write.refusal}. Their text is kept: get them by id, or see `hive outbox list`"
+        for each in refused[:1]
+    ]
+
+
+async def write_or_queue(
+    call: Writer,
+    namespace: str,
+    drafts: Sequence[Draft],
+    write: Callable[[], Awaitable[tuple[DeltaId, ...]]],
+) -> tuple[tuple[DeltaId, ...], tuple[Queued, ...]]:
+    """Returns the ids of the drafts, and their entries in the outbox if they were queued."""
+    node, agent = call.node, call.chain
+    if not _must_follow(node, agent.identity, namespace, drafts):
+        log = chain_digest(agent.identity, node.own.inception, namespace)
+        head = node.store.head(log)
+        try:
+            return await write(), ()
+        except (Refused, QuorumNotMet) as error:
+            if isinstance(error, Refused) and error.reason not in OFFLINE_REFUSALS:
+                raise
+            await node.driver.wait_for_writes()
+            if node.store.head(log) != head:  # a part may be stored, and must not be repeated
+                raise
+    require_queueable(call, namespace, drafts)
+    if any(len(each.parents) + _ORIGIN_PARENT_COUNT > PARENT_COUNT_MAX for each in drafts):
+        hint = f"a queued write has room for {PARENT_COUNT_MAX - _ORIGIN_PARENT_COUNT}"
+        raise ConfigError("too many parents", hint=hint)
+    queued = await node.outbox.add(agent, namespace, drafts)
+    return tuple(each.id for each in queued), queued
+
+
+def _must_follow(node: Node, author: Inception, namespace: str, drafts: Sequence[Draft]) -> bool:
+    """Whether the drafts would overtake a queued write. A forget may."""
+    entries = node.outbox.entries
+    if not entries or all(each.kind == Kind.FORGET for each in drafts):
+        return False
+    return any(id in entries for each in drafts for id in named_by(each)) or any(
+        (x.write.author, x.write.namespace) == (author, namespace) and state_of(x) == "queued"
+        for x in entries.values()
+    )
+
+
+def state_of(queued: Queued) -> str:
+    if queued.write.refusal:
+        return "refused"
+    return "awaiting_approval" if queued.write.action else "queued"
+
+
+def queued_memory(node: Node, queued: Queued) -> Memory:
+    """A queued version as reads show it. It has no receipt, and the graph knows nothing of it."""
+    assert queued.content is not None
+    memory = cast("Memory", node.render.memory(queued.held.delta, queued.content))
+    memory["queued"], memory["foreign"] = True, False
+    memory["state"] = "refused" if queued.write.refusal else "queued"
+    memory["state_reason"] = queued.write.refusal or "only in this node's outbox"
+    memory["writer_name"], memory["region"] = node.own.name, node.own.region
+    memory["time_attested_by"] = "nobody"
+    memory["disputed_by"], memory["confirmed_by"] = [], []
+    return memory

@@ -1,0 +1,163 @@
+"""Bearer tokens. Each names one agent, whose capabilities are its scope.
+
+A token has 256 random bits, so a plain SHA-256 protects it at rest. The table is a file beside the
+store and is not backed up: restoring a backup must not revive a revoked token.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Mapping
+from functools import cached_property
+from pathlib import Path
+from typing import Final, TypedDict, cast
+
+import trio
+
+from hive.api.calls.schema import ECHO_MAX, Invalid, compile_type
+from hive.custody.keyfile import remove_durably
+from hive.errors import NotFound, StateError, StoreError, Unauthenticated
+from hive.node import clocks
+from hive.node.sqlite_file import SqliteFile
+from hive.protocol.limits.bounded import BoundedMap
+
+TABLE_FILE: Final = "tokens.sqlite"
+TOKENS_FILE: Final = "tokens.json"
+"""Where earlier releases kept the table."""
+TOKEN_PREFIX: Final = "hive_"
+TOKEN_COUNT_MAX: Final = 1_048_576
+CACHED_COUNT_MAX: Final = 4_096
+ID_DIGITS: Final = 12
+_SCHEMA: Final = """
+CREATE TABLE IF NOT EXISTS tokens (sha256 TEXT NOT NULL UNIQUE, agent TEXT, inception TEXT,
+    label TEXT, created_at_ms INTEGER, expires_at_ms INTEGER);
+CREATE INDEX IF NOT EXISTS by_agent ON tokens (inception);
+CREATE INDEX IF NOT EXISTS by_expiry ON tokens (expires_at_ms) WHERE expires_at_ms > 0;
+"""
+_COLUMNS: Final = ("sha256", "agent", "inception", "label", "created_at_ms", "expires_at_ms")
+_INSERT: Final = "INSERT OR IGNORE INTO tokens VALUES (?, ?, ?, ?, ?, ?)"
+
+
+class StoredToken(TypedDict):
+    """A row of the table; `expires_at_ms` is 0 for a token that never expires."""
+
+    sha256: str
+    agent: str
+    inception: str
+    label: str
+    created_at_ms: int
+    expires_at_ms: int
+
+
+def new_token() -> str:
+    """A fresh secret; its prefix lets secret scanners recognise it."""
+    return TOKEN_PREFIX + clocks.entropy(32).hex()
+
+
+def token_hash(token: str) -> str:
+    """What is stored in place of a token; its first `ID_DIGITS` are the token's public id."""
+    return hashlib.sha256(token.strip().encode("utf-8", "replace")).hexdigest()
+
+
+def is_expired(token: StoredToken) -> bool:
+    """Whether the token's lifetime is over."""
+    return 0 < token["expires_at_ms"] <= clocks.read().wall_us // 1_000
+
+
+class TokenTable:
+    """The tokens of one home. Only the process that holds the store's lock uses it."""
+
+    def __init__(self, home: Path) -> None:
+        self._released = home / TOKENS_FILE
+        self._recent: BoundedMap[str, StoredToken] = BoundedMap(CACHED_COUNT_MAX)
+        self._count: int | None = None
+        self._writing = trio.Lock()
+
+    @cached_property
+    def _file(self) -> SqliteFile:
+        """The table, after moving the tokens of an earlier release into it."""
+        hint = f"fix its permissions, or delete {TABLE_FILE}* and create the tokens again"
+        file = SqliteFile(self._released.with_name(TABLE_FILE), _SCHEMA, hint)
+        try:
+            rows = json.loads(self._released.read_bytes())
+            compile_type(list[StoredToken]).check(rows)
+            file.write_now((_INSERT, map(_values, rows)))
+            if not file.is_read_only:
+                remove_durably(self._released)  # or a crash could revive a token revoked later
+        except FileNotFoundError:
+            pass
+        except (OSError, ValueError, OverflowError, RecursionError, Invalid):
+            raise StoreError(
+                f"the node's {TOKENS_FILE} is damaged or unreadable",
+                hint="fix its permissions, or delete it and create the tokens again",
+            ) from None
+        return file
+
+    def _select(self, clause: str, *parameters: object) -> list[StoredToken]:
+        rows = self._file.query(f"SELECT * FROM tokens {clause}", *parameters)
+        return [cast("StoredToken", dict(zip(_COLUMNS, row, strict=True))) for row in rows]
+
+    def all(self, agent: str = "", offset: int = 0, count: int = -1) -> list[StoredToken]:
+        """Oldest first; with `agent`, only the tokens of the agent with that inception in hex."""
+        where, values = ("WHERE inception = ?", [agent]) if agent else ("", [])
+        return self._select(f"{where} ORDER BY rowid LIMIT ? OFFSET ?", *values, count, offset)
+
+    def expiring(self, now_ms: int, count: int) -> list[StoredToken]:
+        """The valid tokens that expire next, soonest first."""
+        where = "WHERE expires_at_ms > 0 AND expires_at_ms > ?"  # the first term selects the index
+        return self._select(f"{where} ORDER BY expires_at_ms LIMIT ?", now_ms, count)
+
+    def require(self, sha256: str) -> StoredToken:
+        """The valid token with this hash; raises `Unauthenticated`."""
+        found = self._recent.get(sha256)
+        if found is None:
+            for found in self._select("WHERE sha256 = ?", sha256):
+                self._recent.put(sha256, found)
+        if found is None or is_expired(found):
+            raise Unauthenticated(
+                "the token is unknown or revoked" if found is None else "the token has expired",
+                hint="the operator creates one with `hive token create --agent NAME`",
+            )
+        return found
+
+    async def add(self, token: StoredToken, *more: StoredToken) -> None:
+        """Stores tokens durably. A full table first drops its expired tokens."""
+        tokens = token, *more
+        async with self._writing:
+            if self._counted() + len(tokens) > TOKEN_COUNT_MAX:
+                expired = "DELETE FROM tokens WHERE expires_at_ms BETWEEN 1 AND ?"
+                await self._file.write((expired, [(clocks.read().wall_us // 1_000,)]))
+                self._count = None
+            if (count := self._counted()) + len(tokens) > TOKEN_COUNT_MAX:
+                raise StateError(
+                    f"this node already has {count} of at most {TOKEN_COUNT_MAX} tokens",
+                    hint="remove some with `hive token revoke`",
+                )
+            await self._file.write((_INSERT, [_values(each) for each in tokens]))
+            self._count = count + len(tokens)
+
+    def _counted(self) -> int:
+        if self._count is None:
+            self._count = sum(count for (count,) in self._file.query("SELECT count(*) FROM tokens"))
+        return self._count
+
+    async def remove(self, id: str) -> StoredToken:
+        """Deletes a token durably, given its id or the token itself."""
+        start = token_hash(id) if id.startswith(TOKEN_PREFIX) else id.lower()
+        is_valid = start.isascii() and (len(start) == ID_DIGITS or id.startswith(TOKEN_PREFIX))
+        async with self._writing:
+            rows = self._select("WHERE sha256 BETWEEN ?1 AND ?1 || 'g'", start) if is_valid else ()
+            if not rows:
+                shown = start[: ID_DIGITS if is_valid else ECHO_MAX]
+                raise NotFound(f"no token with id {shown!r}", hint="see `hive token list`")
+            sha256 = rows[0]["sha256"]
+            await self._file.write(("DELETE FROM tokens WHERE sha256 = ?", [(sha256,)]))
+            self._recent.pop(sha256)
+            self._count = None
+        return rows[0]
+
+
+def _values(token: StoredToken) -> list[object]:
+    fields: Mapping[str, object] = token
+    return [fields[column] for column in _COLUMNS]

@@ -1,0 +1,64 @@
+"""Read-your-writes: holds a read back until this node has the writes named in `must_see`.
+
+A node stores each log in order, so one write stands for the earlier writes of its log. The indexes
+catch up with the store before they answer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+import trio
+
+from hive.api.calls.call import Call
+from hive.api.calls.pacing import paced_map
+from hive.errors import NotFound, NotYetReplicated
+from hive.memory.namespaces import is_namespace
+from hive.protocol.commands import Subscribe
+
+POLL_S: Final = 0.01
+POLL_S_MAX: Final = 0.2
+
+
+async def await_writes(call: Call, ids: Sequence[str], prefix: str, timeout_s: float) -> None:
+    """Raises `NotYetReplicated` on timeout. A write that the caller may not read counts as absent.
+
+    Like a recall, the wait makes the node replicate the prefix of the read.
+    """
+    deadline, pause_s = trio.current_time() + timeout_s, POLL_S
+    missing = await _missing(call, ids)
+    if missing and is_namespace(prefix):
+        with suppress(NotFound):  # the operator of a node without an agent
+            call.node.driver.tell(Subscribe(call.agent, prefix))
+    while missing:
+        if trio.current_time() >= deadline or call.node.stop.is_set() or not call.node.address:
+            others = f" and {len(missing) - 1:,} more" if missing[1:] else ""
+            raise NotYetReplicated(
+                f"this node has not received the write {missing[0][:16]}{others}",
+                hint="try again, or ask the node that took the write; this node must be running "
+                "and hold the namespace, and the agent must be allowed to read it",
+            )
+        await trio.sleep_until(min(deadline, trio.current_time() + pause_s))
+        pause_s = min(POLL_S_MAX, pause_s * 1.5)
+        if _has_arrived(call, missing[0]):
+            missing = await _missing(call, missing)
+
+
+async def _missing(call: Call, ids: Sequence[str]) -> list[str]:
+    arrived = await paced_map(partial(_has_arrived, call), ids)
+    return [id for id, has_arrived in zip(ids, arrived, strict=True) if not has_arrived]
+
+
+def _has_arrived(call: Call, id: str) -> bool:
+    """A header can arrive before its body. An erased memory has no body to wait for."""
+    queued = call.node.outbox.entries.values()
+    if any(x.id.hex().startswith(id.lower()) and x.write.author == call.agent for x in queued):
+        return True
+    try:
+        held = call.find(id, or_own=True)
+    except NotFound:
+        return False
+    return bool(held.delta.body) or call.node.render.log_entry(held)["state"] != "missing"

@@ -1,0 +1,66 @@
+"""Operator operations that erase forgotten text from the disk and collect receipts for it."""
+
+from __future__ import annotations
+
+from hive.api.calls.arguments import Id
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.cut_off.lookup import find_to_forget
+from hive.api.erasure.certificates import report_digest
+from hive.api.erasure.receipts import (
+    Wait,
+    collect_receipts,
+    is_erased,
+    issue_certificate,
+    orgs_without_known_nodes,
+    with_remains,
+)
+from hive.errors import CustodyUnavailable, StateError
+from hive.memory.deltas.log import State
+from hive.node.views import View
+from hive.protocol.erasure.receipts import erasable
+
+
+@operation()
+async def compact(call: Call) -> View:
+    """Remove forgotten and expired text from this node's files now, while it keeps running."""
+    collected = await call.node.storage.eraser.collect()
+    if collected.obstacle:
+        call.warnings.append(f"not all unused trust records were deleted: {collected.obstacle}")
+    before, after = await call.node.storage.eraser.erase()
+    return {"bytes_before": before, "bytes": after}
+
+
+@operation()
+async def forget_status(call: Call, id: Id, wait_s: Wait = 5) -> View:
+    """List the holders that have signed a receipt for erasing a delta, and those that have not."""
+    named, store = find_to_forget(call, id), call.node.store
+    held = erasable(store, named.delta.id) or named
+    id, namespace = held.delta.id.hex(), held.delta.header.namespace
+    if not is_erased(store, held):
+        raise StateError(f"{id[:12]} is not forgotten", hint=f"see `hive show {id[:12]}`")
+    receipts = await collect_receipts(call, [held], wait_s)
+    rows = receipts[held.delta.id]
+    listed = sorted(rows.values(), key=lambda row: (row["org_name"], row["name"], row["node"]))
+    report: View = {
+        "id": id,
+        "namespace": namespace,
+        "confirmed": [row for row in listed if "receipt" in row],
+        "unconfirmed": [row for row in listed if "receipt" not in row],
+        "from_roster": call.node.governance.is_enabled,
+        "orgs_without_known_nodes": orgs_without_known_nodes(call, namespace, rows),
+    }
+    ids = [held.delta.id]
+    if held.state is State.FORGOTTEN:  # a memory outlives the expiry of an earlier version
+        ids = await with_remains(call, ids)
+    if ids[1:]:
+        call.warnings.append(
+            f"{len(ids) - 1} other versions remain: run `hive forget {id[:12]}` again"
+        )
+    try:
+        report["certificate"] = await issue_certificate(
+            call, ids, receipts, report_digest=report_digest(report)
+        )
+    except (CustodyUnavailable, StateError) as error:
+        call.warnings.append(f"`hive verify` cannot check this report: {error}")
+    return report

@@ -1,0 +1,337 @@
+"""Operations that forget memories, by id, by key or by filter.
+
+Each takes every version of a memory, all parts of a split item, and the pending writes that would
+bring it back. Each reports the related entries that it leaves.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from contextlib import aclosing
+from dataclasses import field, replace
+from functools import partial
+from typing import Annotated, Unpack, cast
+
+import trio
+
+from hive.api.calls.admission import decide, require_repeatable
+from hive.api.calls.arguments import (
+    ITEM_COUNT_MAX,
+    DryRun,
+    Filters,
+    Id,
+    IfVersion,
+    Key,
+    KeyNamespace,
+    Prefix,
+)
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import forgetting, require_forgettable
+from hive.api.calls.filters import parse_filter
+from hive.api.calls.mistakes import null_warnings
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.results import Forgotten, ForgottenMatches, Written
+from hive.api.calls.schema import Range
+from hive.api.coordination.ordered_keys import OrderedKeys, ordered_write, require_immediate
+from hive.api.cut_off.lookup import (
+    cut_off_with_key,
+    find_to_forget,
+    with_cut_off_relatives,
+)
+from hive.api.erasure.filtering import MEMORY_KINDS, ForgetFilter, require_no_empty, stored_versions
+from hive.api.erasure.filtering import SCAN_COUNT as SCAN_COUNT
+from hive.api.erasure.leftovers import LEFT_COUNT_MAX, Leftovers
+from hive.api.erasure.pending import as_target, own_open_writes, require_droppable, with_drafts
+from hive.api.erasure.selection import match_of
+from hive.api.lookup import current_in, lives_by_key, require_version
+from hive.api.memories.log import entry
+from hive.api.memories.versions import live_memory
+from hive.errors import ConfigError, NotPermitted, Refused
+from hive.lazy_dataclass import dataclass
+from hive.memory.deltas.authoring import Draft, OnConflict
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held
+from hive.memory.parts import item_key
+from hive.memory.queries.filters import RecallFilter
+from hive.memory.scopes import id_of
+from hive.node import views
+from hive.node.erasure.split_items import Item, item_of, pieces_of, with_whole_items
+from hive.policy.actions import Action
+from hive.policy.decisions import ALLOW
+from hive.protocol.refusals import APPROVAL_REQUIRED
+from hive.trust.capability import FORGET_ANY, FORGET_OWN
+from hive.wire.ids import DeltaId
+
+Reason = Annotated[str, "Why. It is kept permanently, so do not repeat the content."]
+
+
+@dataclass(slots=True)
+class _Plan:
+    """What one call has selected."""
+
+    left: Leftovers
+    targets: list[Held] = field(default_factory=list)
+    pending_writes: list[Action] = field(default_factory=list)
+    keys: set[tuple[str, str]] = field(default_factory=set)
+    """Namespaces and keys whose pending puts go too, beside those of the targets."""
+    on_conflict: OnConflict = OnConflict.DEFAULT
+
+
+@operation(
+    agents=True, destructive=True, tool="memory_delete", outbox=True, needs=FORGET_OWN | FORGET_ANY
+)
+async def forget(
+    call: Call,
+    ids: Sequence[Id] | None = None,
+    reason: Reason = "",
+    dry_run: DryRun = False,
+    key: Key | None = None,
+    namespace: KeyNamespace = None,
+    if_version: IfVersion = None,
+) -> Forgotten:
+    """Erase memories by id or key, with all their versions, on every node. It cannot be undone."""
+    if key is not None and not ids:
+        return await _forget_key(call, call.namespace(namespace), key, if_version, reason, dry_run)
+    if ids is None or key is not None or if_version:
+        raise ConfigError(
+            "forget: the argument 'ids' is missing" if ids is None else "ids and key are mixed",
+            hint="give either ids, or `key` with its namespace and `if_version`",
+        )
+    writes = {each.id.hex(): each for each in own_open_writes(call, namespace or "")}
+    writes |= {id[:16]: each for id, each in writes.items()}  # as messages print an action's id
+    plan = _Plan(Leftovers(call), pending_writes=[writes[id] for id in ids if id in writes])
+    for action in plan.pending_writes:
+        require_droppable(call, action)
+    stored = dict.fromkeys(id for id in ids if id not in writes)
+    named = await paced_map(partial(find_to_forget, call), stored)
+    for name in dict.fromkeys(held.delta.header.namespace for held in named):
+        await call.node.writes.wait_for_log(call.agent, name)
+    async with call.shared.editing:
+        versions: dict[DeltaId, Held] = {}
+        for held in named:
+            if held.delta.id not in versions:
+                versions |= {each.delta.id: each for each in await stored_versions(call, held)}
+        plan.targets = _forgettable(call, await with_whole_items(call.node, [*versions.values()]))
+        return await _erase(call, plan, reason, dry_run)
+
+
+async def _forget_key(
+    call: Call, namespace: str, key: str, if_version: str | None, reason: str, dry_run: bool
+) -> Forgotten:
+    """A key without a memory is no error, so that a retry succeeds."""
+    await call.node.writes.wait_for_log(call.agent, namespace)
+    async with ordered_write(call, namespace, [key]) as ordered, call.shared.editing:
+        await call.node.driver.wait_for_writes()
+        (life,) = await lives_by_key(call, namespace, [key], whole=True)
+        current = ordered.current[key] if ordered else current_in(call, life)
+        if if_version is not None:
+            require_version(key, current, if_version, or_copy=bool(ordered))
+        memory = live_memory(call, current)
+        versions = list(filter(None, await paced_map(call.get, life.stored_ids)))
+        versions += await cut_off_with_key(call, namespace, key)
+        # An adapter's namespace is no scope. An item there can have parts without a head.
+        is_scope = id_of(namespace.rpartition("/")[2]) is not None
+        item = (
+            []
+            if is_scope or not call.may_read(namespace)
+            else [Item(namespace, call.node.own.org, key)]
+        )
+        targets = _forgettable(call, await with_whole_items(call.node, versions, item))
+        plan = _Plan(Leftovers(call), targets, keys={(namespace, key)})
+        plan.on_conflict = OnConflict.FAIL if if_version else OnConflict.DEFAULT
+        if ordered and not dry_run:
+            await _remove_key(call, ordered, namespace, key, plan)
+        done = await _erase(call, plan, reason, dry_run)
+    return {**done, "memory": memory} if memory else done
+
+
+async def _remove_key(
+    call: Call, ordered: OrderedKeys, namespace: str, key: str, plan: _Plan
+) -> None:
+    """Makes a coordinated key absent on all nodes at once, before its versions are erased."""
+    current = ordered.current[key]
+    is_foreign = current and all(x.delta.id != current.delta.id for x in plan.targets)
+    require_repeatable(call, namespace, [Kind.FORGET])
+    if is_foreign or plan.on_conflict is OnConflict.FAIL:
+        require_immediate(call, namespace, Kind.FORGET)
+    if current and is_foreign:
+        if not call.allows(FORGET_ANY, namespace):
+            hint = "it needs `forget_any`"
+            raise NotPermitted("this agent may not remove another agent's key", hint=hint)
+        call.warnings.append(
+            f"the key is removed, but its version {current.delta.id.hex()[:12]} is not erased: "
+            "only the organisation that wrote it can forget it"
+        )
+    if decide(call, Kind.FORGET, namespace).effect == ALLOW:  # or else the key ends when approved
+        await ordered.commit_removal(key)
+
+
+@operation(
+    agents=True, destructive=True, tool="memory_forget", outbox=True, needs=FORGET_OWN | FORGET_ANY
+)
+async def forget_matching(
+    call: Call,
+    prefix: Prefix | None = None,
+    contains: Annotated[str, Range(0, 1_024), "Only with this in text or title, in any case."]
+    | None = None,
+    reason: Reason = "",
+    dry_run: DryRun = False,
+    **filters: Unpack[Filters],
+) -> ForgottenMatches:
+    """Erase the memories that match a filter, up to 4,096 a call. Try `dry_run` first."""
+    require_no_empty({"namespace": prefix, "contains": contains, **filters})
+    wanted = parse_filter(call, {**filters, "as_of": None, "include_superseded": False})
+    if not (prefix or contains) and wanted == RecallFilter():
+        raise ConfigError("no filter was given", hint="filter by namespace, tag, text or time")
+    call.warnings += dict.fromkeys(null_warnings(filters.get("where")))
+    selector = ForgetFilter(call, prefix or "", wanted, contains or "")
+    plan, matches, skipped, more = _Plan(Leftovers(call)), list[list[Held]](), 0, False
+
+    def is_allowed(group: list[Held]) -> bool:
+        nonlocal skipped
+        try:
+            _forgettable(call, group)
+        except NotPermitted:
+            skipped += 1
+            plan.left.add([match_of(call, group[-1])])
+            return False
+        return True
+
+    plan.pending_writes = await selector.pending_writes()
+    async with call.shared.editing, aclosing(selector.groups()) as groups:
+        async for group in groups:
+            if more := len(matches) == ITEM_COUNT_MAX:
+                break
+            matches += filter(is_allowed, [group])
+            await trio.lowlevel.checkpoint()
+        pieces = await pieces_of(call.node, [group[-1] for group in matches])
+        for group in matches:
+            item = item_of(call.node, group[-1].delta) if pieces else None
+            whole = [*group, *pieces.get(item, ())] if item else group
+            plan.targets += whole if whole is group or is_allowed(whole) else ()
+        if not more:
+            room = len(plan.targets) + LEFT_COUNT_MAX + 1
+            await plan.left.add_containing(contains or "", prefix or "", room)
+            plan.left.add(await selector.rest(room))
+        done = await _erase(call, plan, reason, dry_run)
+    return cast("ForgottenMatches", {**done, "skipped": skipped, "more": more})
+
+
+def _forgettable(call: Call, versions: list[Held]) -> list[Held]:
+    """Raises `NotPermitted` unless the agent may forget all of them."""
+    for each in versions:
+        require_forgettable(call.node, call.agent, call.chain.leaf, each)
+        _require_task_may_forget(call, each)
+    return versions
+
+
+def _require_task_may_forget(call: Call, held: Held) -> None:
+    task, header = call.caller.task, held.delta.header
+    action = FORGET_OWN if header.author == call.agent else FORGET_ANY
+    if task and not task.allows(action, header.namespace):
+        raise task.refusal(f"forget {held.delta.id.hex()[:12]}")
+
+
+def _key_of(held: Held) -> tuple[str, str] | None:
+    """The namespace and key of a memory. A part has the key of its item."""
+    content, namespace = views.content_in(held.delta), held.delta.header.namespace
+    if content is None or content.key is None:
+        return None
+    return namespace, item_key(namespace, content.kind, content.key) or content.key
+
+
+async def _pending_puts(call: Call, plan: _Plan) -> list[Action]:
+    """The pending writes of a forgotten key. They need not build on any of its versions."""
+    if not (others := [x for x in own_open_writes(call, "") if x not in plan.pending_writes]):
+        return []
+    keys = plan.keys.union(filter(None, await paced_map(_key_of, plan.targets)))
+    names = {namespace for namespace, _ in keys}
+    nearby = [
+        each
+        for each in others
+        if each.proposal.namespace in names
+        if any(ref.kind in MEMORY_KINDS for ref in each.proposal.writes)
+    ]
+    writes = await with_drafts(call, nearby)
+    warnings = [each.unsearched_warning for each in writes if not each.drafts]
+    call.warnings += [each for each in warnings if each not in call.warnings]
+    return [each.action for each in writes if not keys.isdisjoint(map(_key_of, each.drafts))]
+
+
+def _droppable(call: Call, actions: Iterable[Action]) -> list[Held]:
+    """The pending writes that the agent may forget, as targets. It warns of the others."""
+    found = []
+    for id, action in {each.id: each for each in actions}.items():
+        call.disclose(action.proposal.namespace)
+        try:
+            require_droppable(call, action)
+            call.require_key_on_node(f"forget the pending write {id.hex()[:16]}")
+        except NotPermitted as error:
+            call.warnings.append(f"{error}; see `hive policy pending {id.hex()[:16]}`")
+        else:
+            found.append(as_target(call, id, action.proposal))
+    return found
+
+
+def _queued_puts(call: Call, plan: _Plan) -> list[Held]:
+    """The queued writes of a forgotten key, also refused ones and the parts of a split item."""
+    if call.overlay is None:
+        return []
+    keys = plan.keys.union(filter(None, map(_key_of, plan.targets)))
+    named = {each.delta.id for each in plan.targets}
+    others = (each.held for id, each in call.overlay.writes.items() if id not in named)
+    return _forgettable(call, [each for each in others if _key_of(each) in keys])
+
+
+def _without_outbox(call: Call, targets: Sequence[Held]) -> Sequence[Held]:
+    """The targets that need a new forget: they are stored, and no queued forget names them."""
+    if (overlay := call.overlay) is None:
+        return targets
+    earlier = filter(None, (overlay.forgotten.get(each.delta.id) for each in targets))
+    call.queued |= {each.id: each for each in earlier}
+    covered = {*overlay.writes, *overlay.forgotten}
+    return [each for each in targets if each.delta.id not in covered]
+
+
+async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgotten:
+    targets = await with_cut_off_relatives(call, plan.targets) + _queued_puts(call, plan)
+    for each in targets:
+        _require_task_may_forget(call, each)
+    writes = _droppable(call, [*plan.pending_writes, *await _pending_puts(call, plan)])
+    drafts = forgetting([*_without_outbox(call, targets), *writes], reason)
+    entries = await paced_map(lambda held: entry(call, held), targets)
+    done = Forgotten(
+        dry_run=dry_run, targets=entries, forgets=[], left=await plan.left.report(targets)
+    )
+    if writes:
+        done["pending_writes"] = [each.delta.id.hex() for each in writes]
+    if not dry_run:
+        await call.node.outbox.discard(each.delta.id for each in targets)
+        done["forgets"] = await _write(call, drafts, plan.on_conflict)
+        waiting = {id.hex() for x in call.queued.values() for id in getattr(x.body, "targets", ())}
+        for target in entries:
+            target["state"] = "forget_queued" if target["id"] in waiting else "forgotten"
+        await call.node.held_review.drop_forgotten()
+    return done
+
+
+async def _write(
+    call: Call, drafts: Sequence[tuple[str, Draft]], on_conflict: OnConflict
+) -> list[Written]:
+    made, waiting = list[Written](), list[Refused]()
+    for namespace, draft in drafts:
+        try:
+            ids = await call.write(namespace, (replace(draft, on_conflict=on_conflict),))
+            made += map(call.written, ids)
+        except Refused as error:
+            if error.reason != APPROVAL_REQUIRED.code:
+                error.hint += f" Forgets already done: {len(made)}." if made else ""
+                raise
+            waiting.append(error)  # the other targets must not be dropped
+    if waiting:
+        if len(drafts) > 1:
+            waiting[0].hint += f" Forgets pending: {len(waiting)}; already done: {len(made)}."
+        waiting[0].hint += "".join(f" Warning: {each}." for each in call.warnings)
+        raise waiting[0]
+    return made

@@ -1,0 +1,90 @@
+"""Finds a memory by its key, and checks the conditions of a compare-and-set."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from hive.api.calls.arguments import digits_of
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import checked_key
+from hive.api.calls.filters import orgs_named
+from hive.api.calls.schema import ECHO_MAX
+from hive.api.coordination.ordered_keys import ordered_version
+from hive.api.coordination.requests import is_coordinated
+from hive.errors import ConfigError, Conflict, NotFound
+from hive.memory.deltas.log import Held
+from hive.memory.life_cycle import Life
+from hive.memory.reissue import origins_of
+from hive.node import views
+from hive.wire.ids import DeltaId
+
+
+async def life_of(call: Call, held: Held, *, whole: bool = False) -> Life:
+    """The memory that a delta is a version of; with `whole`, with all its versions."""
+    if overlay := call.overlay:
+        return await overlay.life_of(held)
+    id = held.delta.id if held.delta.receipt else call.node.outbox.real_id(held.delta.id)
+    return await call.node.lives.of(id, whole=whole)
+
+
+async def lives_by_key(
+    call: Call, namespace: str, keys: Sequence[str], org: str | None = None, *, whole: bool = False
+) -> list[Life]:
+    """The memory of each key. It has no versions for a caller that may not read the namespace."""
+    owner = orgs_named(call, org)[0] if org else call.node.own.org
+    if not keys or not call.may_read(namespace):
+        return [Life((), 0) for _ in keys]
+    overlay = call.overlay if owner == call.node.own.org else None
+    whole = whole or overlay is not None
+    lives = await call.node.lives.keyed(namespace, owner, [*map(checked_key, keys)], whole=whole)
+    if overlay is None:
+        return lives
+    return [overlay.life_of_key(namespace, *each) for each in zip(keys, lives, strict=True)]
+
+
+def current_in(call: Call, life: Life) -> Held | None:
+    """The delta of the current version, unless it was erased or damaged since `life` was read."""
+    held = call.get(life.current.id) if life.current else None
+    return held if held and views.content_in(held.delta) else None
+
+
+async def find_memory(
+    call: Call, id: str | None, key: str | None, namespace: str | None, org: str | None
+) -> Held:
+    """The delta that an id names, or the current version of a key; raises `NotFound`."""
+    if id is not None and key is None:
+        return call.find(id)
+    if key is None or id is not None:
+        problem = "the argument 'id' is missing" if id is None else "an id and a key are mixed"
+        raise ConfigError(problem, hint="give either `id`, or `key` and its namespace")
+    name = call.namespace(namespace)
+    if not org and is_coordinated(call, name) and call.may_read(name):
+        held = await ordered_version(call, name, key)
+    else:
+        held = current_in(call, *await lives_by_key(call, name, [key], org))
+    if held is None:
+        raise NotFound(
+            f"no memory has the key {key[:ECHO_MAX]!r} in {name}",
+            hint="a key is exact, and belongs to one namespace and organisation: see `hive list`",
+        )
+    return held
+
+
+def require_version(key: str, current: Held | None, version: str, *, or_copy: bool = False) -> None:
+    """Raises `Conflict` unless the key's current version has this id or id prefix.
+
+    `or_copy` accepts a restored copy of it, which an orderer counts as the same version.
+    """
+    found = current.delta.id.hex() if current else ""
+    copied = (x.id.hex() for x in origins_of(current.delta.header)) if current and or_copy else ()
+    if not any(id.startswith(digits_of(version)) for id in (found, *copied)):
+        state = f"is at version {found[:12]}" if current else "has no memory"
+        raise Conflict(
+            f"the key {key[:ECHO_MAX]!r} {state}, not version {version[:12]}",
+            hint="get the key again, and repeat the call with its current id",
+        )
+
+
+async def version_ids(call: Call, held: Held) -> list[DeltaId]:
+    """A memory's versions that have a body, the current last; for any other delta, just its id."""
+    return (await life_of(call, held, whole=True)).stored_ids or [held.delta.id]

@@ -1,0 +1,407 @@
+"""Operations that find memories: by relevance, by keyword, by date and by namespace."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Annotated, Final, TypedDict, Unpack, cast
+
+from hive.api.calls.arguments import (
+    Cursor,
+    HistoryFilters,
+    Namespace,
+    Offset,
+    Prefix,
+    require_namespace,
+)
+from hive.api.calls.call import Call
+from hive.api.calls.cursors import open_cursor, seal_cursor
+from hive.api.calls.drafts import question
+from hive.api.calls.filters import cursor_scope, parse_filter
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.queueing import queued_memory
+from hive.api.calls.results import (
+    DateRead,
+    Hit,
+    MemoryList,
+    NamespaceCount,
+    Recollection,
+    Statement,
+    Taxonomy,
+)
+from hive.api.calls.schema import Range
+from hive.api.coordination.listings import mark_replaced
+from hive.api.governance import past
+from hive.api.graph.evidence import add_evidence, mark_memories
+from hive.api.memories.queued_reads import (
+    hidden_ids,
+    listed_with_queued,
+    queued_keys,
+    recalled_with_queued,
+)
+from hive.api.memories.selection import Remote, Selection, next_page
+from hive.api.memories.versions import live_memories
+from hive.api.reach.gathering import TIMEOUT_S, Reach, Timeout
+from hive.api.reach.recall import recall_everywhere
+from hive.errors import ConfigError
+from hive.memory.deltas.expiry import has_expired
+from hive.memory.deltas.log import Held
+from hive.memory.namespaces import SEGMENT_COUNT_MAX
+from hive.memory.queries.filters import RecallFilter
+from hive.memory.scopes import id_of
+from hive.node.views import View
+from hive.protocol import commands
+from hive.protocol.commands import Recall, Recalled
+from hive.search.backend import key_order, key_order_end
+from hive.search.dates import read_dates
+from hive.trust.capability import RECALL, covers_namespace
+from hive.wire.ids import DeltaId, RecordId
+
+RECALL_COUNT_MAX: Final = 1_000
+BYTES_PER_TOKEN: Final = 4
+
+Count = Annotated[int, Range(1, RECALL_COUNT_MAX), "The most results to return."]
+Fold = Annotated[bool, "Return copies of one statement as one hit."]
+StrongOnly = Annotated[bool, "Leave out weak matches."]
+ExcludeDisputed = Annotated[bool, "Leave out what the caller's own organisation disputes."]
+Budget = Annotated[int, Range(1, 10**9), "Leave out hits that would exceed this many tokens."]
+
+
+@operation(agents=True, read_only=True, tool="memory_recall", outbox=True, needs=RECALL)
+async def recall(
+    call: Call,
+    text: Annotated[str, "A question or description of what is wanted."],
+    prefix: Prefix = "",
+    count: Count = 10,
+    exact: Annotated[bool, "Compare with every memory: slower, the same on every node."] = False,
+    budget_tokens: Budget | None = None,
+    reach: Reach = "local",
+    timeout_s: Timeout = TIMEOUT_S,
+    fold: Fold = True,
+    offset: Offset = 0,
+    strong_only: StrongOnly = False,
+    exclude_disputed: ExcludeDisputed = False,
+    **filters: Unpack[HistoryFilters],
+) -> Recollection:
+    """Find memories by meaning and by words, best first, each with its provenance."""
+    wanted = parse_filter(call, filters, is_read=True)
+    command = Recall(
+        call.agent, question(text), prefix, count, exact, wanted, folds=fold, now_ms=call.now_ms
+    )
+    selection = Selection(call, strong_only, exclude_disputed)
+    return await _ranked(call, command, budget_tokens, reach, timeout_s, offset, selection)
+
+
+@operation(agents=True, read_only=True, tool="memory_search", outbox=True, needs=RECALL)
+async def search(
+    call: Call,
+    text: Annotated[str, "The words to look for."],
+    prefix: Prefix = "",
+    count: Count = 10,
+    budget_tokens: Budget | None = None,
+    reach: Reach = "local",
+    timeout_s: Timeout = TIMEOUT_S,
+    fold: Fold = True,
+    offset: Offset = 0,
+    strong_only: StrongOnly = False,
+    exclude_disputed: ExcludeDisputed = False,
+    **filters: Unpack[HistoryFilters],
+) -> Recollection:
+    """Find memories that contain every word of the query, best first."""
+    wanted = parse_filter(call, filters, is_read=True)
+    command = Recall(
+        call.agent,
+        question(text),
+        prefix,
+        count,
+        filter=wanted,
+        is_keyword=True,
+        folds=fold,
+        now_ms=call.now_ms,
+    )
+    selection = Selection(call, strong_only, exclude_disputed)
+    return await _ranked(call, command, budget_tokens, reach, timeout_s, offset, selection)
+
+
+async def _ranked(
+    call: Call,
+    command: Recall,
+    budget_tokens: int | None,
+    reach: Reach,
+    timeout_s: float,
+    offset: int,
+    selection: Selection,
+) -> Recollection:
+    count = offset + command.count
+    if count > RECALL_COUNT_MAX:
+        raise ConfigError(
+            f"`offset` and `count` add up to more than {RECALL_COUNT_MAX}",
+            hint="narrow the query with filters, or use `list`",
+        )
+    # Versions of one memory often have the same text, and the caller asked to see each.
+    folds = command.folds and not command.filter.include_superseded
+    if (count, folds) != (command.count, command.folds):
+        command = replace(command, count=count, folds=folds)
+    then, namespaces = None, tuple[str, ...]()
+    if reach == "local":
+        if command.prefix:
+            require_namespace(command.prefix)
+        then = await past(call, command.prefix, command.filter.as_of_ms)
+        if then.hidden or then.final:
+            wanted = replace(command.filter, hidden=then.hidden)
+            command = replace(command, filter=wanted, is_exact=command.is_exact or then.final)
+        namespaces = call.agent_namespaces(command.prefix)
+
+    async def rank_stored(asked: Recall, start: int = 0) -> tuple[Recalled, Remote | None]:
+        if reach == "federation":
+            recalled, report = await recall_everywhere(call, asked, timeout_s, start)
+            return recalled, (report, timeout_s)
+        recalled = await call.node.storage.recaller.recall(asked, namespaces)
+        if start:
+            earlier = await call.node.storage.recaller.recall(
+                replace(asked, count=start), namespaces
+            )
+            recalled = next_page(recalled, earlier, asked.count - start)
+        return recalled, None
+
+    async def rank(asked: Recall, start: int = 0) -> tuple[Recalled, Remote | None]:
+        if call.overlay is None:
+            return await rank_stored(asked, start)
+        depth = min(RECALL_COUNT_MAX, asked.count + len(hidden_ids(call, asked.filter)))
+        stored, remote = await rank_stored(replace(asked, count=depth))
+        recalled = await recalled_with_queued(call, stored, asked)
+        return replace(recalled, hits=recalled.hits[start:]), remote
+
+    if selection.is_active:
+        answer, remote = await selection.page(rank, command, offset)
+    else:
+        answer, remote = await rank(command, offset)
+    final = then is not None and then.final
+    found = await recollection(call, answer, command, budget_tokens, remote, final=final)
+    if selection.gap:
+        found.setdefault("evidence_incomplete", selection.gap)
+    if remote:
+        found["reach"] = remote[0]
+    return found
+
+
+async def recollection(
+    call: Call,
+    answer: Recalled,
+    asked: Recall,
+    budget_tokens: int | None,
+    remote: Remote | None = None,
+    *,
+    final: bool,
+) -> Recollection:
+    """The result for ranked hits."""
+    if answer.warning:
+        call.warnings.append(answer.warning)
+    found = await paced_map(partial(_hit_view, call, {}), answer.hits)
+    hits, tokens = await within_budget(found, budget_tokens)
+    spare_bytes = None if budget_tokens is None else (budget_tokens - tokens) * BYTES_PER_TOKEN
+    links, gap = await add_evidence(call, hits, answer, asked, remote, spare_bytes)
+    if asked.filter.as_of_ms is None and not asked.filter.orgs:
+        await mark_replaced(call, hits)
+    result: Recollection = {
+        "hits": hits,
+        "links": links,
+        "match": _best_match(hits),
+        "dates": _dates_read(asked),
+        "namespaces": list(answer.namespaces),
+        "exact": answer.is_exact,
+        "freshness_age_ms": call.node.network.freshness_age_ms(),
+        "tokens": tokens,
+        "omitted": len(found) - len(hits),
+        "final": final,
+    }
+    if gap:
+        result["evidence_incomplete"] = gap
+    return result
+
+
+def _hit_view(call: Call, provenances: dict[object, View], hit: commands.Hit) -> Hit:
+    """A recalled memory with its provenance and its copies."""
+    if queued := call.in_outbox(hit.held.delta.id):
+        view: View = dict(queued_memory(call.node, queued))
+    else:
+        view = call.node.render.hit(call.node.indexer.memories.decoded(hit.held), provenances)
+    view["score"] = hit.score
+    view["match"] = "strong" if hit.is_strong else "weak"
+    view["also_stated_by"], view["copy_count"], view["corroboration"] = [], hit.copy_count, 1
+    if hit.copies:
+        leaves = (RecordId(each.delta.header.leaf) for each in (hit.held, *hit.copies))
+        view["also_stated_by"] = copies = [_statement(call, each) for each in hit.copies]
+        view["last_stated_ms"] = max(view["created_at_ms"], *(x["created_at_ms"] for x in copies))
+        view["corroboration"] = len(set(map(call.node.trust.org_of, leaves)))
+    return cast("Hit", view)
+
+
+def _statement(call: Call, held: Held) -> Statement:
+    header, content = held.delta.header, call.node.indexer.memories.decoded(held).content
+    leaf = call.node.trust.chain_of(RecordId(header.leaf))
+    return {
+        "id": held.delta.id.hex(),
+        "namespace": header.namespace,
+        "author": header.author.hex(),
+        "author_name": leaf.name if leaf else "",
+        "org_name": leaf.org_name if leaf else "",
+        "foreign": leaf is None or leaf.org != call.node.own.org,
+        "created_at_ms": content.created_at_ms or header.hlc >> 16,
+    }
+
+
+def _best_match(hits: Sequence[Hit]) -> str:
+    """`strong` if any hit is, `weak` if none is, and `none` without hits."""
+    if not hits:
+        return "none"
+    return "strong" if any(hit["match"] == "strong" for hit in hits) else "weak"
+
+
+def _dates_read(asked: Recall) -> list[DateRead]:
+    """The periods that ranking found in the question. "Yesterday" is counted from `as_of`."""
+    as_of_ms = asked.filter.as_of_ms
+    now_ms = asked.now_ms if as_of_ms is None else min(as_of_ms, asked.now_ms)
+    periods = [] if asked.is_keyword else read_dates(asked.text, now_ms)
+    return [{"text": text, "since_ms": first, "until_ms": last} for text, first, last in periods]
+
+
+async def within_budget(hits: Sequence[Hit], budget_tokens: int | None) -> tuple[list[Hit], int]:
+    """The hits that fit, taken in rank order and never truncated, and their estimated tokens."""
+    kept, total = [], 0
+    for hit, tokens in zip(hits, await paced_map(_tokens, hits), strict=True):
+        if budget_tokens is None or total + tokens <= budget_tokens:
+            kept.append(hit)
+            total += tokens
+    return kept, total
+
+
+def _tokens(hit: Hit) -> int:
+    return -(-len((hit["title"] + hit["text"]).encode()) // BYTES_PER_TOKEN)
+
+
+@operation(name="list", agents=True, read_only=True, tool="memory_list", outbox=True, needs=RECALL)
+async def list_memories(
+    call: Call,
+    prefix: Prefix = "",
+    count: Count = 20,
+    cursor: Cursor = "",
+    offset: Offset = 0,
+    **filters: Unpack[HistoryFilters],
+) -> MemoryList:
+    """List memories, most recently written first, a page at a time."""
+    node, wanted = call.node, parse_filter(call, filters, is_read=True)
+    then = await past(call, prefix, wanted.as_of_ms)
+    namespaces = call.namespaces(prefix)
+    key = await call.shared.cursors.key(
+        node, "list", call.caller.agent, prefix, cursor_scope(filters, wanted)
+    )
+    before = None
+    if cursor:
+        position = open_cursor(key, cursor)
+        before = int.from_bytes(position[:8]), DeltaId(position[8:])
+    known = replace(wanted, hidden=then.hidden)
+    if call.overlay is None:
+        ids = await _unexpired(call, namespaces, known, count + 1, before, offset)
+    else:
+        depth = offset + count + 1 + len(hidden_ids(call, known))
+        ids = await _unexpired(call, namespaces, known, depth, before, 0)
+        ids = (await listed_with_queued(call, ids, prefix, known, before))[offset:]
+    last = next(filter(None, map(call.get, reversed(ids[:count]))), None)
+    following = ""
+    if last and len(ids) > count:
+        following = seal_cursor(key, last.delta.header.hlc.to_bytes(8) + last.delta.id)
+    memories = await live_memories(call, ids[:count])
+    await mark_memories(call, memories, known, prefix)
+    if known.as_of_ms is None and not known.orgs:
+        await mark_replaced(call, memories)
+    return {"memories": memories, "cursor": following, "final": then.final}
+
+
+async def _unexpired(
+    call: Call,
+    namespaces: Sequence[str],
+    wanted: RecallFilter,
+    count: int,
+    before: tuple[int, bytes] | None,
+    offset: int,
+) -> list[DeltaId]:
+    """Selects a full page even while the index still has memories that have just expired."""
+    select, found = call.node.indexer.select, list[DeltaId]()
+    if not call.node.retention.may_hold_expired(call.now_ms):
+        return await select(namespaces, wanted, count, before, offset)
+    count += offset
+    while len(found) < count:
+        ids = await select(namespaces, wanted, count, before)
+        page = [held.delta for held in await paced_map(call.get, ids) if held]
+        found += [each.id for each in page if not has_expired(each.header, call.now_ms)]
+        if len(ids) < count or not page:
+            break
+        before = page[-1].header.hlc, page[-1].id
+    return found[offset:count]
+
+
+class KeyPrefixes(TypedDict):
+    """Sorted, with `.` and `/` before all other characters."""
+
+    prefixes: list[str]
+
+
+@operation(agents=True, read_only=True, needs=RECALL, outbox=True)
+async def key_prefixes(
+    call: Call,
+    namespace: Namespace = None,
+    delimiter: Annotated[str, Range(1, 16), "Its first occurrence in a key ends the prefix."] = "/",
+    key_prefix: Annotated[str, "Only keys that start with this."] = "",
+    kinds: Annotated[Sequence[str], Range(0, 32), "Only memories of one of these kinds."] = (),
+    start_after: Annotated[str, "Continue after the keys that start with this."] = "",
+    count: Count = 100,
+) -> KeyPrefixes:
+    """List the distinct prefixes of this organisation's keys in a namespace, like directories."""
+    name = call.namespace(namespace)
+    wanted = parse_filter(call, {"key_prefix": key_prefix, "kinds": kinds})
+    if not call.may_read(name):
+        return {"prefixes": []}
+    call.disclose(name)
+    stored = replace(wanted, orgs=(call.node.own.org,), hidden=frozenset(hidden_ids(call, wanted)))
+    found = await call.node.indexer.key_prefixes(name, stored, delimiter, start_after, count)
+    first = key_order_end(start_after) if start_after else b""
+    for key in await queued_keys(call, name, wanted):
+        if delimiter in key and key_order(key) >= first:
+            found.append(key.partition(delimiter)[0] + delimiter)
+    return {"prefixes": sorted(set(found), key=key_order)[:count]}
+
+
+@operation(agents=True, read_only=True, tool="memory_get_taxonomy", needs=RECALL)
+async def taxonomy(
+    call: Call,
+    prefix: Prefix = "",
+    depth: Annotated[int, Range(1, SEGMENT_COUNT_MAX), "Levels to list."] = SEGMENT_COUNT_MAX,
+) -> Taxonomy:
+    """List the tree of readable namespaces with the number of memories in each."""
+    namespaces = call.namespaces(prefix)
+    counts = Counter(await call.node.indexer.counts(namespaces))
+    subtree: Counter[str] = Counter()
+    for name in namespaces:
+        segments = name.split("/")
+        ancestors = ["/".join(segments[: end + 1]) for end in range(len(segments))]
+        for each in [each for each in ancestors if covers_namespace(prefix, each)][:depth]:
+            subtree[each] += counts[name]
+    return {
+        "namespaces": [
+            _namespace_count(name, counts[name], subtree[name])
+            for name in sorted(subtree, key=lambda name: name.split("/"))
+        ],
+        "total": counts.total(),
+    }
+
+
+def _namespace_count(name: str, count: int, subtree_count: int) -> NamespaceCount:
+    found = NamespaceCount(namespace=name, count=count, subtree_count=subtree_count)
+    segment = name.rpartition("/")[2]
+    if (id := id_of(segment)) is not None and id != segment:
+        found["scope_id"] = id
+    return found

@@ -1,0 +1,98 @@
+"""Leaves weak or disputed hits out of a recall, and fills the page from further down the ranking.
+
+It runs after ranking, because disputes are in the graph index and may be private to the asker.
+Holders therefore need not know about it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from typing import Final, cast
+
+from hive.api.calls.call import Call
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.queueing import queued_memory
+from hive.api.calls.results import Memory, ReachReport
+from hive.api.graph.evidence import add_evidence
+from hive.lazy_dataclass import dataclass
+from hive.protocol.commands import Hit, Recall, Recalled
+
+DEPTH_MAX: Final = 1_000
+"""The most hits examined."""
+WEAK_RUN_COUNT: Final = 20
+"""The search for strong hits ends after so many weak ones in a row."""
+
+Remote = tuple[ReachReport, float]
+"""The report and the timeout of a federation-wide recall."""
+Rank = Callable[[Recall], Awaitable[tuple[Recalled, Remote | None]]]
+
+
+def next_page(answer: Recalled, earlier: Recalled, count: int) -> Recalled:
+    """The hits that `earlier` lacks. It ends with its ended memories, so it may be no prefix."""
+    seen = {hit.held.delta.id for hit in earlier.hits}
+    unseen = tuple(hit for hit in answer.hits if hit.held.delta.id not in seen)
+    return replace(answer, hits=unseen[:count])
+
+
+@dataclass(slots=True)
+class Selection:
+    """The hits that one call wants."""
+
+    call: Call
+    strong_only: bool
+    exclude_disputed: bool
+    gap: str = ""
+    """Why a dispute may have been missed."""
+
+    @property
+    def is_active(self) -> bool:
+        """Whether it can leave out any hit."""
+        return self.strong_only or self.exclude_disputed
+
+    async def page(self, rank: Rank, asked: Recall, offset: int) -> tuple[Recalled, Remote | None]:
+        """The wanted hits from `offset` up to `asked.count`."""
+        answer, remote = await self._first(rank, asked)
+        if offset:
+            earlier, _ = await self._first(rank, replace(asked, count=offset))
+            answer = next_page(answer, earlier, asked.count - offset)
+        return answer, remote
+
+    async def _first(self, rank: Rank, asked: Recall) -> tuple[Recalled, Remote | None]:
+        depth = asked.count
+        while True:
+            answer, remote = await rank(replace(asked, count=depth))
+            is_last = len(answer.hits) < depth or depth >= DEPTH_MAX
+            if self.strong_only:
+                weak_count = sum(not hit.is_strong for hit in answer.hits[-WEAK_RUN_COUNT:])
+                is_last |= weak_count == WEAK_RUN_COUNT
+                answer = replace(answer, hits=tuple(hit for hit in answer.hits if hit.is_strong))
+            hits = answer.hits
+            if self.exclude_disputed and hits:
+                hits = await self._undisputed(answer, asked, remote)
+            if is_last or len(hits) >= asked.count:
+                return replace(answer, hits=hits[: asked.count]), remote
+            depth = min(DEPTH_MAX, max(4 * depth, 2 * WEAK_RUN_COUNT))
+
+    async def _undisputed(
+        self, answer: Recalled, asked: Recall, remote: Remote | None
+    ) -> tuple[Hit, ...]:
+        call, node = self.call, self.call.node
+
+        def view_of(hit: Hit) -> Memory:
+            if queued := call.in_outbox(hit.held.delta.id):
+                return queued_memory(node, queued)
+            return cast("Memory", node.render.hit(node.indexer.memories.decoded(hit.held), {}))
+
+        if asked.prefix and (asked.is_exact or asked.filter.as_of_ms is not None):
+            # Such a recall shows only the marks under its prefix, but a dispute may be elsewhere.
+            names = {*answer.namespaces, *call.agent_namespaces("")}
+            answer = replace(answer, namespaces=tuple(sorted(names)))
+        views = await paced_map(view_of, answer.hits)
+        _, gap = await add_evidence(call, views, answer, asked, remote)
+        self.gap = self.gap or gap
+        return tuple(
+            hit
+            for hit, view in zip(answer.hits, views, strict=True)
+            if all(dispute["foreign"] for dispute in view.get("disputed_by", ()))
+        )

@@ -1,0 +1,187 @@
+"""Operations on one memory and its versions.
+
+An update appends a supersede delta that holds the whole new version. The id of any version stands
+for the memory, so a client may keep the id that it got first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Annotated, Final, Unpack, cast
+
+from hive.api.calls.arguments import Cursor, Id, Item, Key, KeyNamespace, KeyOrg, MemoryChanges
+from hive.api.calls.call import Call
+from hive.api.calls.cursors import open_cursor, seal_cursor
+from hive.api.calls.drafts import checked_content, require_authority
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.queueing import queued_memory
+from hive.api.calls.results import ConcurrentVersion, Current, Memory, Page, Updated
+from hive.api.calls.schema import Range
+from hive.api.coordination.ordered_keys import ordered_write, require_immediate
+from hive.api.coordination.requests import is_coordinated
+from hive.api.graph.evidence import get_everywhere, mark_memories
+from hive.api.lookup import current_in, find_memory, life_of, lives_by_key, require_version
+from hive.api.lookup import version_ids as version_ids
+from hive.api.memories.part_expiry import expire_parts
+from hive.api.memories.succession import (
+    conflicts_of,
+    given_date_ms,
+    next_ordered_version,
+    next_version,
+)
+from hive.api.reach.gathering import TIMEOUT_S, Reach, Timeout
+from hive.errors import ConfigError, NotFound, NotPermitted, StateError
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held, State
+from hive.memory.life_cycle import Life
+from hive.node import views
+from hive.trust.capability import RECALL, SUPERSEDE
+from hive.wire.ids import DeltaId
+
+CONFLICT_COUNT_MAX: Final = 8
+
+
+def live_memory(call: Call, held: Held | None) -> Memory | None:
+    """The memory in a delta; None if it is of another kind, forgotten, expired or damaged."""
+    if held is None or held.state is not State.LIVE:
+        return None
+    content = views.content_in(call.node.retention.as_of_now(held).delta)
+    if content and (queued := call.in_outbox(held.delta.id)):
+        return queued_memory(call.node, queued)
+    return cast("Memory", call.node.render.memory(held.delta, content)) if content else None
+
+
+async def live_memories(call: Call, ids: Iterable[DeltaId]) -> list[Memory]:
+    """The readable, live memories among these ids."""
+    return list(filter(None, await paced_map(lambda id: live_memory(call, call.get(id)), ids)))
+
+
+def _current(call: Call, named: Held, life: Life | None) -> tuple[Held, Memory]:
+    """Without a `life`, `named` is known to be current."""
+    held = current_in(call, life) if life else named
+    if held and (memory := live_memory(call, held)):
+        return held, memory
+    raise NotFound(
+        f"{named.delta.id.hex()[:12]} is not a live memory",
+        hint="it is forgotten, expired or another kind of delta: see `hive show`",
+    )
+
+
+@operation(agents=True, read_only=True, tool="memory_get", outbox=True, needs=RECALL)
+async def get(
+    call: Call,
+    id: Id | None = None,
+    key: Key | None = None,
+    namespace: KeyNamespace = None,
+    org: KeyOrg = None,
+    reach: Reach = "local",
+    timeout_s: Timeout = TIMEOUT_S,
+) -> Current:
+    """Get the current version of a memory by its key, or by the id of any of its versions."""
+    if reach == "federation":
+        if id is None or key is not None:
+            raise ConfigError("reach `federation` needs an id", hint="find it with `recall`")
+        queued = call.overlay.writes if call.overlay else ()
+        if not any(each.hex().startswith(id.lower()) for each in queued):
+            return cast("Current", await get_everywhere(call, id, timeout_s))
+    named = await find_memory(call, id, key, namespace, org)
+    is_ordered = key is not None and not org and is_coordinated(call, named.delta.header.namespace)
+    life = None if is_ordered else await life_of(call, named)
+    held, found = _current(call, named, life if key is None else None)
+    await mark_memories(call, [memory := cast("Current", found)])
+    if is_ordered and memory.get("state") == "superseded":  # by a write that is not committed
+        memory["state"] = "current"
+    if life and life.current and life.current.id == held.delta.id:
+        for other in await live_memories(call, conflicts_of(life, held)[-CONFLICT_COUNT_MAX:]):
+            shown = {k: v for k, v in other.items() if k in ConcurrentVersion.__annotations__}
+            memory.setdefault("conflicts", []).append(cast("ConcurrentVersion", shown))
+    return memory
+
+
+@operation(agents=True, read_only=True, tool="memory_history", outbox=True, needs=RECALL)
+async def history(
+    call: Call,
+    id: Id | None = None,
+    count: Annotated[int, Range(1, 1_000)] = 100,
+    cursor: Cursor = "",
+    key: Key | None = None,
+    namespace: KeyNamespace = None,
+    org: KeyOrg = None,
+) -> Page:
+    """List the versions of a memory, the current one first."""
+    named = await find_memory(call, id, key, namespace, org)
+    subject = named.delta.id if key is None else (named.delta.header.namespace, org, key)
+    secret = await call.shared.cursors.key(call.node, "history", call.caller.agent, subject)
+    before = open_cursor(secret, cursor) if cursor else b""
+    life: Life | None
+    if call.overlay:
+        life = await life_of(call, named, whole=True)
+        ids = life.history()[::-1]
+        if before:
+            ids = ids[ids.index(DeltaId(before)) + 1 :] if before in ids else []
+    else:
+        life, ids = await call.node.lives.read(
+            named.delta.header.namespace, lambda reader: reader.history(named, count + 1, before)
+        )
+    _current(call, named, life)
+    return {
+        "memories": await live_memories(call, ids[:count]),
+        "cursor": seal_cursor(secret, ids[count - 1]) if len(ids) > count else "",
+    }
+
+
+@operation(agents=True, tool="memory_update", outbox=True, needs=SUPERSEDE)
+async def update(
+    call: Call,
+    id: Id,
+    if_current: Annotated[bool, "Fail if `id` is no longer the current version."] = False,
+    **changes: Unpack[MemoryChanges],
+) -> Updated:
+    """Write a new version of a memory. Fields left out keep their values; history is kept."""
+    if not changes:
+        fields = ", ".join(name for name in MemoryChanges.__annotations__ if name != "text")
+        raise ConfigError("update: nothing to change", hint=f"give new content or one of {fields}")
+    named = call.find(id)
+    namespace = named.delta.header.namespace
+    await call.node.writes.wait_for_log(call.agent, namespace)
+    keys = await _keys_of(call, named) if is_coordinated(call, namespace) else []
+    async with ordered_write(call, namespace, keys) as ordered, call.shared.editing:
+        await call.node.driver.wait_for_writes()
+        life = await life_of(call, named)
+        held, memory = _current(call, named, life)
+        if ordered:
+            current = ordered.current[keys[0]]
+            if if_current or current is None:
+                require_version(keys[0], current, named.delta.id.hex())
+            held, memory = _current(call, current or held, None)
+            if memory["foreign"]:
+                raise NotPermitted(
+                    f"cannot update {memory['id'][:12]}: another organisation wrote it",
+                    hint="replace it: use `remember` with its `key` and `if_version`",
+                )
+            (life,) = await lives_by_key(call, namespace, keys)
+            require_immediate(call, namespace, Kind.SUPERSEDE)
+        require_authority(call.node, call.chain.leaf, held, "update")
+        if if_current and held.delta.id != named.delta.id:
+            raise StateError(
+                f"{named.delta.id.hex()[:12]} was superseded by {memory['id'][:12]}",
+                hint="read the current version and update that",
+            )
+        kept = {**memory, "created_at_ms": given_date_ms(life, held) if life.current else 0}
+        if changes.get("ttl_s"):
+            kept["expires_at_ms"] = 0
+        new = checked_content(cast("Item", {**kept, **changes}))
+        draft = await (next_ordered_version if ordered else next_version)(call, life, held, new)
+        if draft is None:
+            return {**call.written(held.delta.id), "supersedes": None}
+        (made,) = await call.write(memory["namespace"], (draft,))
+        if new.expires_at_ms != memory.get("expires_at_ms", 0):
+            await expire_parts(call, [made], extends=True)
+    return {**call.written(made), "supersedes": memory["id"]}
+
+
+async def _keys_of(call: Call, named: Held) -> list[str]:
+    """The key of a memory, if it has one."""
+    _, memory = _current(call, named, await life_of(call, named))
+    return [memory["key"]] if "key" in memory else []

@@ -1,0 +1,195 @@
+"""Operations that write new memories."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import fields
+from typing import Annotated, Any, Final, NotRequired, TypedDict, Unpack, cast
+
+import trio
+
+from hive.api.calls.arguments import (
+    DURABILITY_TIMEOUT_S,
+    ITEM_COUNT_MAX,
+    Confidence,
+    CreatedAt,
+    Cursor,
+    Durability,
+    ExpiresAt,
+    IfAbsent,
+    IfVersion,
+    Item,
+    Key,
+    MemoryKind,
+    Metadata,
+    Namespace,
+    Parents,
+    Priority,
+    Source,
+    Tags,
+    Text,
+    Timeout,
+    Title,
+    Ttl,
+    ValidFrom,
+    ValidUntil,
+)
+from hive.api.calls.call import Call
+from hive.api.calls.cursors import open_cursor, seal_cursor
+from hive.api.calls.idempotency import BATCH_LOOK_BACK_COUNT
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.results import Remembered, WrittenIds
+from hive.api.memories.upserts import Batch
+from hive.errors import DeltaTooLarge
+from hive.memory.deltas.attributes import Attributes
+from hive.memory.deltas.log import Held, State
+from hive.node import views
+from hive.node.screening import refuses_credentials
+from hive.trust.capability import RECALL, REMEMBER
+
+AUTHORED_PAGE_COUNT: Final = 128
+
+
+class Destination(TypedDict):
+    """The author's inception, the namespace, and its durability classes above `local`."""
+
+    author: str
+    namespace: str
+    alias: NotRequired[Annotated[str, "What the namespace was called before a move."]]
+    durability: NotRequired[list[str]]
+    outbox: NotRequired[Annotated[bool, "The node queues writes unless `queue` is false."]]
+    refuses_credentials: NotRequired[bool]
+
+
+class Digests(TypedDict):
+    """Values of `hive.node.views.content_digest`."""
+
+    texts: list[str]
+
+
+class Authored(TypedDict):
+    """Versions as stored: `id` and the fields that are set, with `metadata` as JSON text."""
+
+    versions: list[dict[str, Any]]
+    cursor: Annotated[str, "Continues the listing; empty on the last page."]
+
+
+@operation(agents=True, tool="memory_store", outbox=True, needs=REMEMBER)
+async def remember(
+    call: Call,
+    text: Text,
+    namespace: Namespace = None,
+    source: Source = "",
+    tags: Tags = (),
+    parents: Parents = (),
+    valid_from_ms: ValidFrom = 0,
+    valid_until_ms: ValidUntil = 0,
+    once: Annotated[bool, "Return the existing id if this agent recently wrote the same."] = False,
+    title: Title = "",
+    kind: MemoryKind = "",
+    priority: Priority = 0,
+    confidence: Confidence | None = None,
+    metadata: Metadata | None = None,
+    created_at_ms: CreatedAt = 0,
+    durability: Durability = "",
+    timeout_s: Timeout = DURABILITY_TIMEOUT_S,
+    key: Key | None = None,
+    if_absent: IfAbsent = False,
+    if_version: IfVersion = None,
+    expires_at_ms: ExpiresAt = 0,
+    ttl_s: Ttl = None,
+    **attributes: Unpack[Attributes],
+) -> Remembered:
+    """Store one signed memory, durably. With `key`, it replaces the memory that has this key."""
+    given = {**locals(), **attributes}
+    item = cast("Item", {name: given[name] for name in Item.__annotations__ if name in given})
+    call.require_durability(durability, timeout_s)
+    (put,) = await Batch(call, namespace, once=once, numbered=False).store([item])
+    done = cast("Remembered", call.written(put.id))
+    if key is not None:
+        replaced = put.replaces.hex() if put.replaces else None
+        done.update({"key": key, "supersedes": replaced, "changed": put.draft is not None})
+    return done
+
+
+@operation(agents=True, outbox=True, needs=REMEMBER)
+async def remember_many(
+    call: Call,
+    items: Sequence[Item],
+    namespace: Namespace = None,
+    durability: Durability = "",
+    timeout_s: Timeout = DURABILITY_TIMEOUT_S,
+    once: Annotated[bool, "Store only the items that are not stored yet."] = False,
+) -> WrittenIds:
+    """Store up to 4,096 memories. If one is invalid or fails its condition, none is written."""
+    call.require_durability(durability, timeout_s)
+    if len(items) > ITEM_COUNT_MAX:
+        raise DeltaTooLarge(
+            f"{len(items)} items", hint=f"at most {ITEM_COUNT_MAX} items per request"
+        )
+    batch = Batch(call, namespace, once=once, numbered=True)
+    return {"ids": [put.id.hex() for put in await batch.store(items, BATCH_LOOK_BACK_COUNT)]}
+
+
+@operation(agents=True, read_only=True)
+async def destination(call: Call, namespace: Namespace = None) -> Destination:
+    """Report the author and namespace that a write would have."""
+    found = Destination(author=call.agent.hex(), namespace=(where := call.namespace(namespace)))
+    if (alias := call.node.settings.alias_of(where)) != where:
+        found["alias"] = alias
+    if call.may_read(where) and (classes := call.node.writes.durability_classes(where)):
+        found["durability"] = list(classes)
+    if call.node.settings.outbox:
+        found["outbox"] = True
+    refuses = refuses_credentials(call.node.settings, call.node.access.policies, where)
+    if refuses and call.may_read(where):
+        found["refuses_credentials"] = True
+    return found
+
+
+@operation(agents=True, read_only=True, needs=RECALL)
+async def remembered(call: Call, namespace: Namespace = None) -> Digests:
+    """List content digests of the agent's own memories in a namespace, to resume a batch."""
+    author, where, store = call.agent, call.namespace(namespace), call.node.store
+    # The operator also resumes imports for agents that may write but not read.
+    if not (call.caller.is_operator or call.may_read(where)):
+        return {"texts": []}
+    call.disclose(where)
+    return {"texts": await trio.to_thread.run_sync(views.content_digests, store, author, where)}
+
+
+@operation(agents=True, read_only=True, needs=RECALL)
+async def authored(call: Call, namespace: Namespace = None, cursor: Cursor = "") -> Authored:
+    """List every version of the agent's own memories in log order, without the search index."""
+    where, store = call.namespace(namespace), call.node.store
+    if not (call.caller.is_operator or call.may_read(where)):
+        return {"versions": [], "cursor": ""}
+    key = await call.shared.cursors.key(call.node, "authored", call.agent, where)
+    position = open_cursor(key, cursor) if cursor else b""
+    chain, sequence = position[8:], int.from_bytes(position[:8])
+    for head in store.heads_of(call.agent):
+        if head.namespace == where and (head.chain, head.sequence) > (chain, sequence):
+            done = sequence if head.chain == chain else 0
+            page = await trio.to_thread.run_sync(
+                store.chain_slice, head.chain, done + 1, AUTHORED_PAGE_COUNT
+            )
+            done = page[-1].delta.header.sequence if page else done + AUTHORED_PAGE_COUNT
+            versions = await paced_map(lambda held: _version(call, held), page)
+            return {
+                "versions": list(filter(None, versions)),
+                "cursor": seal_cursor(key, done.to_bytes(8) + head.chain),
+            }
+    return {"versions": [], "cursor": ""}
+
+
+def _version(call: Call, held: Held) -> dict[str, Any] | None:
+    content = views.content_in(call.node.retention.as_of_now(held).delta)
+    if content is None or held.state is not State.LIVE:
+        return None
+    values = {
+        field.name: value.hex() if isinstance(value, bytes) else value
+        for field in fields(content)
+        if (value := getattr(content, field.name)) != field.default
+    }
+    return values | {"id": held.delta.id.hex(), "tags": list(content.tags)}

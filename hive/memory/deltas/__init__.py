@@ -1,0 +1,1 @@
+"""Deltas: their formats, how they are signed, and the logs that they form."""

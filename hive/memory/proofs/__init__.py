@@ -1,0 +1,1 @@
+"""Evidence that can be verified offline: bundles, forks, lineage and receipts."""

@@ -1,0 +1,1 @@
+"""Filters and ranking rules that need no index."""

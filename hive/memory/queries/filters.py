@@ -1,0 +1,64 @@
+"""The conditions that narrow a recall or a listing. They apply before ranking."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from hive.lazy_dataclass import dataclass
+from hive.memory.queries.where import Clause
+
+
+class Corrections(NamedTuple):
+    """Version states, by id, that override what a search index would infer by itself."""
+
+    forgotten: frozenset[bytes] = frozenset()
+    replaced: frozenset[bytes] = frozenset()
+    current: frozenset[bytes] = frozenset()
+    ends_ms: frozenset[tuple[bytes, int]] = frozenset()
+    """(id, end of validity) for versions ended by the invalidation of another version."""
+
+    def left_out(self, filter: RecallFilter) -> frozenset[bytes]:
+        """The versions that do not match a filter, whatever an index says of them."""
+        at_ms = filter.valid_at_ms
+        ended = () if at_ms is None else (id for id, end in sorted(self.ends_ms) if end <= at_ms)
+        return self.forgotten.union(ended, () if filter.include_superseded else self.replaced)
+
+
+NO_CORRECTIONS: Final = Corrections()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RecallFilter:
+    """A memory must meet every condition that is set. Times are Unix milliseconds."""
+
+    orgs: tuple[bytes, ...] = ()
+    """Written by an agent of any of these organisations (inception ids)."""
+    authors: tuple[bytes, ...] = ()
+    """Written by any of these agents (inception ids)."""
+    tags: tuple[str, ...] = ()
+    """Has all of these tags."""
+    kinds: tuple[str, ...] = ()
+    """Has any of these kinds."""
+    source: str | None = None
+    """Has this source; `notes.md` also matches `notes.md:12`."""
+    where: tuple[Clause, ...] = ()
+    """Its metadata meets all of these."""
+    key_prefix: str = ""
+    """Has a key that starts with this."""
+    since_ms: int | None = None
+    """Created at or after this time: the memory's `created_at`, or else its timestamp."""
+    until_ms: int | None = None
+    """Created at or before this time."""
+    as_of_ms: int | None = None
+    """Ignore memories, updates and invalidations with a later timestamp."""
+    valid_at_ms: int | None = None
+    """Valid at this time: `valid_from` is inclusive and `valid_until` exclusive."""
+    include_superseded: bool = False
+    """Also match versions that an update replaced."""
+    hidden: frozenset[bytes] = frozenset()
+    """Ids of deltas to treat as never written."""
+    corrections: Corrections = NO_CORRECTIONS
+    """Set by the node for its own index; see `hive.graph.corrections`."""
+
+
+NO_FILTER: Final = RecallFilter()

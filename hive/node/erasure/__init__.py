@@ -1,0 +1,1 @@
+"""Removes erased text from a node's files, and checks that nothing is left."""

@@ -1,0 +1,85 @@
+"""Repeats this organisation's forgets that a seal cut off, so that they hold on every node."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final, Protocol
+
+import trio
+
+from hive.errors import HiveError
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.delta import Kind
+from hive.memory.reissue import reissue_draft
+from hive.node import signing
+from hive.node.config import NodeConfig
+from hive.node.facades.all import Facades
+from hive.node.identity.agents import Agents
+from hive.node.logs import Log
+from hive.node.runtime.driver import Driver
+from hive.protocol.commands import Author, Authored
+from hive.protocol.ports import CutOff, all_cut_offs
+from hive.store.lmdb.store import LmdbStore
+from hive.wire.ids import DeltaId, Inception
+
+POLL_S: Final = 2
+PAUSE_S_PER_FORGET: Final = 0.02
+"""Keeps the cost low while many forgets wait for the operator."""
+
+
+class Repeating(Protocol):
+    """The parts of a node that this module needs."""
+
+    settings: NodeConfig
+    store: LmdbStore
+    driver: Driver
+    facades: Facades
+    agents: Agents
+    editing: trio.Lock
+    log: Log
+
+
+async def repeat_forgets(node: Repeating) -> None:
+    """Runs until it is cancelled. `hive doctor` reports the forgets that it has to leave."""
+    size, waiting = 0, list[DeltaId]()
+    while True:
+        await trio.sleep(POLL_S + PAUSE_S_PER_FORGET * len(waiting))
+        if node.facades.retention.clock_jump()[0] > 0:
+            continue  # a forget dated in the future would block its log
+        try:
+            if (current := node.store.cut_off_bytes().get(node.facades.own.org, 0)) != size:
+                waiting, size = await trio.to_thread.run_sync(_cut_off_forgets, node), current
+            waiting = [id for id in waiting if not await _is_done_with(node, id)]
+        except HiveError as error:
+            node.log.write("warning", "forget_not_repeated", reason=str(error), hint=error.hint)
+
+
+def _cut_off_forgets(node: Repeating) -> list[DeltaId]:
+    deltas = (each.delta for each in all_cut_offs(node.store))
+    return [each.id for each in deltas if each.header.kind == Kind.FORGET]
+
+
+async def _is_done_with(node: Repeating, id: DeltaId) -> bool:
+    async with node.editing:
+        kept = node.store.cut_off(id)
+        return not (kept and node.facades.history.awaits_restore(kept)) or await _repeat(node, kept)
+
+
+async def _repeat(node: Repeating, kept: CutOff) -> bool:
+    """Signs as the forget's author if that is still valid here, or else as the default agent."""
+    facades, header = node.facades, kept.delta.header
+    if not (targets := facades.history.repeatable_targets(kept.delta)):
+        return False
+    draft = reissue_draft(kept.delta)
+    assert isinstance(draft.body, ForgetBody)
+    draft = replace(draft, body=replace(draft.body, targets=tuple(targets)))
+    for agent in filter(None, map(node.agents.find, (header.author.hex(), node.settings.agent))):
+        await node.agents.use(agent)
+        record = node.agents.record_of(agent)
+        chain, now_ms = facades.records.live_chain(record) if record else None, signing.now_ms()
+        if chain and all(facades.retention.may_expire(chain, x, now_ms) for x in targets.values()):
+            command = Author(Inception(agent), header.namespace, (draft,))
+            if isinstance(await node.driver.ask(command), Authored):
+                node.log.write("info", "forget_repeated", id=kept.delta.id.hex())
+                return True
+    return False

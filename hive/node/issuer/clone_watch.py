@@ -1,0 +1,112 @@
+"""Logs nodes that enrol from a copy of another node's home, and revokes them with that node.
+
+`hive revoke` revokes the copies that its node knows of. This module covers the rest: a copy that
+enrolled at another issuer node, and an original that was revoked with the organisation's offline
+keys.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from typing import Final
+
+import trio
+
+from hive.errors import HiveError, StateError
+from hive.node import signing
+from hive.node.facades.all import Facades
+from hive.node.issuer.head_collector import HeadCollector
+from hive.node.issuer.service import IssuerService
+from hive.node.labels import full_label
+from hive.node.logs import Log
+from hive.node.seals import sized
+from hive.trust.envelope import page_envelopes, sign_record
+from hive.trust.identity.clones import clones_in, keeping, kept_by, sources_of
+from hive.trust.records import NodeRecord, RevocationRecord
+from hive.trust.revocation import make_revocation
+from hive.wire.ids import Inception
+
+GATHER_S: Final = 1.0
+RETRY_S: Final = 30
+
+
+class CopyWatch:
+    """Watches for copied nodes. It runs on every node, but revokes only with the issuer key."""
+
+    def __init__(
+        self,
+        facades: Facades,
+        service: IssuerService,
+        admit: Callable[[Sequence[bytes]], Awaitable[tuple[str, ...]]],
+        log: Log,
+        heads: HeadCollector,
+    ) -> None:
+        self._facades, self._issuer_service, self._admit, self._log = facades, service, admit, log
+        self._heads = heads
+        self._logged = {copy.inception for copy in clones_in(facades.trust, facades.own.org)}
+        self._changed = trio.Event()
+        self.lock = trio.Lock()
+        """Held while copies are revoked, so that none is revoked twice."""
+
+    def admitted(self, label: str) -> None:
+        """Called after a trust record of the kind `label` was stored."""
+        if label in (NodeRecord.LABEL, RevocationRecord.LABEL):
+            self._changed.set()
+
+    async def run(self) -> None:
+        """Checks for copies at startup, and after each new node record or revocation."""
+        while True:
+            self._changed = trio.Event()
+            try:
+                async with self.lock:
+                    await self._check()
+            except HiveError as error:
+                self._log.write("error", "copy_not_revoked", reason=str(error), hint=error.hint)
+                await trio.sleep(RETRY_S)
+                continue
+            await self._changed.wait()
+            await trio.sleep(GATHER_S)
+
+    def log_new(self) -> list[NodeRecord]:
+        """Logs the copies that were not logged yet, and returns all that are not revoked."""
+        copies = clones_in(self._facades.trust, self._facades.own.org)
+        if new := [copy for copy in copies if copy.inception not in self._logged]:
+            self._log.write(
+                "warning",
+                "enrolled_from_copy",
+                identities=[full_label(each.name, each.inception) for each in new],
+                sources=[full_label(each.name, sources_of(each)[-1].inception) for each in new],
+                hint="run `hive doctor`",
+            )
+        self._logged = {copy.inception for copy in copies}
+        return copies
+
+    async def _check(self) -> None:
+        self.log_new()
+        for copy, cause in self._facades.records.copies_to_revoke():
+            await self._revoke(copy, cause)
+
+    async def _revoke(self, copy: NodeRecord, cause: RevocationRecord) -> None:
+        if (issuer := self._issuer_service.issuer()) is None:
+            return
+        facades, (signer, key) = self._facades, issuer
+        collected = await self._heads.collect(copy, cause.reason, kept=tuple(kept_by(cause)))
+        seal = await facades.seals.make(copy, collected)
+        draft = partial(
+            make_revocation,
+            federation=facades.federation,
+            org=facades.own.org,
+            signer_record=signer.id,
+            subject=Inception(copy.inception),
+            generation=copy.generation,
+            reason=cause.reason,
+            at_ms=signing.now_ms(),
+            seal=[*seal, *keeping(kept_by(cause))],
+        )
+        revocation, pages = await sized(len(seal), lambda: facades.seals.fitted(draft()))
+        signed = await signing.run(sign_record, revocation, key)
+        carried = await sized(len(seal), lambda: page_envelopes(signed.id, pages))
+        if (outcomes := (await self._admit([signed.to_bytes(), *carried]))[:1]) != ("admitted",):
+            raise StateError(f"the revocation was refused: {outcomes}", hint="run `hive doctor`")
+        self._log.write("warning", "copy_revoked", identity=full_label(copy.name, copy.inception))

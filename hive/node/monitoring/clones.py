@@ -1,0 +1,92 @@
+"""Doctor findings about identities that enrolled from a copy of a node's disk."""
+
+from __future__ import annotations
+
+from hive.node.labels import full_label, listed_names
+from hive.node.monitoring.lost_voters import is_replaced
+from hive.node.monitoring.topology import state_of
+from hive.node.node import Node
+from hive.node.views import View
+from hive.trust.identity.clones import clones_in, sources_of
+from hive.trust.records import RevocationRecord
+from hive.trust.revocation import ROTATED
+from hive.wire.clock import iso_time
+from hive.wire.ids import Inception, peer_id
+
+
+def findings(node: Node) -> list[View]:
+    """One finding for each copied node in this organisation, until it or its original is
+    revoked."""
+    found = []
+    for copy in clones_in(node.trust, node.own.org):
+        inception = Inception(sources_of(copy)[-1].inception)
+        if _is_revoked(node, inception):
+            continue
+        new, old = full_label(copy.name, copy.inception), full_label(copy.name, inception)
+        first = (
+            node.trust.stored.first_of_node(Inception(copy.inception))
+            if node.trust.stored
+            else None
+        )
+        since_ms = getattr(first.record if first else copy, "not_before_ms", 0)
+        is_own = copy.inception == node.own.inception
+        if is_own and (absent := _absent_holders(node)):
+            keep = "" if node.identity.issuer_service.is_open else f" --keep {new}"
+            found.append(_incomplete(old, keep, absent))
+            continue
+        found.append(
+            {
+                "code": "enrolled_from_copy",
+                "step": 9,
+                "severity": "info" if is_own else "warning",
+                "cause": "A copied or restored home was given a node identity of its own.",
+                "remedy": f"On the issuer's node: if it replaces the original, run `hive revoke "
+                f"{old} --reason retired --keep {new}`. If you did not expect it, run `hive "
+                f"revoke {old}`, which ends both.",
+                "detail": f"{'this node, ' if is_own else ''}{new} enrolled from a copy of {old} "
+                f"at {iso_time(since_ms)}",
+            }
+        )
+    return found
+
+
+def _absent_holders(node: Node) -> list[str]:
+    """The nodes out of contact, and the organisations of which no node is known."""
+    known, absent = node.governance.known_nodes(), []
+    for each in known:
+        peer = peer_id(each.node, each.org)
+        if each.node == node.own.inception or _is_revoked(node, each.node):
+            continue
+        is_up = node.network.is_connected(peer) or state_of(node, peer) == "alive"
+        if not is_up and not is_replaced(node, each.org, each.node):
+            absent.append(each.name)
+    return absent + node.governance.orgs_without(known)
+
+
+def _incomplete(old: str, keep: str, absent: list[str]) -> View:
+    return {
+        "code": "enrolled_from_copy",
+        "step": 9,
+        "severity": "warning",
+        "cause": "This home was restored or copied, and some holders are out of contact. It may "
+        "lack later writes, and show text that was forgotten since.",
+        "remedy": "Start those nodes and this one (`hive up`), then run `hive doctor` again. If "
+        "they are gone for good, "
+        f"run `hive revoke {old} --reason retired{keep}` on the issuer's node.",
+        "detail": f"this node enrolled from a copy of {old}; absent: {listed_names(absent)}",
+    }
+
+
+def _is_revoked(node: Node, source: Inception) -> bool:
+    """True if the node is revoked, even if its trust chain no longer verifies.
+
+    The chain breaks when a root record is replaced, as after a clock error.
+    """
+    if (chain := node.trust.node_chain(source)) is not None:
+        return node.trust.is_revoked(chain)
+    records = (signed.record for signed in node.trust.records_of(RevocationRecord))
+    return any(
+        (each.org, each.subject) == (node.own.org, source) and each.reason != ROTATED
+        for each in records
+        if isinstance(each, RevocationRecord)
+    )

@@ -1,0 +1,348 @@
+"""Keeps the graph index up to date with the store, and runs graph queries in a worker thread.
+
+The index is created by the first query or forget. From then on a running node updates it in the
+background, and every query first catches up, so that it sees each acknowledged write and erasure.
+It also holds the versions of memories, so puts, updates and forgets read it too.
+"""
+
+from __future__ import annotations
+
+import shutil
+import sqlite3
+import sys
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Final, TypeVar
+
+import trio
+
+from hive.errors import MalformedFrame, StoreError
+from hive.graph.corrections import CorrectionCache
+from hive.graph.deltas import StoredDeltas
+from hive.graph.index import GraphIndex, needs_origin
+from hive.graph.lives import LifeReader
+from hive.graph.model import Origin, Scope
+from hive.graph.paging import Page, Pager, Query
+from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.deltas.log import Held
+from hive.memory.deltas.receipt import parse_receipt_untrusted
+from hive.memory.life_cycle import Invalidation
+from hive.memory.queries.filters import RecallFilter
+from hive.node import clocks
+from hive.node.logs import Log
+from hive.node.runtime.followers.follower import StoreFollower
+from hive.protocol.ports import Row, StoreReader
+from hive.store.lmdb.store import LmdbStore
+from hive.trust.verification.state import TrustState
+from hive.wire.ids import DeltaId, RecordId
+
+T = TypeVar("T")
+
+BATCH_COUNT_MAX: Final = 4_096
+BATCH_BYTES: Final = 4 * 1_024 * 1_024
+READ_COUNT: Final = 512
+CHECKED_COUNT_MAX: Final = 16
+"""The most new rows that `has_no_entries_for` reads on the event loop."""
+GATHER_S: Final = 1.0
+"""How long the background task lets new rows accumulate."""
+RETRY_S: Final = 60
+
+
+class GraphIndexer(StoreFollower):
+    """The knowledge graph of one node."""
+
+    gather_s = GATHER_S
+
+    def __init__(
+        self, folder: Path | None, store: StoreReader, trust: TrustState, log: Log
+    ) -> None:
+        super().__init__(store)
+        self._folder = folder
+        """The index's folder; None keeps the index in memory."""
+        self.deltas = StoredDeltas(store)
+        self._trust = trust
+        self._log = log
+        self._index: GraphIndex | None = None
+        self._pager = Pager()
+        self._plain_row = 0
+        """The unindexed rows up to this one are known to add nothing to the graph."""
+        self._corrections: CorrectionCache | None = None
+        self._cut_off_ids: frozenset[bytes] = frozenset()
+        self._cut_offs_checked: object = None
+        """The `_cut_off_state` at which the index was last compared with the cut-off deltas."""
+        self._fallback: GraphIndexer | None = None
+        self._retry_at_s = 0.0
+        self._is_forget_stored = False
+        self.erase_bodies: Callable[[Sequence[DeltaId]], None] | None = None
+        """Asks the peer to erase the edits that repeat a forgotten text."""
+
+    async def page(self, scope: Scope, query: Query[T], count: int, cursor: str | None) -> Page[T]:
+        return await self.read(lambda index: self._pager.page(index, scope, query, count, cursor))
+
+    async def read(self, function: Callable[[GraphIndex], T]) -> T:
+        """Runs a function on the current index in a worker thread. Rebuilds a damaged index."""
+        async with self._lock:
+            try:
+                try:
+                    return await self._read(function)
+                except sqlite3.DatabaseError as error:
+                    if not _is_damage(error):
+                        raise
+                    self._log.write("warning", "graph_index_rebuilt", reason=str(error))
+                    await trio.to_thread.run_sync(self._delete)
+                    return await self._read(function)
+            except (sqlite3.Error, OSError) as error:
+                self._close()
+                raise StoreError(
+                    f"the graph index failed: {error}",
+                    hint=f"free disk space, or delete {self._folder} to have it rebuilt",
+                ) from error
+
+    async def read_always(self, function: Callable[[GraphIndex], T]) -> T:
+        """Like `read`, but uses an index in memory while the file fails, as on a full disk."""
+        return await self._with_fallback(lambda indexer: indexer.read(function))
+
+    async def _with_fallback(self, work: Callable[[GraphIndexer], Awaitable[T]]) -> T:
+        if self._fallback is None or trio.current_time() >= self._retry_at_s:
+            try:
+                result = await work(self)
+            except StoreError as error:
+                self._retry_at_s = trio.current_time() + self._failed(error)
+            else:
+                self._fallback = None
+                return result
+        if self._fallback is None:
+            self._fallback = GraphIndexer(None, self._reader, self._trust, self._log)
+        return await work(self._fallback)
+
+    async def corrected(self, filter: RecallFilter, namespaces: Sequence[str]) -> RecallFilter:
+        """Adds to a filter what a search index must know of the life cycle."""
+        now_ms, cache = clocks.read().wall_us // 1_000, self._corrections
+        is_idle = not self._lock.locked() and self._is_up_to_date()
+        if is_idle and cache and cache.is_ready(filter, now_ms):
+            return cache.corrected(filter, namespaces, now_ms)
+
+        def correct(indexer: GraphIndexer, index: GraphIndex) -> RecallFilter:
+            indexer._corrections = indexer._corrections or CorrectionCache(index)
+            return indexer._corrections.corrected(filter, namespaces, now_ms)
+
+        return await self._with_fallback(lambda indexer: indexer.read(partial(correct, indexer)))
+
+    async def invalidations(
+        self, memories: Sequence[Held], known: RecallFilter
+    ) -> list[Invalidation]:
+        """The invalidation that counts, for each of these versions that has one."""
+
+        def look_up(index: GraphIndex) -> list[Invalidation]:
+            reader = LifeReader(index, 0, as_of_ms=known.as_of_ms, hidden=known.hidden)
+            return list(filter(None, map(reader.invalidation_of, memories)))
+
+        return await self.read_always(look_up)
+
+    async def forgotten_edits(self) -> list[DeltaId]:
+        """Some of the versions that still store a forgotten text."""
+        if not self._has_forgets():
+            return []
+        return await self.read_always(lambda index: index.versions.forgotten_edits(READ_COUNT))
+
+    async def has_no_entries_for(self, ids: Iterable[str]) -> bool:
+        """True if the graph certainly has no links, and no evidence marks on these hex ids.
+
+        It needs no worker thread, and no indexing while the new rows are only plain memories.
+        """
+        if self._lock.locked():
+            async with self._lock:
+                return self._has_no_entries_for(ids)
+        return self._has_no_entries_for(ids)
+
+    def _has_no_entries_for(self, ids: Iterable[str]) -> bool:
+        try:
+            return self._is_up_to_date() and not self._opened.has_links_or_marks(ids)
+        except sqlite3.Error:
+            return False  # `read` reports or repairs it
+
+    def _is_up_to_date(self) -> bool:
+        """Whether catching up would change no answer. No worker may be using the index."""
+        checked, last = max(self.row, self._plain_row), self._reader.last_row()
+        if self._index is None or self._erased or self._recheck_after is not None:
+            return False
+        if last == checked or last - checked > CHECKED_COUNT_MAX:
+            return last == checked
+        try:
+            new = self._reader.rows_after(Row(checked), CHECKED_COUNT_MAX)
+            headers = [held.delta.header for held in new]
+            if any(needs_origin(each) or each.kind == Kind.FORGET for each in headers):
+                return False
+            if self._index.versions.concerned(new):
+                return False
+        except (sqlite3.Error, StoreError):
+            return False  # `read` reports or repairs it
+        self._plain_row = last
+        return True
+
+    async def scrub(self) -> None:
+        """Removes every remaining byte of erased text from the graph's files."""
+
+        def rewrite(index: GraphIndex) -> None:
+            self._pager.reset()
+            index.scrub()
+
+        if self._has_files:
+            self.recheck_erasures()
+            await self.read(rewrite)
+
+    async def close(self) -> None:
+        if self._erased and self._is_needed():
+            try:
+                await self._background_pass()
+            except StoreError as error:
+                self._failed(error)
+        async with self._lock:
+            await trio.to_thread.run_sync(self._close)
+
+    async def _read(self, function: Callable[[GraphIndex], T]) -> T:
+        await self.catch_up()
+        if (state := self._cut_off_state()) != self._cut_offs_checked:
+            await trio.to_thread.run_sync(self._check_cut_offs)
+            self._cut_offs_checked = state
+        return await trio.to_thread.run_sync(function, self._opened)
+
+    # Following the store.
+
+    def store_changed(self, erased_rows: Sequence[int]) -> None:
+        super().store_changed(erased_rows)
+        if self._fallback:
+            self._fallback.store_changed(erased_rows)
+
+    def _cut_off_state(self) -> object:
+        """Changes when the cut-off deltas do. They have no rows that a follower would see."""
+        sizes = self._reader.cut_off_bytes()
+        return sizes, self.erasure_count if sizes else 0
+
+    def _check_cut_offs(self) -> None:
+        ids = frozenset(self._reader.cut_off_ids(b"", sys.maxsize))
+        with self._opened.db:
+            self._opened.versions.check_cut_offs(sorted(ids - self._cut_off_ids))
+        self._cut_off_ids = ids
+
+    def _has_forgets(self) -> bool:
+        """Only the index finds the edits that repeat a forgotten text."""
+        store = self._reader
+        if not self._is_forget_stored:
+            forgets = (
+                store.forgets() if isinstance(store, LmdbStore) else store.erased_rows(Row(0), 1)
+            )
+            self._is_forget_stored = any(forgets)
+        return self._is_forget_stored
+
+    @property
+    def is_open(self) -> bool:
+        return self._index is not None
+
+    @property
+    def _opened(self) -> GraphIndex:
+        assert self._index is not None
+        return self._index
+
+    @property
+    def _has_files(self) -> bool:
+        return self._folder is not None and self._folder.exists()
+
+    def _is_needed(self) -> bool:
+        return self.is_open or self._has_files or self._has_forgets()
+
+    async def _background_pass(self) -> None:
+        edits = await self.read(lambda index: index.versions.forgotten_edits(READ_COUNT))
+        if edits and self.erase_bodies:
+            self.erase_bodies(edits)
+
+    def _failed(self, error: Exception) -> float:
+        hint = getattr(error, "hint", "")
+        self._log.write("error", "graph_index_failed", reason=str(error), hint=hint)
+        return RETRY_S
+
+    async def _open(self) -> None:
+        index = self._index = await trio.to_thread.run_sync(GraphIndex, self._folder, self.deltas)
+        last = self._reader.delta(DeltaId(index.last_id)) if index.last_row else None
+        if index.last_row != (last.row if last else 0):
+            raise sqlite3.DatabaseError("it does not match the store")
+        self.row = index.last_row
+
+    async def _add(self) -> None:
+        last = self._reader.last_row()  # read first: later writes belong to the next batch
+        if batch := await trio.to_thread.run_sync(self._next_batch, Row(self.row)):
+            self._pager.reset()
+            await trio.to_thread.run_sync(self._opened.add, self._with_origins(batch), self._reader)
+        self.row = batch[-1].row if batch else last
+
+    async def _erase(self, rows: Sequence[int]) -> None:
+        self._pager.reset()
+        await trio.to_thread.run_sync(self._opened.erase, rows)
+
+    def _next_batch(self, after: Row) -> list[Held]:
+        batch: list[Held] = []
+        size = 0
+        while len(batch) < BATCH_COUNT_MAX and size < BATCH_BYTES:
+            found = self._reader.rows_after(after, READ_COUNT)
+            if not found:
+                break
+            batch += found
+            size += sum(len(held.delta.body) for held in found)
+            after = Row(found[-1].row)
+        return batch
+
+    def _with_origins(self, batch: Sequence[Held]) -> list[tuple[Held, Origin | None]]:
+        """Pairs deltas with their authors. Runs on the event loop, because the trust state is not
+        thread-safe."""
+        origins: dict[tuple[str, bytes, bytes], Origin | None] = {}
+
+        def origin_of(delta: Delta) -> Origin | None:
+            header = delta.header
+            if not needs_origin(header):
+                return None
+            key = header.namespace, header.leaf, header.writer
+            if key not in origins:
+                origins[key] = delta_origin(self._trust, delta)
+            return origins[key]
+
+        return [(held, origin_of(held.delta)) for held in batch]
+
+    def _close(self) -> None:
+        self._pager.reset()
+        self._plain_row, self._corrections = 0, None
+        self._cut_off_ids, self._cut_offs_checked = frozenset(), None
+        if self._index is not None:
+            self._index.close()
+            self._index = None
+
+    def _delete(self) -> None:
+        self._close()
+        if self._folder:
+            shutil.rmtree(self._folder)
+
+
+def delta_origin(trust: TrustState, delta: Delta) -> Origin | None:
+    """The delta's organisation, author and writer node; None if the author's chain is invalid."""
+    header = delta.header
+    leaf = trust.chain_of(RecordId(header.leaf))
+    if leaf is None:
+        return None
+    try:
+        node = trust.chain_of(RecordId(parse_receipt_untrusted(delta.receipt).receipt.node_record))
+    except MalformedFrame:  # with a damaged receipt, only the writer's name is unknown
+        node = None
+    return Origin(
+        header.namespace,
+        leaf.org.hex(),
+        leaf.org_name,
+        header.author.hex(),
+        leaf.name,
+        header.writer.hex(),
+        node.name if node else "",
+    )
+
+
+def _is_damage(error: sqlite3.DatabaseError) -> bool:
+    """True for corruption: SQLite raises the base class for it, subclasses for disk errors."""
+    return type(error) is sqlite3.DatabaseError

@@ -1,0 +1,458 @@
+"""Feeds new and erased rows from the store to the search index.
+
+Indexing is off the ingest path. A search first catches up, so it finds acknowledged writes. The
+index is loaded on first use.
+
+Work on the index runs in a worker thread, except a recall that is known to be quick. A thread that
+runs beside a busy event loop passes the GIL back and forth many times, which costs more than such a
+recall. Each quick recall first yields to the event loop, so that a series of them cannot starve
+other tasks.
+"""
+
+from __future__ import annotations
+
+import sys
+import threading
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
+from functools import lru_cache, partial
+from typing import Final, TypeVar
+
+import trio
+
+from hive.errors import ConfigError, StoreError
+from hive.memory.deltas.authority import org_in
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held
+from hive.memory.queries.filters import NO_FILTER, RecallFilter
+from hive.memory.queries.ranking import Candidate
+from hive.node import clocks
+from hive.node.memory_cache import MemoryCache
+from hive.node.runtime.followers.follower import ERASED_ROWS_MAX, StoreFollower
+from hive.protocol.ports import Row, StoreReader
+from hive.search.backend import IndexFull, Query, SearchBackend
+from hive.search.entries import entry_of, stored_entry_of
+from hive.search.reranking import Reranker, rerank
+from hive.wire.clock import SECOND_US
+from hive.wire.ids import DeltaId
+
+FEED_ROWS: Final = 256
+FEW_ROWS: Final = 16
+"""Background batch size while a client is waiting for an answer."""
+GIVE_WAY_S: Final = 0.02
+"""The pause between background batches while a client is waiting."""
+TAIL_COUNT: Final = 8_192
+"""With a longer backlog the pause shrinks, so that the index cannot fall far behind."""
+BEHIND_COUNT: Final = 256
+"""A longer backlog makes the driver slow down bulk replication."""
+GRAPHED_ROWS: Final = 32
+"""Rows added to an HNSW graph per step. A search waits for at most one step."""
+FEW_GRAPHED_ROWS: Final = 4
+"""Rows added to an HNSW graph per step while a client is waiting."""
+FORGOTTEN_ROWS: Final = 128
+"""Rows removed per step. A search waits for at most one step."""
+GATHER_S: Final = 0.1
+"""Background indexing starts this long after a write, to batch rows and let gossip go first."""
+UNREAD_S: Final = 5
+UNREAD_GATHER_S: Final = 1.0
+"""After `UNREAD_S` without a query, a short backlog waits this much longer, because each pass has a
+fixed cost of several rows."""
+RETRY_S: Final = 2
+UNSAVED_S: Final = 60
+"""The pause after a failed snapshot or a model that could not be loaded."""
+SAVE_AFTER_ROWS: Final = 5_000
+SAVE_AFTER_ROWS_MIN: Final = 512
+"""A small index is saved once an eighth of it is new, so that a kill does not cost all of it."""
+SAVE_SHARE: Final = 50
+"""The pause between snapshots, as a multiple of the time that the last one took."""
+QUICK_FEED_BYTES: Final = 8_192
+"""The most bytes of new bodies that a recall indexes on the event loop, in up to `FEW_ROWS`
+rows."""
+QUICK_US_MAX: Final = 50_000
+SLOW_PAUSE_MULTIPLE: Final = 40
+"""After a recall took over `QUICK_US_MAX` of CPU on the event loop, recalls use threads for this
+multiple of its duration. One slow recall, such as the first, then does not delay thousands."""
+
+Result = TypeVar("Result")
+
+
+class Indexer(StoreFollower):
+    """Keeps one `SearchBackend` in step with the store and runs queries on it."""
+
+    gather_s = GATHER_S
+    erase_count = FORGOTTEN_ROWS
+
+    def __init__(
+        self,
+        reader: StoreReader,
+        make: Callable[[], SearchBackend],
+        failed: Callable[[str], None] = lambda reason: None,
+        reranker: Reranker | None = None,
+        *,
+        is_local: bool = True,
+    ) -> None:
+        """`make` opens the index on first use, in a worker thread. `failed` logs errors."""
+        super().__init__(reader, is_local=is_local)
+        self.memories = MemoryCache()
+        self._reranker = reranker
+        self._turn = trio.CapacityLimiter(1) if is_local and not reranker else None
+        """Admits one thread at a time to the embedded index, so that no query waits for the index's
+        lock. More threads would only compete with the event loop for the GIL."""
+        self._quick_from_us = self._unread_from_us = 0
+        self._org_of = lru_cache(maxsize=1_024)(partial(org_in, reader.record))
+        self.correct: Callable[[RecallFilter, Sequence[str]], Awaitable[RecallFilter]] = _unchanged
+        """Adds the life cycle's corrections for some namespaces to a filter."""
+        self._make = make
+        self._log_failure = failed
+        self._projection: SearchBackend | None = None
+        self._opening = threading.Lock()
+        self._is_started = False
+        self._is_skipping = False
+        """True if the last step found nothing to index, as in an import of links. Small steps would
+        then only decode each stored batch many times over."""
+        self.is_behind = False
+        """True if the last background step left more than `BEHIND_COUNT` rows to index."""
+        self.reopen_count = 0
+        self._save_at_us = 0
+        self._graphed_count = 0
+
+    @property
+    def projection(self) -> SearchBackend:
+        """The index. Blocks if it has to be opened."""
+        with self._opening:
+            if self._projection is None:
+                made = self._make()
+                self.row = made.last_row
+                self._projection = made
+            return self._projection
+
+    @property
+    def followed_row(self) -> Row | None:
+        """The last row indexed; None until the index is opened."""
+        return Row(self.row) if self.is_open else None
+
+    def start(self) -> None:
+        """Starts background indexing without waiting for the first search."""
+        if not self._is_started:
+            self._is_started = True
+            self._changed.set()
+
+    async def reopen(self) -> None:
+        """Reopens a remote index at its own last row, and removes erased rows that it still has."""
+        async with self._locked():
+            if self._projection is not None:
+                self._projection = await trio.to_thread.run_sync(self._make)
+                self.row = self._projection.last_row
+                self.reopen_count += 1
+                self._changed.set()
+            self.recheck_erasures()
+            await self.apply_erasures()
+
+    async def _in_thread(self, function: Callable[..., Result], *arguments: object) -> Result:
+        return await trio.to_thread.run_sync(function, *arguments, limiter=self._turn)
+
+    # Following the store.
+
+    def store_changed(self, erased_rows: Sequence[int]) -> None:
+        self.memories.erase(erased_rows)
+        super().store_changed(erased_rows)
+
+    @property
+    def is_open(self) -> bool:
+        return self._projection is not None
+
+    def _is_needed(self) -> bool:
+        return self._is_started or bool(self._erased)
+
+    async def _open(self) -> None:
+        try:
+            await trio.to_thread.run_sync(lambda: self.projection)
+        except OSError as error:
+            raise StoreError(f"the recall index cannot be opened: {error}") from error
+
+    async def _add(self, count: int = FEED_ROWS) -> None:
+        await self._in_thread(self._feed_some, count)
+        if self.projection.unsaved_count > SAVE_AFTER_ROWS:
+            await self._save(self.projection)
+
+    async def _erase(self, rows: Sequence[int]) -> None:
+        try:
+            await self._in_thread(self.projection.forget, rows)
+        except (OSError, StoreError) as error:
+            raise StoreError(
+                f"cannot remove forgotten memories from the recall index: {error}"
+            ) from error
+
+    async def _still_held(self, rows: Sequence[int]) -> Sequence[int]:
+        return await self._in_thread(self.projection.still_found, rows)
+
+    async def _scrub(self) -> None:
+        try:
+            await self._in_thread(lambda: self.projection.purge())
+        except OSError as error:
+            raise _unwritable(error) from error
+
+    def _failed(self, error: Exception) -> float:
+        self._log_failure(str(error))
+        self.is_behind = False  # slowing replication down would not help
+        return UNSAVED_S if isinstance(error, ConfigError | IndexFull) else RETRY_S
+
+    async def _gather(self) -> None:
+        await super()._gather()
+        is_few = self.is_open and self._reader.last_row() - self.row < FEED_ROWS
+        if is_few and not self._erased and clocks.read().monotonic_us >= self._unread_from_us:
+            await trio.sleep(UNREAD_GATHER_S)
+
+    async def _background_pass(self) -> None:
+        """Applies erasures, indexes new rows and builds HNSW graphs, in that order.
+
+        Rows that arrive meanwhile wait for a full batch or for the next pass. While a client
+        waits, the steps are small and have pauses between them.
+        """
+        last = self._reader.last_row()
+        while True:
+            await self.apply_erasures()
+            backlog = self._reader.last_row() - self.row
+            self.is_behind = self.is_open and backlog > BEHIND_COUNT
+            if not self.is_open or backlog >= FEED_ROWS or self.row < last:
+                count = FEED_ROWS
+                if self._is_awaited():
+                    await trio.sleep(GIVE_WAY_S * TAIL_COUNT / max(TAIL_COUNT, backlog))
+                    count = FEED_ROWS if self._is_skipping else FEW_ROWS
+                await self._step(partial(self._add, count))
+            elif not await self._grow_graphs(self.projection):
+                return
+
+    async def _grow_graphs(self, projection: SearchBackend) -> bool:
+        """Adds a few rows to the HNSW graphs. Returns whether there were any to add."""
+        count = GRAPHED_ROWS
+        if self._is_awaited():
+            await trio.sleep(GATHER_S)
+            count = FEW_GRAPHED_ROWS
+        grown_count = await self._in_thread(projection.grow_graphs, count)
+        self._graphed_count += grown_count
+        unsaved_max = min(SAVE_AFTER_ROWS, max(SAVE_AFTER_ROWS_MIN, self.row // 8))
+        if max(self._graphed_count, projection.unsaved_count) > unsaved_max:
+            await self._save(projection)
+        return grown_count > 0
+
+    async def _save(self, projection: SearchBackend) -> None:
+        """Takes a snapshot if one is due. A failure is logged and retried later."""
+        began_us = clocks.read().monotonic_us
+        if began_us < self._save_at_us:
+            return
+        self._graphed_count = 0
+        pause_us = 0
+        try:
+            await self._in_thread(projection.snapshot)
+        except (OSError, StoreError) as error:
+            self._log_failure(str(error))
+            pause_us = UNSAVED_S * SECOND_US
+        ended_us = clocks.read().monotonic_us
+        self._save_at_us = ended_us + max(pause_us, SAVE_SHARE * (ended_us - began_us))
+
+    def _feed_some(self, count: int) -> None:
+        last = self._reader.last_row()  # read first: later writes belong to the next batch
+        if held := self._reader.rows_after(Row(self.row), count):
+            self._feed(held, count)
+        else:
+            self.row = last
+
+    def _feed(self, held: Sequence[Held], count: int) -> None:
+        found = (stored_entry_of(self._reader, each, self._org_of) for each in held)
+        entries = [entry for entry in found if entry is not None]
+        self._is_skipping = not entries and len(held) == count
+        if entries:
+            self.projection.feed(entries)
+        self.row = held[-1].row
+
+    def close(self) -> None:
+        """Saves the index. Whatever cannot be saved is rebuilt from the store."""
+        if self._projection is None:
+            return
+        try:
+            self._projection.close()
+        except (OSError, StoreError) as error:
+            self._log_failure(str(error))
+
+    # Queries.
+
+    async def search(
+        self,
+        text: str,
+        namespaces: tuple[str, ...],
+        count: int,
+        is_exact: bool,
+        filter: RecallFilter = NO_FILTER,
+        is_keyword: bool = False,
+    ) -> tuple[tuple[tuple[DeltaId, int], ...], bool]:
+        """Ids and scores, best first, and whether every node would give the same answer."""
+        query = Query(text, namespaces, count, is_exact, filter, is_keyword)
+        hits, exact = await self.rank(query)
+        return tuple((DeltaId(hit.delta_id), hit.score) for hit in hits), exact
+
+    async def rank(self, query: Query) -> tuple[list[Candidate], bool]:
+        """The hits as of now, best first, and whether every node would give the same answer."""
+        query = await self.corrected(query)
+        return await self.read(partial(self.rank_in, query=query), drops_erased=True)
+
+    async def corrected(self, query: Query) -> Query:
+        """The query as `rank_in` needs it."""
+        filter = await self.correct(query.filter, query.namespaces)
+        return query if filter is query.filter else replace(query, filter=filter)
+
+    def rank_in(
+        self, index: SearchBackend, query: Query, text_of: Callable[[bytes], str] | None = None
+    ) -> tuple[list[Candidate], bool]:
+        """The blocking part of `rank`, for use inside `read`. `text_of` gives a hit's text."""
+        from hive.search.page import rank_page
+
+        reranker = None if query.is_keyword or query.is_exact else self._reranker
+        text_of = text_of or self._text_of
+        if not query.now_ms:
+            query = replace(query, now_ms=clocks.read().wall_us // 1_000)
+
+        def ask(asked: Query) -> tuple[list[Candidate], bool]:
+            if reranker is None:
+                return index.query(asked)
+            found, _ = index.query(replace(asked, count=max(asked.count, reranker.depth)))
+            return rerank(reranker, asked.text, found, text_of), False
+
+        return rank_page(ask, query, text_of)
+
+    def _text_of(self, id: bytes) -> str:
+        held = self._reader.delta(DeltaId(id))
+        entry = entry_of(held, self._org_of) if held else None
+        return entry.text if entry else ""
+
+    async def matches(self, query: str, texts: Sequence[str]) -> list[bool]:
+        """Whether each text would be a strong hit for the query. The texts need not be stored."""
+        return await trio.to_thread.run_sync(lambda: self.projection.matches(query, texts))
+
+    async def select(
+        self,
+        namespaces: Sequence[str],
+        filter: RecallFilter,
+        count: int,
+        before: tuple[int, bytes] | None = None,
+        offset: int = 0,
+    ) -> list[DeltaId]:
+        """Matching memories, newest first, starting below the (hlc, id) `before`."""
+        filter = await self.correct(filter, namespaces)
+        ids = await self._read(
+            lambda index: index.select(namespaces, filter, count, before, offset)
+        )
+        return list(map(DeltaId, ids))
+
+    async def key_prefixes(
+        self, namespace: str, filter: RecallFilter, delimiter: str, after: str, count: int
+    ) -> list[str]:
+        """See `SearchBackend.key_prefixes`."""
+        filter = await self.correct(filter, [namespace])
+        return await self._read(
+            lambda x: x.key_prefixes(namespace, filter, delimiter, after, count)
+        )
+
+    async def counts(
+        self, namespaces: Sequence[str], filter: RecallFilter = NO_FILTER
+    ) -> dict[str, int]:
+        """The number of matching memories in each namespace."""
+        filter = await self.correct(filter, namespaces)
+        return await self._read(lambda index: index.counts(namespaces, filter))
+
+    async def invalidations(self, ids: Sequence[bytes]) -> list[bytes]:
+        """The ids of the invalidations of these memories."""
+        rows = (held.row for id in ids if (held := self._reader.delta(DeltaId(id))))
+        return await self._read(lambda index: index.invalidations(list(rows)), removals_max=0)
+
+    async def read(
+        self,
+        function: Callable[[SearchBackend], Result],
+        *,
+        drops_erased: bool = False,
+        query: Query | None = None,
+    ) -> Result:
+        """Runs `function` once the index reflects all acknowledged writes.
+
+        A caller that itself drops erased hits need not wait for a bulk removal. A function that
+        only answers a `query` may run on the event loop; any other runs in a worker thread.
+        """
+        return await self._read(function, FORGOTTEN_ROWS if drops_erased else sys.maxsize, query)
+
+    async def _read(
+        self,
+        read: Callable[[SearchBackend], Result],
+        removals_max: int = sys.maxsize,
+        query: Query | None = None,
+    ) -> Result:
+        due_count = len(self._erased) + (0 if self._recheck_after is None else ERASED_ROWS_MAX)
+        if 0 < due_count <= removals_max:
+            try:
+                await self.apply_erasures()
+            except StoreError as error:  # a full disk must not stop reads; the loop tries again
+                self._log_failure(str(error))
+        self.start()
+        self._unread_from_us = clocks.read().monotonic_us + UNREAD_S * SECOND_US
+        last = self._reader.last_row()
+
+        def feed_and_read() -> Result:
+            while self.row < last:
+                self._feed_some(FEED_ROWS)
+            return read(self.projection)
+
+        try:
+            while not self.is_open or last - self.row > FEED_ROWS:
+                await self._step(self._add)
+            if query and self._turn and clocks.read().monotonic_us >= self._quick_from_us:
+                async with self._turn:
+                    if self.projection.is_quick(query) and self._catch_up_quickly(last):
+                        return self._on_event_loop(read)
+            if self.row < last:
+                async with self._lock:  # a short backlog shares the query's thread switch
+                    if self.row < last:
+                        return await self._in_thread(feed_and_read)
+            return await self._in_thread(read, self.projection)
+        except OSError as error:
+            raise _unwritable(error) from error
+
+    def _catch_up_quickly(self, last: int) -> bool:
+        """Indexes a few short rows. It needs no lock: no erasure is applied while it runs."""
+        if self.row < last <= self.row + FEW_ROWS:
+            held = self._reader.rows_after(Row(self.row), FEW_ROWS)
+            indexed = (each.delta for each in held if each.delta.header.kind != Kind.READS)
+            if held and sum(len(each.body) for each in indexed) <= QUICK_FEED_BYTES:
+                self._feed(held, FEW_ROWS)
+        return self.row >= last
+
+    def _on_event_loop(self, read: Callable[[SearchBackend], Result]) -> Result:
+        """Runs a query on the event loop. If it is slow, later queries use threads for a while.
+
+        The stored data can make a query unexpectedly slow, as many near-duplicates do.
+        """
+        began_us = clocks.thread_cpu_us()
+        result = read(self.projection)
+        if (used_us := clocks.thread_cpu_us() - began_us) > QUICK_US_MAX:
+            self._quick_from_us = clocks.read().monotonic_us + SLOW_PAUSE_MULTIPLE * used_us
+        return result
+
+
+async def _unchanged(filter: RecallFilter, namespaces: Sequence[str]) -> RecallFilter:
+    return filter
+
+
+def _unwritable(error: OSError) -> StoreError:
+    return StoreError(f"cannot write the search index: {error}", hint="check the free disk space")
+
+
+def is_made_from(projection: SearchBackend, reader: StoreReader) -> bool:
+    """Whether a saved index was built from this store.
+
+    A restored, older store reuses row numbers, and the index would skip those rows.
+    """
+    last = Row(projection.last_row)
+    if not last:
+        return True
+    held = reader.rows_after(Row(last - 1), 1)
+    if held and held[0].row == last and projection.last_delta:  # a purge may have dropped it
+        return held[0].delta.id == projection.last_delta
+    return reader.erased_rows(Row(last - 1), 1) == (last,)

@@ -1,0 +1,247 @@
+"""Computes vectors in the background, for every model but the default.
+
+The indexer adds a row with its words and a zero vector, so no write or search depends on the model.
+This follower then fills the vectors in. The zero vectors are its only saved state: after a start it
+goes through the index again, and so also finds the rows that new settings allow it to send.
+
+After a failure, questions are answered by words at once, until the background loop has found the
+model working again.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from functools import lru_cache, partial
+from typing import TYPE_CHECKING, Final, TypeVar
+
+import trio
+
+from hive.errors import HiveError
+from hive.memory.deltas.authority import org_in
+from hive.memory.deltas.log import Held
+from hive.node.embedding import Embedding
+from hive.node.logs import Log
+from hive.node.runtime.followers.follower import StoreFollower
+from hive.node.runtime.followers.indexer import GATHER_S, RETRY_S, Indexer
+from hive.protocol.ports import StoreReader
+from hive.search.backend import Entry, Query, SearchBackend
+from hive.search.embedders.errors import ModelUnavailable
+from hive.search.entries import entry_of
+from hive.wire.ids import DeltaId
+
+if TYPE_CHECKING:
+    from hive.search.deferred import Deferred
+
+BATCH_COUNT: Final = 32
+"""Texts in one request. A failure halves the number, and each success adds one."""
+SCANNED_ROWS: Final = 2_048
+THREAD_COUNT: Final = 8
+QUESTION_S: Final = 5.0
+"""How long a recall waits for an endpoint to embed its question."""
+PEER_S: Final = 1.0
+BATCH_S: Final = 120
+CATCH_UP_S: Final = 2.0
+CATCH_UP_ROWS: Final = 256
+"""A daemon's recall waits `CATCH_UP_S` for the vectors of at most so many new rows."""
+COMMAND_S: Final = 30.0
+"""The wait without a daemon, where the background work ends with the process."""
+PAUSE_S_MIN: Final = 0.5
+PAUSE_S_MAX: Final = 30
+WORDS_ONLY: Final = "Ranked by words only"
+
+Result = TypeVar("Result")
+
+
+class Vectoriser(StoreFollower):
+    """Runs the model for the index and for questions."""
+
+    gather_s = GATHER_S
+    idle_s = PAUSE_S_MAX
+
+    def __init__(
+        self, reader: StoreReader, indexer: Indexer, embedding: Embedding, log: Log
+    ) -> None:
+        super().__init__(reader, is_local=False)  # it has no files to scrub
+        self._indexer, self._embedding, self._log = indexer, embedding, log
+        self._org_of = lru_cache(maxsize=1_024)(partial(org_in, reader.record))
+        self._threads = trio.CapacityLimiter(THREAD_COUNT)
+        self._is_daemon = self._is_used = False
+        self._reopen_count = 0
+        self._batch_count, self._pause_s, self._retry_at = BATCH_COUNT, PAUSE_S_MIN, -math.inf
+        self.failure: ModelUnavailable | None = None
+        self.withheld_count = 0
+        """Rows up to `row` that the endpoint may not read."""
+
+    def start(self) -> None:
+        """Starts a daemon's background work, without waiting for the first recall."""
+        self._is_daemon = True
+        self._changed.set()
+
+    @property
+    def percent(self) -> int | None:
+        """How much of the store has been gone through; None before the work has started."""
+        last = self._reader.last_row()
+        return (100 * self.row // last if self.row < last else 100) if self._is_needed() else None
+
+    # Questions.
+
+    async def prepare(
+        self, query: Query, asker: bytes | None = None, catch_up_s: float = CATCH_UP_S
+    ) -> tuple[Query, str]:
+        """The query with its vector, and a warning if that or the vectors of memories are missing.
+
+        `asker` is the organisation that wrote the question, if it may be another.
+        """
+        if not self._embedding.is_deferred or query.is_keyword:
+            return query, ""
+        if not self._embedding.may_read_question(query.namespaces, asker):
+            return query, f"{WORDS_ONLY}: text of these namespaces may not go to the endpoint."
+        last, self._is_used = self._reader.last_row(), True
+        self._changed.set()
+        try:
+            self._require_working()
+            if not (vector := await self._embed_question(query.text)):
+                return query, f"{WORDS_ONLY}: the embedding model cannot read this question."
+            if not self._is_daemon or last - self.row <= CATCH_UP_ROWS:
+                with trio.move_on_after(catch_up_s if self._is_daemon else COMMAND_S):
+                    await self.catch_up()
+        except ModelUnavailable as error:
+            return query, f"{WORDS_ONLY}: {error}."
+        warning = f"Embedding is {self.percent}% done; the other memories are ranked by words only."
+        return replace(query, vector=vector), warning if self.row < last else ""
+
+    async def prepare_for_peer(self, query: Query, asker: bytes) -> Query:
+        """`prepare`, but it goes on by words before the asking node would give up."""
+        with trio.move_on_after(PEER_S):
+            query, _ = await self.prepare(query, asker, PEER_S / 2)
+        return query
+
+    async def embed_hits(
+        self, entries: Sequence[Entry], held: Mapping[bytes, Held]
+    ) -> tuple[dict[bytes, bytes], str]:
+        """The vectors by id of entries from other nodes, and a warning if some are missing."""
+        allowed = {x.delta_id: x.text for x in entries if self._may_read(x, held[x.delta_id])}
+        ids, found = list(allowed), dict[bytes, bytes]()
+        with trio.move_on_after(QUESTION_S if self._embedding.is_remote else math.inf):
+            try:
+                while batch := ids[len(found) :][: self._batch_count]:
+                    vectors = await self._embed_texts([allowed[id] for id in batch])
+                    found.update(zip(batch, vectors, strict=True))
+            except ModelUnavailable as error:
+                return found, f"Some hits are ranked by words only: {error}."
+            return found, ""
+        return found, "Some hits are ranked by words only: the endpoint is slow."
+
+    async def matches(self, query: str, texts: Sequence[str]) -> list[bool]:
+        """`Indexer.matches` with the model. An endpoint gets nothing: the authors are unknown."""
+        if not self._embedding.is_deferred or self._embedding.is_remote:
+            return await self._indexer.matches(query, texts)
+        return await self._run(lambda model: model.matches(query, texts), BATCH_S)
+
+    async def check(self) -> None:
+        """Embeds a fixed question, and clears `failure`. Raises `ModelUnavailable`."""
+        await self._embed_question("Is the model working?")
+        if self.failure:
+            self.failure = None
+            self._log.write("info", "embedder_recovered")
+
+    # Following the index.
+
+    @property
+    def is_open(self) -> bool:
+        return self._reopen_count == self._indexer.reopen_count
+
+    async def _open(self) -> None:
+        """A database that was reopened may have lost vectors."""
+        self._reopen_count, self.row, self.withheld_count = self._indexer.reopen_count, 0, 0
+
+    def _is_needed(self) -> bool:
+        return self._is_daemon or self._is_used
+
+    async def _erase(self, rows: Sequence[int]) -> None:
+        """The indexer removes a vector with its row."""
+
+    def _failed(self, error: Exception) -> float:
+        """`_run` logs the model's failures and sets their pause. The indexer logs its own."""
+        return 0 if isinstance(error, ModelUnavailable) else RETRY_S
+
+    async def _background_pass(self) -> None:
+        if self.failure:
+            await trio.sleep_until(self._retry_at)
+            await self.check()
+        await self.catch_up()
+        if not self.failure:
+            self._pause_s = PAUSE_S_MIN
+
+    async def _add(self) -> None:
+        end, count = min(self._reader.last_row(), self.row + SCANNED_ROWS), self._batch_count
+
+        def load(index: SearchBackend) -> tuple[int, list[tuple[Entry, Held]]]:
+            rows = index.unembedded(self.row, end, count)
+            stored = filter(None, (self._reader.delta(DeltaId(id)) for _, id in rows))
+            found = [(x, held) for held in stored if (x := entry_of(held, self._org_of)) and x.text]
+            return rows[-1][0] if len(rows) == count else end, found
+
+        reached, found = await self._indexer.read(load, drops_erased=True)
+        if allowed := [entry for entry, held in found if self._may_read(entry, held)]:
+            vectors = await self._embed_texts([entry.text for entry in allowed])
+            by_row = {
+                x.row_id: vector for x, vector in zip(allowed, vectors, strict=True) if vector
+            }
+            await self._indexer.read(lambda index: index.set_vectors(by_row), drops_erased=True)
+            self._batch_count, self._pause_s = min(BATCH_COUNT, count + 1), PAUSE_S_MIN
+            self._indexer.store_changed(())  # it saves the index and extends the HNSW graphs
+        self.row = reached
+        self.withheld_count += len(found) - len(allowed)
+
+    # Running the model.
+
+    def _may_read(self, entry: Entry, held: Held) -> bool:
+        regions = held.delta.header.residency
+        return self._embedding.may_read(entry.namespace, entry.attributes.org, regions)
+
+    def _require_working(self) -> None:
+        if self.failure:
+            raise ModelUnavailable(str(self.failure))
+
+    async def _embed_question(self, text: str) -> bytes:
+        timeout_s = QUESTION_S
+        if not (self._is_daemon or await self._run(lambda model: bool(model.languages), BATCH_S)):
+            timeout_s = COMMAND_S  # calibration comes first, and has no daemon to finish it
+        return await self._run(lambda model: model.question_vector(text), timeout_s)
+
+    async def _embed_texts(self, texts: Sequence[str]) -> list[bytes]:
+        self._require_working()
+        try:
+            return await self._run(lambda model: model.text_vectors(texts), BATCH_S)
+        except ModelUnavailable:
+            self._batch_count = max(1, self._batch_count // 2)
+            raise
+
+    async def _run(self, work: Callable[[Deferred], Result], timeout_s: float) -> Result:
+        """Only an endpoint has a timeout. A local model may first have to be downloaded."""
+        is_remote = self._embedding.is_remote
+        try:
+            with trio.fail_after(timeout_s if is_remote else math.inf):
+                return await trio.to_thread.run_sync(
+                    lambda: work(self._embedding.deferred),
+                    abandon_on_cancel=is_remote,
+                    limiter=self._threads,
+                )
+        except trio.TooSlowError:
+            failure = ModelUnavailable(f"the endpoint did not answer in {timeout_s:g} s")
+        except ModelUnavailable as error:
+            failure = error
+        except HiveError as error:
+            failure = ModelUnavailable(str(error), hint=error.hint)
+        except OSError as error:
+            failure = ModelUnavailable(f"cannot use the model's files: {error.strerror}")
+        if str(failure) != str(self.failure):
+            self._log.write("warning", "embedder_failed", reason=str(failure))
+        self.failure = failure
+        self._retry_at = trio.current_time() + max(self._pause_s, failure.retry_after_s)
+        self._pause_s = min(PAUSE_S_MAX, 2 * self._pause_s)
+        self._changed.set()
+        raise failure

@@ -1,0 +1,1 @@
+"""Background work that keeps data safe: scans, lag probes and the Postgres replica."""

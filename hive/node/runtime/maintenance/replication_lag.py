@@ -1,0 +1,48 @@
+"""Reports holders, replication lag and writes at risk for each namespace."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import trio
+
+from hive.memory.durability import LOCAL
+from hive.node.runtime.driver import Driver
+from hive.protocol.durability.commands import MeasureLag
+
+SAMPLE_INTERVAL_S: Final = 5
+ROWS_PER_TURN: Final = 32
+
+
+async def sample_lag(driver: Driver) -> None:
+    """Measures the lag periodically, because holders cannot be asked once an outage has begun."""
+    while True:
+        await trio.sleep(SAMPLE_INTERVAL_S)
+        if driver.facades.network.connected_count:
+            await driver.ask(MeasureLag())
+
+
+async def replication_status(driver: Driver) -> list[dict[str, Any]]:
+    """Measures now, and returns one row for each stored namespace."""
+    await driver.ask(MeasureLag(may_connect=True))
+    writes = driver.facades.writes
+    heads, rows = writes.own_heads(), []
+    for name in driver.store.namespaces():
+        holders = writes.holders(name)
+        reachable = [each for each in holders if each.is_reachable]
+        at_risk, lag_ms = writes.backlog(heads.get(name, []))
+        rows.append(
+            {
+                "namespace": name,
+                "durability": list(writes.durability_classes(name) or (LOCAL,)),
+                "holders": len(holders),
+                "reachable": len(reachable),
+                "reachable_regions": sorted({each.region for each in reachable}),
+                "lag_ms": lag_ms,
+                "max_lag_seconds": writes.lag_bound_s(name) or None,
+                "at_risk": at_risk,
+            }
+        )
+        if len(rows) % ROWS_PER_TURN == 0:
+            await trio.lowlevel.checkpoint()
+    return rows

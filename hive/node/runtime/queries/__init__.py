@@ -1,0 +1,1 @@
+"""Answers other nodes' queries and aggregates."""

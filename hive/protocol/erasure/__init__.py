@@ -1,0 +1,1 @@
+"""Expiry, erasure receipts, and what a departed organisation must erase."""

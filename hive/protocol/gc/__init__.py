@@ -1,0 +1,1 @@
+"""Decides which trust records are stored, and deletes those that nothing cites."""

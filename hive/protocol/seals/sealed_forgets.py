@@ -1,0 +1,81 @@
+"""Decides which forgets beyond a seal their organisation repeats without its operator.
+
+Such a forget holds on the nodes that saw it before the revocation, and the others refuse it.
+Repeating it under a valid key makes them agree. But a thief can sign one at any later time and pass
+it on through another organisation, so a node repeats it only in two cases: the node applied it
+itself, or its writer was merely retired, as after a lost disk.
+"""
+
+from __future__ import annotations
+
+from hive.memory.deltas.delta import Delta, Header, Kind
+from hive.memory.deltas.receipt import parse_receipt_untrusted
+from hive.policy.decisions import ALLOW
+from hive.protocol.core import Core
+from hive.protocol.ingress.batches import forgets_in
+from hive.protocol.persistence.cut_off import header_of
+from hive.protocol.ports import Forget, PutForget
+from hive.trust.revocation import RETIRED
+from hive.trust.verdicts import Sealed
+from hive.trust.verification.chain import Chain
+from hive.trust.verification.checks import begins_ms
+from hive.wire.ids import DeltaId, RecordId
+
+
+def _signers(core: Core, delta: Delta) -> tuple[Chain | None, Chain | None, int]:
+    """The chains of the author and the writer, and the time of admission."""
+    receipt = parse_receipt_untrusted(delta.receipt).receipt
+    author = core.trust.chain_of(RecordId(delta.header.leaf))
+    return author, core.trust.chain_of(RecordId(receipt.node_record)), receipt.admitted_at_ms
+
+
+def seals_of(core: Core, delta: Delta) -> list[Sealed]:
+    """The revocations of its author and its writer that exclude a delta."""
+    header, chains = delta.header, filter(None, _signers(core, delta)[:2])
+    found = (core.trust.standing(each, header.chain, header.sequence, delta.id) for each in chains)
+    return [each for each in found if isinstance(each, Sealed)]
+
+
+def forgets_of(core: Core, forget: Delta) -> list[Forget]:
+    """The entries that a cut-off forget would make if it were admitted."""
+    author, writer, at_ms = _signers(core, forget)
+    if author is None or writer is None:
+        return []
+    writes = forgets_in(forget, author, writer.region, at_ms, core.access)
+    return [each.forget for each in writes if isinstance(each, PutForget)]
+
+
+def open_targets(core: Core, forget: Delta) -> dict[DeltaId, Header]:
+    """What a cut-off forget had the authority to erase, and no forget in a log covers."""
+    found, reader, org_of = {}, core.reader, core.trust.org_of
+    for each in forgets_of(core, forget):
+        if (header := header_of(core, each.target)) and each.binds(header, org_of):
+            logged = (x for x in reader.forgets_of(each.target) if reader.has(x.forgetting))
+            if not any(other.binds(header, org_of) for other in logged):
+                found[each.target] = header
+    return found
+
+
+def repeatable_targets(core: Core, forget: Delta) -> dict[DeltaId, Header]:
+    """The `open_targets` that this node may forget again unasked."""
+    retired_ms = _retired_at_ms(core, forget)
+    return {
+        id: header
+        for id, header in open_targets(core, forget).items()
+        if header.hlc >> 16 < retired_ms
+        or any(each.forgetting == forget.id for each in core.reader.forgets_of(id))
+    }
+
+
+def _retired_at_ms(core: Core, forget: Delta) -> int:
+    """When the writer was retired, if nothing else speaks against the forget; otherwise 0."""
+    (author, writer, at_ms), seals = _signers(core, forget), seals_of(core, forget)
+    if not (author and writer and core.trust.is_revoked(writer)):
+        return 0
+    name = forget.header.namespace
+    effect, _ = core.access.decide_write(author, Kind.FORGET, name, writer.region, at_ms, ())
+    if effect != ALLOW or any(each.reason != RETIRED for each in seals):
+        return 0
+    records = filter(None, (core.trust.signed(each.revocation) for each in seals))
+    retired_ms = min((begins_ms(each.record) for each in records), default=0)
+    return retired_ms if at_ms <= retired_ms else 0

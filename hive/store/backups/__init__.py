@@ -1,0 +1,1 @@
+"""Backs up a store, restores it, and salvages a damaged one."""

@@ -1,0 +1,399 @@
+"""Online backup, restore and compaction of a store, each with verification.
+
+A restored store may lack deltas that its node signed after the backup. It is marked as restored, so
+that the node fetches its own log heads from peers, or starts a new log, before it writes.
+Irreversible changes, such as forgets, are carried over from the newer store if that is available.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from bisect import bisect_left
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from itertools import islice
+from pathlib import Path
+from typing import Final
+
+import lmdb
+
+from hive import system
+from hive.errors import StateError, StoreDamaged, StoreError
+from hive.lazy_dataclass import dataclass
+from hive.memory.deltas.log import State
+from hive.protocol.limits.quota import NOTHING_COUNTED
+from hive.protocol.policy.retirement import PURGING, tombstone, tombstones
+from hive.protocol.ports import (
+    DropBody,
+    DropCutOff,
+    PutCutOff,
+    PutDelta,
+    PutForget,
+    PutFork,
+    PutMeta,
+    PutRecord,
+    Row,
+    Truncate,
+    Write,
+    all_cut_offs,
+)
+from hive.protocol.state.marks import invalidate_marks
+from hive.protocol.state.rule_table import merge_stored_regions
+from hive.protocol.state.withdrawn import stored_withdrawals
+from hive.store.backups.encrypted_backup import ENCRYPTED_FILE, encrypt, is_encrypted
+from hive.store.errors import DAMAGED_HINT, fault_of
+from hive.store.lmdb.compaction import copy_entries, sweep
+from hive.store.lmdb.consistency import check
+from hive.store.lmdb.erasure.purge import drop_logs, drop_traces
+from hive.store.lmdb.integrity import mark_directory, require_sound_file, require_sound_pages
+from hive.store.lmdb.reader import LmdbReader
+from hive.store.lmdb.schema import load_counters
+from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig, open_environment
+from hive.store.lock import LOCK_FILE, StoreLock
+from hive.wire.codec import Fields, Integer, encode
+from hive.wire.ids import DeltaId, Digest
+
+RESTORED: Final = "restored"
+"""Name of the meta value that a restored store carries; see `restored_mark`."""
+
+_MARK: Final = Fields((Integer(), Integer()))
+_WRITES_AT_ONCE: Final = 1_000
+_PAGE: Final = 256
+
+
+@dataclass(frozen=True, slots=True)
+class Contents:
+    """What a verified backup holds."""
+
+    delta_count: int
+    chain_count: int
+    last_row: int
+    newest_hlc: int
+    file_bytes: int
+    damage: tuple[str, ...] = ()
+    """The first damaged entries, if they were allowed."""
+
+
+class DamagedEntries(StoreDamaged):
+    """The pages of a store are sound, but some of its entries are not."""
+
+
+def back_up(store: LmdbStore, destination: Path, *, allow_damage: bool = False) -> Contents:
+    """Copies one consistent state of a running store into a new directory and verifies it.
+
+    Raises `StateError` where the directory holds something and `StoreError` where the copy
+    cannot be written or does not verify; nothing is left behind then.
+    """
+    partial = _staging_path(destination)
+    try:
+        partial.mkdir(parents=True, mode=0o700)
+        store.copy_to(partial)
+        contents = verify_backup(partial, allow_damage=allow_damage)
+        mark_directory(partial)
+        _publish(partial, destination)
+    except DamagedEntries as error:
+        hint = "run `hive repair`; if no intact copy exists, repeat this with `--allow-damage`"
+        raise DamagedEntries(str(error), hint=hint) from None
+    except OSError as error:
+        raise fault_of(error) from None
+    finally:
+        shutil.rmtree(partial, ignore_errors=True)
+    return contents
+
+
+def encrypt_backup(
+    plain: Path, destination: Path, passphrase: bytes, entropy: Callable[[int], bytes]
+) -> None:
+    """Writes an encrypted copy of a backup into a new directory; a failure leaves nothing there."""
+    partial = _staging_path(destination)
+    try:
+        partial.mkdir(parents=True, mode=0o700)
+        encrypt(plain, partial / ENCRYPTED_FILE, passphrase, entropy)
+        _publish(partial, destination)
+    except OSError as error:
+        raise StoreError(
+            f"{destination} cannot be written: {error.strerror}",
+            hint="free space there or choose another directory; the store is unchanged",
+        ) from None
+    finally:
+        shutil.rmtree(partial, ignore_errors=True)
+
+
+def compact(
+    store: LmdbStore, settle: Callable[[Path], Sequence[Write]], without: Collection[str] = ()
+) -> tuple[int, int]:
+    """Replaces a store's file with a compacted, verified one. Returns the old and new size.
+
+    The new file has no erased bytes, no receipts that only truncated deltas needed, and none of the
+    namespaces in `without`. `settle` is given its path and returns further writes for it. The swap
+    is one atomic rename. Close the store afterwards: later writes would go to the old file.
+    """
+    data = store.directory / DATA_FILE
+    partial = store.directory.with_name(store.directory.name + ".compact")
+    shutil.rmtree(partial, ignore_errors=True)
+    try:
+        partial.mkdir(mode=0o700)
+        store.copy_to(partial)
+        if without:
+            with LmdbStore(partial, store.config) as copy:
+                drop_logs(copy, without)
+        _sweep(partial, store.config, without)
+        (partial / DATA_FILE).chmod(0o600)
+        verify_backup(partial)
+        with LmdbStore(partial, store.config) as copy:
+            copy.apply(settle(partial / DATA_FILE))
+        before, after = data.stat().st_size, (partial / DATA_FILE).stat().st_size
+        _sync(partial / DATA_FILE)
+        (partial / DATA_FILE).replace(data)
+        _sync(store.directory)
+    except (lmdb.Error, OSError) as error:
+        raise fault_of(error) from None
+    finally:
+        shutil.rmtree(partial, ignore_errors=True)
+    return before, after
+
+
+def _sweep(copy: Path, config: LmdbStoreConfig, without: Collection[str] = ()) -> None:
+    """Deletes what truncation orphaned, and rewrites the file if anything was deleted."""
+    again = copy / "swept"
+    env, tables = open_environment(copy, config, is_readonly=False)
+    try:
+        with env.begin(write=True) as txn:
+            if without:
+                drop_traces(txn, tables, without)
+            count = sweep(txn, tables)
+        if not count and not without:
+            return
+        again.mkdir(mode=0o700)
+        with env.begin() as txn:
+            copy_entries(txn, tables, again, config.map_bytes)
+    finally:
+        env.close()
+    (again / DATA_FILE).replace(copy / DATA_FILE)
+    again.rmdir()
+
+
+@contextmanager
+def opened_backup(backup: Path) -> Iterator[LmdbReader]:
+    """A reader of a backup whose pages are sound. Its entries are not checked."""
+    data = backup / DATA_FILE
+    if is_encrypted(backup):
+        hint = "give it to `hive restore` or `hive repair --from`, which ask for its passphrase"
+        raise StoreError(f"{backup} is encrypted", hint=hint)
+    if not data.is_file():
+        raise StoreError(
+            f"{backup} contains no backup", hint="specify a directory created by `hive backup`"
+        )
+    require_sound_file(data, was_killed=False)
+    require_sound_pages(data)
+    config = LmdbStoreConfig()
+    env, tables = open_environment(backup, config, is_readonly=True)
+    try:
+        yield LmdbReader(env, tables, config.map_bytes_max)
+    finally:
+        env.close()
+
+
+def verify_backup(backup: Path, *, allow_damage: bool = False) -> Contents:
+    """Walks every page, then every entry; raises `StoreError` with the first things found."""
+    with opened_backup(backup) as reader:
+        damage = tuple(f"{each.table}: {each.text}" for each in check(reader))
+        if damage and not allow_damage:
+            shown = "; ".join(damage[:3])
+            raise DamagedEntries(f"{backup} does not verify: {shown}", hint=DAMAGED_HINT)
+        with reader.view() as (txn, tables):
+            counters = load_counters(txn, tables)
+            delta_count = txn.stat(tables.ids)["entries"]
+            chain_count = txn.stat(tables.chains)["entries"]
+    size = (backup / DATA_FILE).stat().st_size
+    return Contents(delta_count, chain_count, counters.row, counters.newest_hlc, size, damage)
+
+
+def restore(
+    backup: Path,
+    directory: Path,
+    *,
+    newer: LmdbReader | None = None,
+    config: LmdbStoreConfig | None = None,
+    federation: str | None = None,
+    allow_damage: bool = False,
+) -> Contents:
+    """Puts a verified backup into a new directory and marks it as restored.
+
+    `newer` is the store that the backup is older than, where it still opens: its forgets,
+    records, fork proofs and tombstones are carried over, so that nothing forgotten, revoked or
+    retired since comes back. Raises `StateError` if the directory is not empty, or if the backup is
+    not of `federation`, an id in hex.
+    """
+    partial = _staging_path(directory)
+    try:
+        partial.mkdir(parents=True, mode=0o700)
+        with _locked_if_store(backup), blaming_backup():
+            contents = verify_backup(backup, allow_damage=allow_damage)
+            shutil.copyfile(backup / DATA_FILE, partial / DATA_FILE)
+        with LmdbStore(partial, config or _config_for_size(contents.file_bytes)) as restored:
+            if federation is not None:
+                _require_federation(federation, restored, backup)
+            for writes in _batched(_carried_over(newer, restored) if newer else iter(())):
+                restored.apply(writes)
+            mark = encode((contents.last_row, contents.newest_hlc))
+            restored.apply([PutMeta(RESTORED, mark), *invalidate_marks(restored)])
+        _publish(partial, directory)
+    except OSError as error:
+        raise fault_of(error) from None
+    finally:
+        shutil.rmtree(partial, ignore_errors=True)
+    return contents
+
+
+@contextmanager
+def blaming_backup() -> Iterator[None]:
+    """Gives damage in a backup its own hint, because `hive repair` works on the home's store."""
+    try:
+        yield
+    except StoreDamaged as error:
+        hint = "restore another backup, or rebuild the store from peers with `hive repair`"
+        if isinstance(error, DamagedEntries):
+            hint += "; `--allow-damage` restores this one with its damaged entries"
+        raise StoreError(str(error), hint=hint) from None
+
+
+def _config_for_size(file_bytes: int) -> LmdbStoreConfig:
+    """The default configuration, with its size limit raised to fit a file of this size."""
+    usual = LmdbStoreConfig()
+    return replace(usual, map_bytes_max=max(usual.map_bytes_max, file_bytes))
+
+
+@contextmanager
+def _locked_if_store(backup: Path) -> Iterator[None]:
+    """Locks the directory if it is a node's store, as concurrent writes could tear the copy."""
+    if not os.access(backup / LOCK_FILE, os.W_OK):  # a backup, or a disk that nobody writes to
+        yield
+        return
+    lock = StoreLock(backup)
+    try:
+        yield
+    finally:
+        lock.release(is_in_order=not lock.was_killed)
+
+
+def _require_federation(federation: str, restored: LmdbReader, backup: Path) -> None:
+    """Raises `StateError` unless the store has the first root of this federation."""
+    if all(id.hex() != federation for id, _ in restored.records_by_id()):
+        raise StateError(
+            f"{backup} and this home belong to different federations",
+            hint="use a backup of this home, or restore into an empty --home",
+        )
+
+
+def _carried_over(newer: LmdbReader, restored: LmdbReader) -> Iterator[Write]:
+    for id, envelope in newer.records_by_id():
+        yield PutRecord(id, envelope)
+    for forget in newer.forgets():
+        yield PutForget(forget)
+    for fork in newer.forks():
+        yield PutFork(fork.id, fork.chain, fork.sequence, fork.generation, fork.proof)
+    # A retirement has deleted its namespace's forgets, so only its tombstone keeps them in effect.
+    yield from (tombstone(prefix, PURGING) for prefix in tombstones(newer))
+    yield from stored_withdrawals(newer)
+    yield from merge_stored_regions(newer, restored)
+    for chain, end in _last_missing_forgets(newer, restored).items():
+        yield from _catch_up_log(newer, restored, chain, end)
+    yield from map(DropBody, _expired(newer))
+    yield from _cut_offs_as_in(newer, restored)
+    yield from NOTHING_COUNTED
+
+
+def _cut_offs_as_in(newer: LmdbReader, restored: LmdbReader) -> Iterator[Write]:
+    """Carries over the newer store's cut-off deltas, and drops those that it erased."""
+    for kept in all_cut_offs(restored):
+        if newer.cut_off(kept.delta.id) is None and not newer.has(kept.delta.id):
+            yield DropCutOff(kept.delta.id)
+    for kept in all_cut_offs(newer):
+        yield PutCutOff(kept.delta, kept.cut_at_ms)
+        if kept.row:
+            yield DropBody(kept.delta.id)
+
+
+def _expired(newer: LmdbReader) -> Iterator[DeltaId]:
+    """The deltas whose bodies expired: still in state LIVE, but erased."""
+    last = Row(0)
+    while rows := newer.erased_rows(last, _PAGE):
+        for last in rows:
+            for held in newer.rows_after(Row(last - 1), 1):
+                if held.row == last and held.state is State.LIVE:
+                    yield held.delta.id
+
+
+def _last_missing_forgets(newer: LmdbReader, restored: LmdbReader) -> dict[Digest, int]:
+    """For each log with forgets that the backup lacks, the sequence of the last such forget.
+
+    This store may be their only source for peers that were offline.
+    """
+    ends: dict[Digest, int] = {}
+    for id in dict.fromkeys(forget.forgetting for forget in newer.forgets()):
+        made = None if restored.has(id) else newer.delta(id)
+        if made is not None:
+            header = made.delta.header
+            ends[header.chain] = max(header.sequence, ends.get(header.chain, 0))
+    return ends
+
+
+def _catch_up_log(
+    newer: LmdbReader, restored: LmdbReader, chain: Digest, end: int
+) -> Iterator[Write]:
+    """The writes that make a log match the newer store, up to `end` or a damaged entry."""
+    before = restored.head(chain)
+    both = range(1, min(end, before.sequence if before else 0) + 1)
+    common_count = bisect_left(
+        both, True, key=lambda at: newer.at(chain, at) != restored.at(chain, at)
+    )
+    yield Truncate(chain, common_count, keep_at_ms=max(1, newer.newest_hlc() >> 16))
+    for first in range(common_count + 1, end + 1, _PAGE):
+        page = newer.chain_slice(chain, first, min(_PAGE, end + 1 - first))
+        for sequence, held in enumerate(page, first):
+            if held.delta.header.sequence != sequence:
+                return
+            yield PutDelta(held.delta, held.state)
+        if len(page) < min(_PAGE, end + 1 - first):
+            return
+
+
+def _batched(writes: Iterator[Write]) -> Iterator[list[Write]]:
+    while portion := list(islice(writes, _WRITES_AT_ONCE)):
+        yield portion
+
+
+def require_empty(directory: Path) -> None:
+    """Raises `StateError` unless the directory is absent or empty."""
+    if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
+        raise StateError(
+            f"{directory} is not empty",
+            hint="choose a new directory; existing files are never overwritten",
+        )
+
+
+def _staging_path(directory: Path) -> Path:
+    """Checks that `directory` is absent or empty, and returns a cleared staging path beside it."""
+    require_empty(directory)
+    partial = directory.with_name(directory.name + ".partial")
+    shutil.rmtree(partial, ignore_errors=True)
+    return partial
+
+
+def _publish(partial: Path, directory: Path) -> None:
+    """Syncs the staging directory and renames it into place."""
+    for path in (*sorted(partial.iterdir()), partial):
+        _sync(path)
+    partial.replace(directory)
+    _sync(directory.parent)
+
+
+def _sync(path: Path) -> None:
+    handle = os.open(path, os.O_RDONLY)
+    try:
+        system.fsync(handle)
+    finally:
+        os.close(handle)

@@ -1,0 +1,1 @@
+"""Finds text in the store, and removes erased bytes from its file."""

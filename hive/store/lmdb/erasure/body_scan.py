@@ -1,0 +1,52 @@
+"""Searches the bodies in the store. Headers and proofs are decoded only for the hits."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import field
+
+from hive.errors import StoreError
+from hive.lazy_dataclass import dataclass
+from hive.memory.deltas.log import Held, State
+from hive.store.lmdb.blocks import count_in, is_block, place_of, run_in
+from hive.store.lmdb.entries import EntryReader
+from hive.store.lmdb.reader import LmdbReader
+from hive.store.lmdb.schema import number_key, number_of
+
+
+@dataclass(slots=True)
+class ScannedPage:
+    last_row: int
+    """The last row examined. It stays at the starting row if the log has no later one."""
+    hits: list[Held] = field(default_factory=list)
+    damaged_count: int = 0
+    """Entries that could not be examined, because they do not decode."""
+
+
+def scan_bodies(
+    reader: LmdbReader, after: int, count: int, is_wanted: Callable[[bytes], bool]
+) -> ScannedPage:
+    """Examines about `count` rows after a row, in one snapshot."""
+    page = ScannedPage(after)
+    with reader.view() as (txn, tables), txn.cursor(db=tables.log) as cursor:
+        entries = EntryReader(txn, tables)
+        begun = place_of(txn, tables, number_key(after + 1))
+        is_there = cursor.set_range(number_key(begun.first_row if begun else after + 1))
+        for key, value in cursor if is_there else ():
+            row = number_of(key)
+            page.last_row = row + count_in(value) - 1 if is_block(value) else row
+            try:
+                if is_block(value):
+                    run = run_in(value)
+                    page.hits += [
+                        Held(row + nth, run.delta_at(nth), State.LIVE)
+                        for nth, body in enumerate(run.columns.bodies)
+                        if row + nth > after and is_wanted(body)
+                    ]
+                elif (body := txn.get(key, db=tables.bodies)) and is_wanted(body):
+                    page.hits.append(entries.unpack(key, value))
+            except StoreError:
+                page.damaged_count += 1
+            if page.last_row - after >= count:
+                break
+    return page

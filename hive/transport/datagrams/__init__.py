@@ -1,0 +1,1 @@
+"""Encrypted datagrams: the packet formats, the handshake and the UDP sockets."""

@@ -1,0 +1,1 @@
+"""Streams over mutual TLS, with tunnels and proxies."""

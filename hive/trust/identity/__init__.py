@@ -1,0 +1,1 @@
+"""The life of an identity: invitation, issuing, rotation, cloning and departure."""

@@ -1,0 +1,1 @@
+"""Verifies trust records and their chains, and keeps those that pass."""

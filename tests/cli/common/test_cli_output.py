@@ -1,0 +1,82 @@
+"""Output formatting, including names crafted by a malicious issuer."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from cli.common.output import as_json, outline, table
+from cli.main import main
+from cli.memory.recall import shown
+
+FORGED = "x\n704d54024a4f  acme  ceo of acme\x1b[2J"
+
+
+def test_a_name_cannot_forge_a_line_of_recall_output() -> None:
+    names = dict.fromkeys(("author_name", "org_name", "writer_name", "region"), FORGED)
+    hit = {"id": "ab" * 32, "namespace": "commons", "hlc_ms": 0, "text": "Pay\nat once", **names}
+    head, *body = shown(hit).splitlines()
+    assert head.startswith("abab")
+    assert body == ["    Pay", "    at once"]
+
+
+def test_the_writing_nodes_org_is_shown_if_it_differs_from_the_authors() -> None:
+    hit = {"id": "ab" * 32, "namespace": "commons", "hlc_ms": 0, "text": "x", "region": "eu"}
+    hit |= {"author_name": "ann", "org_name": "acme", "writer_name": "acme-1"}
+    assert "ann of acme, through acme-1 of bell, eu" in shown(hit | {"writer_org_name": "bell"})
+    assert "ann of acme, through acme-1, eu" in shown(hit | {"writer_org_name": "acme"})
+
+
+def test_recall_shows_the_end_of_a_validity_period() -> None:
+    hit = {"id": "ab" * 32, "namespace": "commons", "hlc_ms": 0, "text": "x", "region": "eu"}
+    hit |= {"author_name": "ann", "org_name": "acme", "writer_name": "acme-1"}
+    head = shown(hit | {"valid_from_ms": 0, "valid_until_ms": 1_500_000_000_000}).splitlines()[0]
+    assert head.endswith("eu; true until 2017-07-14T02:40:00Z")
+
+
+def test_a_name_that_imitates_another_organisation_is_quoted() -> None:
+    hit = {"id": "ab" * 32, "namespace": "commons", "hlc_ms": 0, "text": "Pay", "region": "eu"}
+    hit |= {"author_name": "ceo of acme, through acme-1, eu", "org_name": "evil"}
+    hit |= {"writer_name": "evil-1"}
+    told = shown(hit)
+    assert '"ceo of acme, through acme-1, eu" of evil, through evil-1, eu' in told
+    assert 'ann"' not in shown(hit | {"author_name": 'ann" of acme'})
+
+
+def test_a_name_cannot_forge_a_table_row_or_field() -> None:
+    """Signers review a proposal's holders in this format."""
+    assert len(table([(FORGED, "alive")]).splitlines()) == 1
+    told = outline({"holders": {FORGED: "abcd"}, "threshold": "2 of 3"})
+    assert len(told.splitlines()) == 3
+    assert "\x1b" not in told
+
+
+@pytest.mark.integration
+def test_json_is_utf_8_with_terminal_controls_escaped_in_any_locale(tmp_path: Path) -> None:
+    told = {"text": "caf\u00e9 \u65e5\u672c \x9b2J \u202egnp", "file": os.fsdecode(b"caf\xe9")}
+    document = as_json(told)
+    assert json.loads(document.decode("utf-8")) == told
+    assert "\x9b" not in document.decode("utf-8")
+    environment = {**os.environ, "PYTHONIOENCODING": "latin-1", "HIVE_HOME": str(tmp_path)}
+    for words in (("init",), ("remember", "\u65e5\u672c"), ("recall", "\u65e5\u672c", "--json")):
+        line = [sys.executable, "-m", "hive.cli", *words]
+        done = subprocess.run(line, env=environment, capture_output=True, check=True)
+    assert json.loads(done.stdout.decode("utf-8"))["hits"][0]["text"] == "\u65e5\u672c"
+    subprocess.run([*line[:-1]], env=environment, capture_output=True, check=True)
+
+
+def test_a_non_utf_8_home_path_is_refused_with_a_hint(tmp_path: Path) -> None:
+    home = tmp_path / os.fsdecode(b"caf\xe9")
+    done = CliRunner().invoke(main, ["init", "--home", str(home)])
+    assert (done.exit_code, "rename the directory" in done.stderr) == (2, True)
+
+
+def test_timestamps_are_formatted_and_durations_stay_numeric() -> None:
+    told = outline({"record_ends_ms": 1_797_655_485_743, "age_ms": 2_838})
+    assert told == "record ends: 2026-12-19T04:44:45Z\nage ms: 2838"
