@@ -73,7 +73,7 @@ async def find_memory(
 def require_version(key: str, current: Held | None, version: str, *, or_copy: bool = False) -> None:
     """Raises `Conflict` unless the key's current version has this id or id prefix.
 
-    `or_copy` accepts a restored copy of it, which an orderer counts as the same version.
+    `or_copy` accepts a reissue of it, which an orderer counts as the same version.
     """
     found = current.delta.id.hex() if current else ""
     copied = (x.id.hex() for x in origins_of(current.delta.header)) if current and or_copy else ()

@@ -1,7 +1,7 @@
 """A node's home folder: `config.toml`, `keys/`, `store/`, `recall/` and the control socket.
 
 `initialise` creates a federation for one machine: a 1-of-1 root, an organisation, an issuer, a node
-and an agent, with all keys in one keyring. `Home.is_original` detects a copied store, which must
+and an agent, with all keys in one keyring. `Home.is_original` detects a cloned store, which must
 not append to the original's logs.
 """
 
@@ -135,7 +135,8 @@ class Home:
         return LmdbStore(self.store, bounds)
 
     def place(self, data: Path | None = None) -> bytes:
-        """A digest of the machine id and the store file's device and inode, which a copy changes.
+        """A digest of the machine id and the store file's device and inode, which differ in a
+        clone.
 
         `data` names a new file that is about to replace the store's. Renaming keeps its inode.
         """

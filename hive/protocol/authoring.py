@@ -160,7 +160,7 @@ class Authoring(Component):
         return [effect for job in delayed.values() for effect in self._start_batch(job, now)]
 
     def reissue(self, command: Author, now: Now) -> Effects:
-        """Writes copies of cut-off deltas, ahead of the log's queued writes.
+        """Reissues cut-off deltas, ahead of the log's queued writes.
 
         The caller gets no reply. It reads the outcome from the store once `is_reissuing` is false.
         """

@@ -56,7 +56,7 @@ class Recall:
     is_keyword: bool = False
     """Match only memories that contain every word of `text`."""
     folds: bool = False
-    """Return the copies of a statement as one hit."""
+    """Return the duplicates of a statement as one hit."""
     now_ms: int = 0
     """The time from which dates such as "yesterday" are counted; 0 for the node's clock."""
 

@@ -80,7 +80,7 @@ class PeerPorts:
     trust: TrustState | None = None
     members: View | None = None
     is_copy: bool = False
-    """Whether the store was restored or copied: another copy may have voted as this node."""
+    """Whether the store was restored or cloned: another instance may have voted as this node."""
     erasure_progress: Callable[[Held], Progress] = lambda held: Progress.PENDING
     """How far a forgotten body is erased from the node's files."""
     draft_progress: Callable[[bytes], Progress] = lambda action: Progress.NOT_STORED

@@ -77,7 +77,8 @@ class Forget:
 class CutOff:
     """A delta that was cut off its log. It is in no digest, answer or export, but is kept (P17).
 
-    If the body was erased after the cut, `row` is its entry in `erased_rows`; otherwise it is 0.
+    If the body was erased after the truncation, `row` is its entry in `erased_rows`; otherwise it
+    is 0.
     """
 
     row: Row
@@ -185,8 +186,8 @@ class VoidDelta:
 class Truncate:
     """Removes a log's deltas above `last_sequence` from the log and the indexes.
 
-    With `keep_at_ms`, the time of the cut, they are kept as `CutOff` until they are
-    live in the log again. `WriteQueue` sets it on every cut but a residency handover's.
+    With `keep_at_ms`, the time of the truncation, they are kept as `CutOff` until they are
+    live in the log again. `WriteQueue` sets it on every truncation but a residency handover's.
     """
 
     chain: Digest
@@ -383,7 +384,7 @@ class StoreReader(IndexedRecords, Protocol):
     def restored_pairs(
         self, count_max: int, after: tuple[DeltaId, DeltaId] | None = None
     ) -> tuple[tuple[DeltaId, DeltaId], ...]:
-        """Every (origin, copy) of `reissues_of`, in order."""
+        """Every (origin, reissue) of `reissues_of`, in order."""
 
     def forks(self) -> tuple[KeptFork, ...]:
         """Every kept fork proof, by id."""
@@ -400,13 +401,13 @@ class StoreReader(IndexedRecords, Protocol):
         """
 
     def erased_rows(self, row: Row, count_max: int) -> tuple[Row, ...]:
-        """The rows after `row`, ascending, whose live delta was forgotten, cut or expired.
+        """The rows after `row`, ascending, whose live delta was forgotten, cut off or expired.
 
         A store follower must erase these, even if it missed the notification.
         """
 
     def last_row(self) -> Row:
-        """The highest row ever assigned, even if it was cut since; 0 before the first."""
+        """The highest row ever assigned, even if it was cut off since; 0 before the first."""
 
     def meta(self, name: str) -> bytes | None:
         """A small named value."""
@@ -447,8 +448,8 @@ def all_cut_offs(reader: StoreReader, after: Position | None = None) -> Iterator
 def standing_for(reader: StoreReader, id: DeltaId, naming: Header) -> DeltaId:
     """Resolves the target `id` of the update or invalidation whose header is `naming`.
 
-    If the target was cut off and restored, returns the copy that the same organisation wrote in the
-    same namespace.
+    If the target was cut off and restored, returns the reissue that the same organisation wrote in
+    the same namespace.
     """
     copies = () if reader.has(id) else reader.reissues_of(id)
     org = org_in(reader.record, naming.leaf) if copies else None
@@ -459,7 +460,7 @@ def standing_for(reader: StoreReader, id: DeltaId, naming: Header) -> DeltaId:
 
 
 def replaced_by(reader: StoreReader, copy: Header) -> tuple[DeltaId, ...]:
-    """The cut-off deltas that a restored copy replaces; empty for an ordinary delta."""
+    """The cut-off deltas that a reissued delta replaces; empty for an ordinary delta."""
     return tuple([each.id for each in origins_of(copy) if not reader.has(each.id)])
 
 

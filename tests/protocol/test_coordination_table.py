@@ -30,7 +30,7 @@ class Rig:
         return {reply.nonce: reply.status for _, reply in batch.replies}
 
 
-def test_a_writer_that_outlasts_its_lock_cannot_commit_over_the_next():
+def test_a_writer_whose_lock_expired_cannot_overwrite_the_next_writer():
     rig = Rig()
     assert rig.ask(Verb.LOCK, 1) == {1: Status.OK}
     assert rig.ask(Verb.LOCK, 2) == {}
@@ -38,21 +38,21 @@ def test_a_writer_that_outlasts_its_lock_cannot_commit_over_the_next():
     assert rig.ask(Verb.SWAP, 1, at_s=7) == {1: Status.CONFLICT}
 
 
-def test_a_successor_recognises_a_repeated_swap():
+def test_a_restarted_orderer_recognises_a_repeated_swap():
     rig = Rig()
     rig.ask(Verb.SWAP, 1)
     rig.restart()
     assert rig.ask(Verb.SWAP, 1) | rig.ask(Verb.SWAP, 2) == {1: Status.OK, 2: Status.CONFLICT}
 
 
-def test_ended_entries_leave_their_page():
+def test_expired_entries_are_removed_from_their_page():
     rig, other = Rig(), bytes(15) + b"x"
     rig.ask(Verb.SWAP, 1, ttl_ms=1)
     rig.ask(Verb.SWAP, 2, at_s=100, key=other)
     assert [each.key for each in unpack(rig.table.pages[0])] == [other]
 
 
-def test_a_damaged_table_is_not_believed_and_is_replaced_by_the_next_write():
+def test_a_damaged_table_is_rejected_and_replaced_by_the_next_write():
     for suffix in ("/0", "/head"):
         rig = Rig()
         rig.ask(Verb.SWAP, 1)

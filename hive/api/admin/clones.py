@@ -1,4 +1,4 @@
-"""Revokes a node together with the identities that enrolled from copies of its disk."""
+"""Revokes a node together with the identities that enrolled from clones of its disk."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ async def revoke(
     is_dry_run: bool,
     wait_s: int = WAIT_S,
 ) -> View:
-    """The subject goes first, so that no further copy can enrol. This node is always kept."""
+    """The subject goes first, so that no further clone can enrol. This node is always kept."""
     async with node.identity.copy_watch.lock:
         subject = revocations.find_member(node, name)
         kept = [_require_copy(node, subject, reason, each) for each in keep]

@@ -206,7 +206,7 @@ async def originals_bundle(
 
 
 def _with_body(call: Call, original: Delta) -> Delta:
-    """The original with its body, if a copy still has the content."""
+    """The original with its body, if a reissue still has the content."""
 
     def former_ids(id: DeltaId) -> list[DeltaId]:
         header = call.node.history.header_of(id)

@@ -91,7 +91,7 @@ async def revoke(
     kept: Sequence[bytes] = (),
     wait_s: int = WAIT_S,
 ) -> View:
-    """Ends one agent or node of this organisation. `kept` are copies of it that stay valid."""
+    """Ends one agent or node of this organisation. `kept` are clones of it that stay valid."""
     _require_reason(reason)
     subject = find_member(node, name)
     signer_for(node, subject)  # raises before anybody is asked
@@ -327,7 +327,7 @@ def _previous(node: Node, current: Ended, reason: str) -> Ended:
 
 
 def own_if_copy(node: Node, subject: Ended, reason: str) -> list[bytes]:
-    """This node's inception if it is a copy of the subject: a restored node revokes its past."""
+    """This node's inception if it is a clone of the subject: a restored node revokes its past."""
     own = node.trust.signed(node.own.record)
     if own is None or not isinstance(own.record, NodeRecord):
         return []
@@ -339,7 +339,7 @@ def find_member(node: Node, name: str) -> AgentRecord | NodeRecord:
     """The newest generation of the member with this name, label or inception.
 
     A revoked member counts only if no other has the name.
-    A name that a node shares only with its copies means the original, unless this node is one.
+    A name that a node shares only with its clones means the original, unless this node is one.
     """
     trust, own = node.trust, node.own
     found: dict[bytes, AgentRecord | NodeRecord] = {}

@@ -99,7 +99,7 @@ def _require_terms(text: str) -> None:
 
 
 def _edges(filter: RecallFilter, interval: str) -> tuple[int, ...]:
-    """Calendar buckets in UTC, cut at both ends. Their range must not come from the data."""
+    """Calendar buckets in UTC, clipped at both ends. Their range must not come from the data."""
     last_ms = clocks.read().wall_us // 1_000 if filter.until_ms is None else filter.until_ms
     if filter.since_ms is None or filter.since_ms > last_ms:
         hint = "set `since` to a past time, such as 2026-01-01"

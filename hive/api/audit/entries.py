@@ -29,7 +29,8 @@ class Found(NamedTuple):
 
 
 def cut_off_records(store: StoreReader) -> list[Delta]:
-    """The records that a revocation or a fork took out of their logs, and that have no copy."""
+    """The records that a revocation or a fork took out of their logs, and that were not
+    reissued."""
     return [
         kept.delta
         for kept in all_cut_offs(store)

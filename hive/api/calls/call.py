@@ -429,9 +429,9 @@ class Call:
         return header.author == self.agent and covers_namespace(prefix, header.namespace)
 
     def _copies_of(self, octets: bytes, prefix: str) -> list[Held]:
-        """The copies that replace cut-off deltas with this prefix, so that old ids stay usable.
+        """The reissues that replace cut-off deltas with this prefix, so that old ids stay usable.
 
-        Once the original is gone, only a copy by this node's organisation is believed.
+        Once the original is gone, only a reissue by this node's organisation is believed.
         """
         node, found = self.node, list[Held]()
         pairs = node.store.restored_pairs(PREFIX_MATCH_COUNT_MAX, (DeltaId(octets), DeltaId(b"")))

@@ -71,7 +71,7 @@ class OrderedKeys:
         return content.key if content else None
 
     def _stored(self, id: DeltaId) -> Held | None:
-        """The version or its restored copy; None if it or its body has not arrived."""
+        """The version or its reissue; None if it or its body has not arrived."""
         held = self._call.get(self._node.history.current_id(id))
         if held and not held.delta.body and self._node.render.log_entry(held)["state"] == "missing":
             return None

@@ -81,7 +81,7 @@ def find_cut_off(call: Call, prefix: str) -> CutOff:
 
 
 def find_to_forget(call: Call, prefix: str) -> Held:
-    """`Call.find`, which also finds a cut-off delta, and prefers it to its restored copy."""
+    """`Call.find`, which also finds a cut-off delta, and prefers it to its reissue."""
     if not call.node.store.ids_with_prefix(_octets(prefix), 1):
         try:
             kept = find_cut_off(call, prefix)
@@ -97,9 +97,9 @@ def _octets(prefix: str) -> bytes:
 
 
 async def with_cut_off_relatives(call: Call, versions: Iterable[Held]) -> list[Held]:
-    """Adds the originals, copies and earlier versions that a cut separated from a memory.
+    """Adds the originals, reissues and earlier versions that a truncation separated from a memory.
 
-    Holders erase originals, copies and later cut-off versions by themselves, so those that the
+    Holders erase originals, reissues and later cut-off versions by themselves, so those that the
     caller may not name are left out. The rest are named for older nodes.
     """
     store, found = call.node.store, {held.delta.id: held for held in versions}
@@ -139,7 +139,7 @@ async def cut_off_with_key(call: Call, namespace: str, key: str) -> list[Held]:
 
 
 async def relatives_of(call: Call, held: Held) -> list[Held]:
-    """The deltas one step across a cut: originals, restored copies and their versions."""
+    """The deltas one step across a truncation: originals, reissues and their versions."""
     store, header = call.node.store, held.delta.header
     earlier = predecessors(header)
     cut = [as_held(kept) for kept in map(store.cut_off, earlier) if kept]
@@ -157,7 +157,7 @@ async def matching_cut_off(
 ) -> list[Held]:
     """The cut-off memories whose last version passes a filter, as a search index judges it.
 
-    A restored one is left out, because its copy is judged in the log. The result stops somewhere
+    A restored one is left out, because its reissue is judged in the log. The result stops somewhere
     beyond the number that one forget takes.
     """
     replaced: set[DeltaId | None] = set()

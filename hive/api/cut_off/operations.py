@@ -119,7 +119,7 @@ async def cut_off_restore(
         except Refused as error:
             error.hint += f" Choose a valid agent with --agent. Restored so far: {len(run.copies)}."
             raise
-    if not dry_run:  # an earlier run may have stored copies without getting their receipts
+    if not dry_run:  # an earlier run may have stored reissues without getting their receipts
         call.repeated += filter(
             None, await paced_map(lambda x: restored_as(call, x.delta), selected)
         )
@@ -160,7 +160,7 @@ async def cut_off_drop(
 
 
 async def _drop_everywhere(call: Call, selected: Sequence[CutOff], dry_run: bool) -> None:
-    """A forget of the ids themselves would also erase other versions and restored copies."""
+    """A forget of the ids themselves would also erase other versions and reissues."""
     try:
         for kept in selected:
             header = replace(kept.delta.header, kind=Kind.MEMORY)  # a cut-off forget may go too

@@ -28,7 +28,7 @@ BATCH_COUNT: Final = 256
 
 
 def restored_as(call: Call, delta: Delta) -> DeltaId | None:
-    """The delta in a log that stands for a cut-off one: a copy of it or of its original."""
+    """The delta in a log that stands for a cut-off one: a reissue of it or of its original."""
     for id in (delta.id, *(origin.id for origin in origins_of(delta.header))):
         if id != delta.id and call.node.store.has(id):
             return id
@@ -58,7 +58,7 @@ def _target_of(delta: Delta) -> DeltaId | None:
 
 
 class Restoration:
-    """One run. The caller holds `SharedState.editing`, so no two runs copy the same delta."""
+    """One run. The caller holds `SharedState.editing`, so no two runs reissue the same delta."""
 
     def __init__(self, call: Call) -> None:
         self._call = call

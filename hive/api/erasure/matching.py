@@ -17,7 +17,7 @@ _PIECE_MARKS: Final = PARTS_FIELD.encode(), PART_SUFFIX.encode()
 
 
 class Matcher:
-    """One search. It also finds a term that the split of an adapter item has cut in two, and
+    """One search. It also finds a term that the split of an adapter item has divided in two, and
     reports that for whichever of the two pieces it sees later."""
 
     def __init__(self, term: Term) -> None:

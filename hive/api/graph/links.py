@@ -46,7 +46,7 @@ class LinkItem(TypedDict):
 
 
 class BatchWritten(Acknowledged):
-    """One id for each item, in order. A skipped item has the id of its earlier copy."""
+    """One id for each item, in order. A skipped item has the id of its earlier duplicate."""
 
     ids: list[str]
     written: int
@@ -110,7 +110,7 @@ async def link_many(
 
 
 def _with_current_ids(call: Call, fact: Fact) -> Fact:
-    """The id of a memory that was restored or moved stands for its copy."""
+    """The id of a memory that was restored or moved stands for its reissue."""
     ends = (fact.subject, fact.object)
     subject, object = (node_name(call, end) if len(end) == 64 else end for end in ends)
     return fact._replace(subject=subject, object=object)

@@ -83,7 +83,7 @@ async def recalled_with_queued(call: Call, stored: Recalled, asked: Recall) -> R
 
 
 def _without(hit: Hit, hidden: set[bytes]) -> Hit | None:
-    """If the hit itself is hidden, one of its copies takes its place."""
+    """If the hit itself is hidden, one of its duplicates takes its place."""
     kept = [each for each in (hit.held, *hit.copies) if each.delta.id not in hidden]
     count = hit.copy_count + len(kept) - len(hit.copies) - 1
     return Hit(kept[0], hit.score, hit.is_strong, tuple(kept[1:]), count) if kept else None

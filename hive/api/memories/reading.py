@@ -224,7 +224,7 @@ async def recollection(
 
 
 def _hit_view(call: Call, provenances: dict[object, View], hit: commands.Hit) -> Hit:
-    """A recalled memory with its provenance and its copies."""
+    """A recalled memory with its provenance and its duplicates."""
     if queued := call.in_outbox(hit.held.delta.id):
         view: View = dict(queued_memory(call.node, queued))
     else:

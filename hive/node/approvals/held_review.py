@@ -189,7 +189,7 @@ class HeldReview:
         else:
             return ""
         current = life.current
-        if origins_in(draft.parents):  # a restored copy need not follow the current version
+        if origins_in(draft.parents):  # a reissue need not follow the current version
             return _changed(current.id) if current and current.hlc >> 16 > proposal.at_ms else ""
         if current is None:
             return _gone(base) if base else ""

@@ -197,7 +197,7 @@ class Eraser:
             return await self._erase()
 
     async def sweep_cut_off(self) -> None:
-        """Applies the erasures that are due to cut-off deltas and restored copies."""
+        """Applies the erasures that are due to cut-off deltas and reissues."""
         if not (self._store.cut_off_ids(b"", 1) or self._store.restored_pairs(1)):
             return
         with trio.move_on_after(SWEEP_S_MAX):
@@ -280,7 +280,7 @@ class Eraser:
     def _place(self, data: Path) -> list[Write]:
         """The writes that update `Home.marks` for the rewritten file.
 
-        An original store must still count as the original afterwards, and a copy as a copy.
+        An original store must still count as the original afterwards, and a clone as a clone.
         """
         if self._home.is_original(self._store):
             return [*self._home.marks(data)]

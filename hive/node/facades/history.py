@@ -106,15 +106,15 @@ class History:
         return cut_off.header_of(self._core, id)
 
     def restored_copies(self, origin: DeltaId, like: Header | None = None) -> list[Held]:
-        """The restored copies of a cut-off delta, oldest first.
+        """The reissues of a cut-off delta, oldest first.
 
-        Only copies by the original's organisation count. If the header `like` is given, the copies
-        are compared with it instead of the original's header.
+        Only reissues by the original's organisation count. If the header `like` is given, the
+        reissues are compared with it instead of the original's header.
         """
         return cut_off.restored_copies(self._core, origin, like)
 
     def current_id(self, id: DeltaId, like: Header | None = None) -> DeltaId:
-        """The id of the oldest restored copy if the delta was cut off and restored, else `id`."""
+        """The id of the oldest reissue if the delta was cut off and restored, else `id`."""
         return cut_off.current_id(self._core, id, like)
 
     def foreign_data(self) -> dict[str, int]:

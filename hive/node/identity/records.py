@@ -181,7 +181,7 @@ def is_copied(home: Home, reader: StoreReader) -> bool:
 
 
 def clear_copy_mark(home: Home) -> tuple[Write, ...]:
-    """The writes that stop treating the store as a copy, once it has its own identity."""
+    """The writes that stop treating the store as a clone, once it has its own identity."""
     return *home.marks(), PutMeta(RESTORED, b"")
 
 
@@ -263,7 +263,7 @@ def node_search(signer: Signer) -> RenewalLetter:
 
 @dataclass(frozen=True, slots=True)
 class FreshKeys:
-    """Random keys for a new identity, which no copy of the keyring contains."""
+    """Random keys for a new identity, which no clone's keyring contains."""
 
     node: Ed25519Key
     next_node: Ed25519Key

@@ -1,6 +1,6 @@
 """Gives a copied or restored store a new node identity before it writes.
 
-Sharing an identity with the original would fork its logs, so the copy asks its issuer for a record
+Sharing an identity with the original would fork its logs, so the clone asks its issuer for a record
 under fresh keys. Until then it is read-only and offline. After a crash it asks again.
 """
 

@@ -47,7 +47,7 @@ from hive.wire.ids import Inception, RecordId
 ROTATED_META: Final = "rotated"
 _UPDATING: Final = threading.Lock()
 NOTHING_BEGUN: Final = PutMeta(ROTATED_META, b"")
-"""Clears the pending rotations of a copied store. The copy must not finish them, because its seal
+"""Clears the pending rotations of a cloned store. The clone must not finish them, because its seal
 would cut off the writes that only the original has."""
 
 Member: TypeAlias = NodeRecord | AgentRecord

@@ -1,6 +1,6 @@
-"""Logs nodes that enrol from a copy of another node's home, and revokes them with that node.
+"""Logs nodes that enrol from a clone of another node's home, and revokes them with that node.
 
-`hive revoke` revokes the copies that its node knows of. This module covers the rest: a copy that
+`hive revoke` revokes the clones that its node knows of. This module covers the rest: a clone that
 enrolled at another issuer node, and an original that was revoked with the organisation's offline
 keys.
 """
@@ -47,7 +47,7 @@ class CopyWatch:
         self._logged = {copy.inception for copy in clones_in(facades.trust, facades.own.org)}
         self._changed = trio.Event()
         self.lock = trio.Lock()
-        """Held while copies are revoked, so that none is revoked twice."""
+        """Held while clones are revoked, so that none is revoked twice."""
 
     def admitted(self, label: str) -> None:
         """Called after a trust record of the kind `label` was stored."""
@@ -55,7 +55,7 @@ class CopyWatch:
             self._changed.set()
 
     async def run(self) -> None:
-        """Checks for copies at startup, and after each new node record or revocation."""
+        """Checks for clones at startup, and after each new node record or revocation."""
         while True:
             self._changed = trio.Event()
             try:
@@ -69,7 +69,7 @@ class CopyWatch:
             await trio.sleep(GATHER_S)
 
     def log_new(self) -> list[NodeRecord]:
-        """Logs the copies that were not logged yet, and returns all that are not revoked."""
+        """Logs the clones that were not logged yet, and returns all that are not revoked."""
         copies = clones_in(self._facades.trust, self._facades.own.org)
         if new := [copy for copy in copies if copy.inception not in self._logged]:
             self._log.write(

@@ -26,7 +26,7 @@ class IssuanceLimitConfig:
     """Records per identity and day; two are normal. A lower value stops a thief sooner, but also an
     operator who rotates often. 4–200."""
     rebirth_count_max: int = 4
-    """New identities per day for copies of one node. A higher value lets a thief fill the node
+    """New identities per day for clones of one node. A higher value lets a thief fill the node
     quota sooner. 1–64."""
     org_count_max: int = 16_384
     """Records per day for the whole organisation. The limit grows by this amount with every 4,096

@@ -86,7 +86,7 @@ REFUSAL_COUNT_MAX: Final = 64
 """The most refusals that wait to be logged. Anyone can cause them."""
 _LEDGER: Final = Array(Octets(1, 65_536), 4_096)
 NO_INVITES: Final = PutMeta(LEDGER_META, encode(()))
-"""Clears the invites of a copied store, which cannot know which have been used since."""
+"""Clears the invites of a cloned store, which cannot know which have been used since."""
 
 _device_leaf: Final = lru_cache(maxsize=256)(issue_leaf)
 """Caches certificates that a device signed, so that replayed requests cannot keep it busy."""

@@ -1,4 +1,4 @@
-"""Doctor findings about identities that enrolled from a copy of a node's disk."""
+"""Doctor findings about identities that enrolled from a clone of a node's disk."""
 
 from __future__ import annotations
 

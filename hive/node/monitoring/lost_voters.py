@@ -36,7 +36,7 @@ def _loss_of(node: Node, voter: Voter) -> str:
 
 
 def is_replaced(node: Node, org: bytes, identity: bytes) -> bool:
-    """Whether a valid node has enrolled from a copy or backup of this identity's home."""
+    """Whether a valid node has enrolled from a clone or backup of this identity's home."""
     sources = (each for copy in clones_in(node.trust, org) for each in sources_of(copy))
     return any(each.inception == identity for each in sources)
 

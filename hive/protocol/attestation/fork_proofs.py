@@ -74,7 +74,7 @@ class ForkProofs(Component):
         return [SendFrame(peer, Forks(told).to_body())] if told else []
 
     def apply(self, proof: ForkProof, generation: int, first_bad: int) -> Effects:
-        """Stores a verified proof, cuts the log before `first_bad` and forwards the proof."""
+        """Stores a verified proof, truncates the log before `first_bad` and forwards the proof."""
         header = proof.first.header
         writes: list[Write] = [
             PutFork(proof.id, proof.chain, proof.sequence, generation, proof.to_bytes())

@@ -212,7 +212,7 @@ class RecordSync(Component):
         self.leaves.recover(stored)
 
     def recover(self, now: Now) -> None:
-        """After a restore from backup, truncates again the logs that known revocations cut."""
+        """After a restore from backup, repeats the truncations that known revocations require."""
         if self.core.is_restored:
             self._write_queue.retry_later(self.truncation.all_cuts())
 

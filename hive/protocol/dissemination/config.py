@@ -93,7 +93,7 @@ class TreeConfig:
     crossing_wait_us: int = SECOND_US
     """Upper bound of an extra wait before grafting from another region. Each node draws its wait
     once, so usually only one node per region fetches a delta. Allow several round trips; higher
-    values save copies but add latency."""
+    values save duplicates but add latency."""
     digest_interval_us: int = 20 * MILLISECOND_US
     """How long ids are batched into one digest. Higher values delay repair. 1–100 ms."""
     digest_ids_max: int = 4_096

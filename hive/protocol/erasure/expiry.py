@@ -57,7 +57,7 @@ class Expiry:
         self._config = config
         self._sweep_at = 0
         self.has_backlog = False
-        """Whether the last sweep was cut short."""
+        """Whether the last sweep stopped early."""
         self._reached: dict[str, tuple[Hlc, bytes]] = {}
         """The last delta examined in each namespace."""
         self._left_off = ""

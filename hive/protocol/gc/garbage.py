@@ -166,7 +166,7 @@ class Marking:
             page = reader.chain_slice(chain, first, count)
             sequences = [held.delta.header.sequence for held in page]
             if sequences != list(range(first, first + count)):
-                self.is_damaged = reader.head(chain) == head  # otherwise it was cut just now
+                self.is_damaged = reader.head(chain) == head  # otherwise it was cut off just now
             else:
                 self.mark(id for held in page for id in cited_in(held.delta))
                 first += count

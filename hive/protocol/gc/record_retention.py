@@ -120,7 +120,7 @@ class RecordRetention:
     def is_departed(self, record: NodeRecord, horizon_ms: int) -> bool:
         """Whether a node record is too old to be worth its memory and its verification at start.
 
-        An unrevoked copy of a node stays, because revoking its source must find it.
+        An unrevoked clone of a node stays, because revoking its source must find it.
         """
         core = self._core
         if record.not_after_ms >= horizon_ms or record.inception == core.own.inception:

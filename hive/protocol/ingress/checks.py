@@ -98,7 +98,7 @@ def signatures_are_paid(judgement: Judgement, view: View) -> Verdict | None:
     return None if lack is None else Refusal(LACKS[lack])
 
 
-# ── 11 · no cut of the log is in progress ──────────────────────────────────────────────────
+# ── 11 · no truncation of the log is in progress ───────────────────────────────────────────
 
 
 def log_is_open(judgement: Judgement, view: View) -> Verdict | None:

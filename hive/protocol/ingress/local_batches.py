@@ -242,7 +242,8 @@ class LocalBatches:
         return outputs
 
     def _acknowledge(self, judgement: Judgement) -> Verdict:
-        """Repeats step 13, unless the run was dropped after a failed write or a cut of its log."""
+        """Repeats step 13, unless the run was dropped after a failed write or a truncation of its
+        log."""
         if not self._ingress.view.store.has(judgement.run.ids[0]):
             return _PREDECESSOR_LOST
         return self._ingress.acknowledge(judgement)

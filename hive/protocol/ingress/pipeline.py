@@ -355,7 +355,7 @@ class IngressPipeline:
     def _continues_stored_log(self, run: Run) -> bool:
         """Whether the run continues the stored delta before it.
 
-        Without this check, an author could make peers cut and refetch a log forever. A valid
+        Without this check, an author could make peers truncate and refetch a log forever. A valid
         replacement branch arrives in order, so its first delta passes.
         """
         store, last = self._view.store, run.first.sequence - 1
@@ -365,7 +365,7 @@ class IngressPipeline:
         return continuation(run.ids[0], run.first, head, None) is Continuation.NEXT
 
     def _displace(self, judgement: Judgement) -> list[Output]:
-        """Cuts the log so that a later key generation's delta replaces an earlier one's.
+        """Truncates the log so that a later key generation's delta replaces an earlier one's.
 
         This does not wait for the old key's revocation and its seal. Otherwise a thief of the old
         key, or a peer that withholds the revocation, could keep replicas different forever. It also

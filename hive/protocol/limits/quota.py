@@ -227,7 +227,7 @@ class StorageQuotas:
     def release(
         self, delta: Delta, bytes_count: int, *, is_cut: bool, row: int | None = None
     ) -> None:
-        """Refunds an erased body or, with `is_cut`, a whole delta that was cut from its log.
+        """Refunds an erased body or, with `is_cut`, a whole delta that was cut off from its log.
 
         `row` is its row in the store, or None if it was not stored yet.
         """

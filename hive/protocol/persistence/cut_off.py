@@ -1,9 +1,9 @@
-"""Keeps the deltas that a cut removes from a log, until a deliberate erasure destroys them (P17).
+"""Keeps the deltas that truncation removes from a log, until they are deliberately erased (P17).
 
-A *cut* truncates a log after a fork or a revocation. The store keeps the removed deltas, with the
-time of the cut. Their bodies are erased when the keep period ends, when retention or residency
-requires it, or when any version or copy of the memory is forgotten. A forget of an original also
-applies to its restored copies, in whatever order they arrive.
+A log is truncated after a fork or a revocation. The store keeps the removed deltas, with the
+time of the truncation. Their bodies are erased when the keep period ends, when retention or
+residency requires it, or when any version or reissue of the memory is forgotten. A forget of an
+original also applies to its reissues, in whatever order they arrive.
 
 These erasures are derived from durable state: immediately after the write that causes them, and
 again by a periodic sweep, which covers crashes and failed writes.
@@ -46,7 +46,7 @@ from hive.wire.ids import DeltaId, RecordId
 
 DROPPED_META: Final = "dropped/"
 PAGE_COUNT: Final = 512
-"""Cut-off deltas, and restored copies, that one step of the sweep looks at."""
+"""Cut-off deltas, and reissues, that one step of the sweep looks at."""
 
 
 def must_leave(core: Core, namespace: str) -> bool:
@@ -62,10 +62,10 @@ def must_leave(core: Core, namespace: str) -> bool:
 
 
 def restored_copies(core: Core, origin: DeltaId, like: Header | None = None) -> list[Held]:
-    """The copies of a delta that are in logs, oldest first.
+    """The reissues of a delta that are in logs, oldest first.
 
-    Any delta can claim to be a copy, so only copies in the namespace and by the organisation of
-    `like` count. It defaults to the original's header; if that is unknown, the caller must check
+    Any delta can claim to be a reissue, so only reissues in the namespace and by the organisation
+    of `like` count. It defaults to the original's header; if that is unknown, the caller must check
     them.
     """
     if not (ids := core.reader.reissues_of(origin)):
@@ -77,7 +77,7 @@ def restored_copies(core: Core, origin: DeltaId, like: Header | None = None) -> 
 
 
 def current_id(core: Core, id: DeltaId, like: Header | None = None) -> DeltaId:
-    """The id of the oldest restored copy if the delta was cut off and restored, else `id`."""
+    """The id of the oldest reissue if the delta was cut off and restored, else `id`."""
     if core.pending.state(id) not in (None, State.VOID):
         return id
     like = header_of(core, id) or like
@@ -146,7 +146,8 @@ class CutOffKeeper:
         return self._config.cut_off_keep_ms
 
     def kept_until_ms(self, kept: CutOff) -> int:
-        """When the keep period ends. A clock that was behind at the cut does not shorten it."""
+        """When the keep period ends. A clock that was behind at the truncation does not shorten
+        it."""
         return max(kept.cut_at_ms, kept.delta.header.hlc >> 16) + self._config.cut_off_keep_ms
 
     def is_restorable(self, kept: CutOff) -> bool:
@@ -226,7 +227,7 @@ class CutOffKeeper:
         return is_erased and is_peer and not self._goes_alone(kept)
 
     def _inherited_forget(self, copy: DeltaId, header: Header) -> Forget | None:
-        """The original's forget, retargeted at its restored copy, if it had the authority."""
+        """The original's forget, retargeted at its reissue, if it had the authority."""
         org_of = self._core.trust.org_of
         for origin in origins_of(header):
             for forget in self._core.reader.forgets_of(origin.id):

@@ -1,13 +1,13 @@
 """Works out which stored deltas a revocation removes.
 
-Each affected log is cut at the first position that the revocation excludes, so that nodes agree
-whether the deltas or the revocation arrived first (P9). Logs are read from the sealed position on.
-The affected logs are an agent's, those written through a node, or, for an issuer or organisation,
-all that may belong to it.
+Each affected log is truncated at the first position that the revocation excludes, so that nodes
+agree whether the deltas or the revocation arrived first (P9). Logs are read from the sealed
+position on. The affected logs are an agent's, those written through a node, or, for an issuer or
+organisation, all that may belong to it.
 
-A few logs are cut in the transaction that stores the revocation. Many are scanned in slices, and
-that transaction notes the scan instead. A paged seal is applied page by page, so a log whose page
-is missing is never cut.
+A few logs are truncated in the transaction that stores the revocation. Many are scanned in slices,
+and that transaction notes the scan instead. A paged seal is applied page by page, so a log whose
+page is missing is never truncated.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class _Scope(NamedTuple):
 
 
 class Truncation:
-    """Cuts the logs that a revocation's seal excludes."""
+    """Truncates the logs that a revocation's seal excludes."""
 
     def __init__(self, core: Core) -> None:
         self._core = core
@@ -65,9 +65,9 @@ class Truncation:
         self._read_count = 0
 
     def after(self, signed: Signed[Record]) -> list[Write]:
-        """The cuts that a newly admitted revocation or page requires, or the note of a scan.
+        """The truncations that a newly admitted revocation or page requires, or the note of a scan.
 
-        The cuts hide the deltas immediately.
+        The truncations hide the deltas immediately.
         """
         if isinstance(signed.record, SealPage):
             revocation = RecordId(signed.record.revocation)
@@ -79,13 +79,14 @@ class Truncation:
         return [*writes, self.note()] if revocation in self._scans else writes
 
     def all_cuts(self) -> list[Write]:
-        """The cuts that all known revocations require, for a store that may lack some of them."""
+        """The truncations that all known revocations require, for a store that may lack some of
+        them."""
         revocations, heads = self._core.trust.records_of(RevocationRecord), cache(self._heads)
         cuts = [cut for each in revocations for cut in self._begin(each.id, b"", ABOVE_ALL, heads)]
         return [*cuts, self.note()] if self._scans else cuts
 
     def _begin(self, revocation: RecordId, low: bytes, high: bytes, heads: _Heads) -> list[Write]:
-        """Cuts the logs in a range of chains now if there are few, and else queues a scan."""
+        """Truncates the logs in a range of chains now if there are few, and else queues a scan."""
         core, signed = self._core, self._core.trust.signed(revocation)
         assert signed is not None
         record = cast("RevocationRecord", signed.record)
@@ -146,7 +147,8 @@ class Truncation:
                 self._scans[signed.id] = deque([(b"", ABOVE_ALL)])
 
     def next_slice(self) -> list[Write]:
-        """Continues one scan, each in turn. Returns its cuts, and the note if it has ended."""
+        """Continues one scan, each in turn. Returns its truncations, and the note if it has
+        ended."""
         revocation = next(iter(self._scans))
         ranges, signed = self._scans.pop(revocation), self._core.trust.signed(revocation)
         assert signed is not None
@@ -227,7 +229,7 @@ class Truncation:
         chains = [self._core.trust.chain_of(RecordId(each)) for each in _records_of(first)]
         return first is None or any(chain is None or chain.org == org for chain in chains)
 
-    # Finding the position of the cut.
+    # Finding the position of the truncation.
 
     def _first_bad(self, head: Head, record: RevocationRecord, end: SealEntry) -> int:
         """The first position from `end` on that a revocation excludes, or 0 if there is none.

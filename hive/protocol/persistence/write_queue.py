@@ -1,8 +1,8 @@
 """Tracks store writes in flight and what follows their success or failure.
 
 All writes of one event go into one `Store`, in order. After a failure, deltas are checked again
-when resent. Trust records, fork proofs and cuts are already in effect, so they are retried until
-durable.
+when resent. Trust records, fork proofs and truncations are already in effect, so they are retried
+until durable.
 """
 
 from __future__ import annotations
@@ -87,18 +87,19 @@ class WriteQueue(Component):
         self._retries: list[Write] = []
         self._sweeps: dict[Token, None] = {}
         self._cut_token: Token | None = None
-        """The transaction that is removing a batch of a long cut."""
+        """The transaction that is removing a batch of a long truncation."""
         self._erased: dict[DeltaId, Token] = {}
         """Bodies whose erasure is being committed, so that each is refunded only once."""
         self._cut_from: dict[Digest, tuple[int, Token]] = {}
-        """The first position that each cut in progress removes, to avoid a second refund."""
+        """The first position that each truncation in progress removes, to avoid a second refund."""
         self._awaited: BoundedMap[tuple[DeltaId, bytes], Forget] = BoundedMap(AWAITED_COUNT_MAX)
         """Forgets whose targets have not arrived, by target and the author or organisation they
         cover.
         """
         self._is_miscounted = False
-        """Whether the quota counts are wrong, after a failed write or a cut of pending deltas. The
-        recount waits until no write is in flight: it is costly, and a full store fails every write.
+        """Whether the quota counts are wrong, after a failed write or a truncation of pending
+        deltas. The recount waits until no write is in flight: it is costly, and a full store fails
+        every write.
         """
         self._observe_at = 0
 
@@ -165,7 +166,7 @@ class WriteQueue(Component):
         return {(header.namespace, leaf_of(header.hlc)): header.stamp for header in headers}
 
     def _cut_in(self, chain: Digest) -> tuple[str, ...]:
-        """The namespace of a log being cut, or all namespaces if its head is gone."""
+        """The namespace of a log being truncated, or all namespaces if its head is gone."""
         head = self.core.reader.head(chain) or self.core.pending.head(chain)
         return (head.namespace,) if head is not None else self.core.reader.namespaces()
 
@@ -237,7 +238,7 @@ class WriteQueue(Component):
         return tokens
 
     def continue_cuts(self) -> Effects:
-        """Stores the next batch of deferred cuts, once the previous one is durable."""
+        """Stores the next batch of deferred truncations, once the previous one is durable."""
         cuts = self.core.pending.cuts
         if self._cut_token is not None or not (bits := cuts.next_batch()):
             return []
@@ -274,7 +275,8 @@ class WriteQueue(Component):
         quotas.cut_off_bytes = reader.cut_off_bytes()
 
     def _release(self, writes: Sequence[Write], token: Token) -> None:
-        """Refunds the quota for forgets and cuts, and charges for bodies that arrive late."""
+        """Refunds the quota for forgets and truncations, and charges for bodies that arrive
+        late."""
         reader, quotas = self.core.reader, self.core.quotas
         for write in writes:
             match write:
@@ -314,7 +316,8 @@ class WriteQueue(Component):
                 quotas.move(target)
 
     def _refund_cut(self, cut: Truncate, token: Token) -> None:
-        """Refunds the stored part of a cut. If other writes are in flight, requests a recount."""
+        """Refunds the stored part of a truncation. If other writes are in flight, requests a
+        recount."""
         self._is_miscounted |= len(self._changes) > 1
         first, (end, _) = cut.last_sequence + 1, self._cut_from.get(cut.chain, (_NO_END, token))
         self._cut_from[cut.chain] = min(first, end), token
@@ -357,7 +360,8 @@ class WriteQueue(Component):
             self.core.quotas.release(delta, len(delta.body), is_cut=False, row=row)
 
     def ticked(self, now: Now) -> Effects:
-        """Runs retries, deferred cuts and sweeps, and periodically checkpoints the quota usage."""
+        """Runs retries, deferred truncations and sweeps, and periodically checkpoints the quota
+        usage."""
         effects = [
             *self.flush_retries(),
             *self.continue_cuts(),

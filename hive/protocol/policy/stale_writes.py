@@ -2,8 +2,8 @@
 
 Ingress voids a delta that is dated after its epoch was replaced; only a writer that ignores its
 lease makes one. A replica that cannot reach the governance log accepts it. When that replica learns
-of the activation it cuts the writer's log there, and reconciliation brings the rest back through
-ingress, so that all replicas agree again (P9).
+of the activation it truncates the writer's log there, and reconciliation brings the rest back
+through ingress, so that all replicas agree again (P9).
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def _scan(core: Core, namespace: str, first: Hlc) -> Iterator[tuple[Write, ...]]
             if held is None or held.state is State.VOID or held.delta.header.kind == Kind.READS:
                 continue
             header = held.delta.header
-            is_own = header.writer == core.own.inception  # cutting that log could fork it
+            is_own = header.writer == core.own.inception  # truncating that log could fork it
             if not is_own and policy.is_stale(header.epochs[-1], header.hlc >> 16):
                 core.pending.truncate(header.chain, header.sequence - 1)
                 cuts.append(Truncate(header.chain, header.sequence - 1))

@@ -1,8 +1,9 @@
 """Decides which part of a question this node may answer, for its own agents and for others'.
 
 An asking node does not know which namespaces exist, so questions and answers refer to prefixes. A
-*cut* is a prefix at which ownership, policy, residency, the agent's rights or this node's interest
-change. Each cut stands for the namespaces below it, down to the next cut, and gets one reason code.
+*boundary* (see `_cuts`) is a prefix at which ownership, policy, residency, the agent's rights or
+this node's interest change. Each boundary covers the namespaces below it, down to the next one, and
+gets one reason code.
 """
 
 from __future__ import annotations

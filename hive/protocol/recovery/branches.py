@@ -41,7 +41,7 @@ ANSWER_US: Final = 3 * SECOND_US
 """How long healing waits for a peer that does not answer."""
 PAUSE_US: Final = SECOND_US // 2
 PAUSE_US_MAX: Final = 64 * SECOND_US
-"""The longest pause between passes. They repeat because a peer may cut its log only later."""
+"""The longest pause between passes. They repeat because a peer may truncate its log only later."""
 CHECKS_MAX: Final = 64
 SEALED_BYTES_MAX: Final = 256 << 20
 """A node fetches no more sealed deltas than this, because a key thief can sign any number."""

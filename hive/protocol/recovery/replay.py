@@ -2,8 +2,8 @@
 
 A pass walks the cut-off deltas in order of (hlc, id), so a delta comes after those that it refers
 to. It has two phases. Every holder submits the deltas that continue their logs to ingress. Then the
-writer re-issues whatever is still missing of its own logs. A copy refers to its original, so each
-delta is re-issued only once, even across a restart or another revert.
+writer re-issues whatever is still missing of its own logs. A reissue refers to its original, so
+each delta is re-issued only once, even across a restart or another revert.
 """
 
 from __future__ import annotations
@@ -126,7 +126,8 @@ class Replay:
         return lambda now: self._dispatcher.authoring.reissue(command, now)
 
     def _draft(self, delta: Delta) -> Draft:
-        """The draft of a delta's copy. A forget is extended to the updates that the revert lost."""
+        """The draft of a delta's reissue. A forget is extended to the updates that the revert
+        lost."""
         draft = reissue_draft(delta, partial(self._current_id, like=delta.header))
         if not isinstance(draft.body, ForgetBody):
             return draft
@@ -155,7 +156,7 @@ class Replay:
         return self._updates[namespace]
 
     def _current_id(self, id: DeltaId, like: Header) -> DeltaId:
-        """The id that now stands for `id`. A withdrawn copy is resolved through its original."""
+        """The id that now stands for `id`. A withdrawn reissue is resolved through its original."""
         kept = self._core.reader.cut_off(id)
         found = (
             current_id(self._core, each, like) for each in (_lineage(kept.delta) if kept else [id])
@@ -163,7 +164,7 @@ class Replay:
         return next(filter(self._core.pending.has, found), id)
 
     def _is_missing(self, kept: CutOff) -> bool:
-        """Whether a delta is restorable, and no log has it, its original or a copy of either."""
+        """Whether a delta is restorable, and no log has it, its original or a reissue of either."""
         core, header = self._core, kept.delta.header
         lineage = _lineage(kept.delta)
         if any(core.pending.has(id) or restored_copies(core, id, header) for id in lineage):
@@ -173,7 +174,7 @@ class Replay:
     def _awaits_any(self, named: list[DeltaId], header: Header) -> bool:
         """Whether a delta in `named` must be re-issued first, because that changes its id.
 
-        A forget need not wait, because it also applies to later copies of its targets.
+        A forget need not wait, because it also applies to later reissues of its targets.
         """
         if header.kind == Kind.FORGET:
             return False

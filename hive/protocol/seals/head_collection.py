@@ -453,7 +453,7 @@ class HeadCollection(Component):
         )
 
     def _is_subject(self, member: Member, command: CollectHeads) -> bool:
-        """True for the revoked node, its copies, and the nodes of an expelled organisation."""
+        """True for the revoked node, its clones, and the nodes of an expelled organisation."""
         if member.node == command.subject or member.org == command.subject != self.core.own.org:
             return True
         signed = self.core.trust.recalled(RecordId(member.record))

@@ -1,12 +1,12 @@
 """An overlay of writes that are decided but not yet durable.
 
-Ingress must see new deltas and cuts before the disk has them. Several writes can be in flight, and
-each removes only its own entries when durable. A failed write drops the overlay, so those deltas
-are checked again when resent; cuts stay until durable.
+Ingress must see new deltas and truncations before the disk has them. Several writes can be in
+flight, and each removes only its own entries when durable. A failed write drops the overlay, so
+those deltas are checked again when resent; truncations stay until durable.
 
 Two bounded caches save disk reads: log heads, and ids held with their bodies. Forgets are not
 cached, since a copy with another receipt may erase more (see `reaches_further`). A failed write or
-a cut clears both caches.
+a truncation clears both caches.
 """
 
 from __future__ import annotations
@@ -148,8 +148,8 @@ class PendingStore:
         """Removes a failed transaction's deltas, and all pending deltas after them in their logs.
 
         The rest of the overlay stays, because other transactions may still commit, and dropping
-        their deltas could make this node sign the same log position twice. Cuts stay until a later
-        transaction makes them durable.
+        their deltas could make this node sign the same log position twice. Truncations stay until a
+        later transaction makes them durable.
         """
         self.cuts.fail(token)
         for entry in self._flights.pop(token, ()):
@@ -195,7 +195,7 @@ class PendingStore:
     # Queries.
 
     def head(self, chain: Digest) -> Head | None:
-        """A log's head, including pending writes and cuts."""
+        """A log's head, including pending writes and truncations."""
         laid_over = self._heads.get(chain)
         if laid_over is not None:
             return laid_over
@@ -213,7 +213,7 @@ class PendingStore:
         return head_after(delta) if delta else None
 
     def at(self, chain: Digest, sequence: int) -> DeltaId | None:
-        """The id at a position, including pending writes and cuts."""
+        """The id at a position, including pending writes and truncations."""
         for first, entry in self._chains.get(chain, {}).items():
             if first <= sequence <= entry.head.sequence:
                 return entry.run.ids[sequence - first]
@@ -283,7 +283,7 @@ class PendingStore:
         return held is not None and is_dropped(self._reader, held)
 
     def held(self, delta: DeltaId) -> Held | None:
-        """The delta as stored on disk, unless it was cut."""
+        """The delta as stored on disk, unless it was cut off."""
         held = self._reader.delta(delta)
         if held is None or not self.cuts:
             return held

@@ -1,9 +1,9 @@
 """Truncates author logs after a fork, a seal or a later key generation.
 
-A cut hides the log's tail at once. The store then removes it from the end, `CUT_BATCH_COUNT` deltas
-per transaction, because each costs about 150 µs and one long cut would stall the node. Remaining
-work is persisted and resumes after a restart. The log cannot be extended until its last batch has
-been submitted.
+A truncation hides the log's tail at once. The store then removes it from the end, `CUT_BATCH_COUNT`
+deltas per transaction, because each costs about 150 µs and one long truncation would stall the
+node. Remaining work is persisted and resumes after a restart. The log cannot be extended until its
+last batch has been submitted.
 """
 
 from __future__ import annotations
@@ -18,7 +18,8 @@ from hive.wire.codec import Array, Fields, Integer, Octets, decode_untrusted, en
 from hive.wire.ids import DIGEST_BYTES, Digest
 
 CUT_BATCH_COUNT: Final = 256
-"""Deltas removed per transaction. More finish a cut sooner but delay other writes. 64–1,024."""
+"""Deltas removed per transaction. More finish a truncation sooner but delay other writes.
+64–1,024."""
 CUTS_META: Final = "cuts"
 _KEPT: Final = Array(Fields((Octets(DIGEST_BYTES, DIGEST_BYTES), Integer())), 2**20)
 _KEPT_BYTES_MAX: Final = 64 * 1024 * 1024
@@ -30,7 +31,7 @@ class LogCuts:
     def __init__(self, reader: StoreReader) -> None:
         self._reader = reader
         self._ends: dict[Digest, int] = {}
-        """The lowest end of each log whose cut is not yet durable."""
+        """The lowest end of each log whose truncation is not yet durable."""
         self._deferred = noted(reader, CUTS_META, _parse_kept) or {}
         self._in_flight: dict[Token, dict[Digest, int]] = {}
         self._room = CUT_BATCH_COUNT
@@ -41,25 +42,26 @@ class LogCuts:
 
     @property
     def is_backlogged(self) -> bool:
-        """Whether more logs wait to be cut than one transaction can finish."""
+        """Whether more logs wait to be truncated than one transaction can finish."""
         return len(self._deferred) > CUT_BATCH_COUNT
 
     def end_of(self, chain: Digest) -> int | None:
-        """The last remaining position of a log that is being cut, or None."""
+        """The last remaining position of a log that is being truncated, or None."""
         return self._ends.get(chain)
 
     def hides(self, chain: Digest, sequence: int) -> bool:
-        """Whether the position was cut, even if it is still on disk."""
+        """Whether the position was cut off, even if it is still on disk."""
         return sequence > self._ends.get(chain, sequence)
 
     def is_closed(self, chain: Digest) -> bool:
-        """Whether the log cannot be extended yet, because part of its cut is deferred."""
+        """Whether the log cannot be extended yet, because part of its truncation is deferred."""
         return chain in self._deferred
 
-    # Deciding and scheduling cuts.
+    # Deciding and scheduling truncations.
 
     def decide(self, chain: Digest, end: int) -> None:
-        """Hides the positions above `end`, and defers the cut if it is too large for one write."""
+        """Hides the positions above `end`, and defers the truncation if it is too large for one
+        write."""
         self._ends[chain] = min(end, self._ends.get(chain, end))
         size = self._size_above(chain, end)
         if chain in self._deferred or size > self._room:
@@ -72,9 +74,10 @@ class LogCuts:
         return 0 if head is None else max(0, head.sequence - end)
 
     def without_deferred(self, writes: Sequence[Write]) -> tuple[Write, ...]:
-        """Removes deferred cuts from a transaction, and adds the metadata that persists them.
+        """Removes deferred truncations from a transaction, and adds the metadata that persists
+        them.
 
-        That metadata is committed together with the fork or record that caused the cut.
+        That metadata is committed together with the fork or record that caused the truncation.
         """
         self._room = CUT_BATCH_COUNT
         done = tuple([each for each in writes if not self._is_deferred(each)])
@@ -87,11 +90,12 @@ class LogCuts:
         return isinstance(write, Truncate) and write.chain in self._deferred
 
     def note(self) -> PutMeta:
-        """The write that persists the deferred cuts."""
+        """The write that persists the deferred truncations."""
         return PutMeta(CUTS_META, encode(tuple(self._deferred.items())))
 
     def next_batch(self) -> tuple[Truncate, ...]:
-        """The next batch of deferred cuts. A log whose cut it completes can be extended again."""
+        """The next batch of deferred truncations. A log whose truncation it completes can be
+        extended again."""
         room, bits = CUT_BATCH_COUNT, list[Truncate]()
         for chain, end in tuple(islice(self._deferred.items(), CUT_BATCH_COUNT)):
             size = self._size_above(chain, end)
@@ -109,7 +113,7 @@ class LogCuts:
     # Results of transactions.
 
     def begin(self, token: Token, writes: Iterable[Write]) -> None:
-        """Records the cuts in a transaction that was submitted."""
+        """Records the truncations in a transaction that was submitted."""
         cuts = [each for each in writes if isinstance(each, Truncate)]
         ends = {cut.chain: cut.last_sequence for cut in cuts if cut.chain not in self._deferred}
         if ends:
@@ -120,7 +124,8 @@ class LogCuts:
         self._end(self._in_flight.pop(token, {}))
 
     def fail(self, token: Token) -> None:
-        """Defers the cuts of a failed transaction, unless a later one cuts at least as much."""
+        """Defers the truncations of a failed transaction, unless a later one removes at least as
+        much."""
         ends = self._in_flight.pop(token, {})
         later = [cuts for other, cuts in self._in_flight.items() if other > token]
         for chain, end in ends.items():
@@ -129,7 +134,7 @@ class LogCuts:
         self._end(ends)
 
     def _end(self, chains: Iterable[Digest]) -> None:
-        """Recomputes the ends of these logs from their remaining cuts."""
+        """Recomputes the ends of these logs from their remaining truncations."""
         for chain in chains:
             to_come = [cuts[chain] for cuts in self._in_flight.values() if chain in cuts]
             to_come += [self._deferred[chain]] if chain in self._deferred else []

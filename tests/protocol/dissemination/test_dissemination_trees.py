@@ -153,7 +153,7 @@ def test_an_ordinary_duplicate_prunes_the_edge_that_no_shaping_delta_has_used() 
 
 def test_a_cycle_of_settled_edges_is_broken_only_by_a_shaping_delta() -> None:
     """One delta in 32 is *shaping*, and an edge that it used is *settled*. If any delta could
-    prune, concurrent ones would each cut the cycle at a different edge."""
+    prune, concurrent ones would each break the cycle at a different edge."""
     bench = Bench(ALICE, BOB, CAROL)
     bench.arrive(SHAPING, ALICE)
     bench.arrive(1, BOB)
@@ -221,7 +221,7 @@ def test_a_peer_that_got_a_delta_outside_the_tree_still_gets_the_push() -> None:
     assert pushes(bench.arrive(1, ALICE)) == [BOB]
 
 
-def test_an_outlook_peer_gets_local_deltas_outside_the_tree_until_it_grafts() -> None:
+def test_an_extra_lazy_link_gets_local_deltas_outside_the_tree_until_its_peer_grafts() -> None:
     bench = Bench(ALICE)
     place = Place(b"other", "eu", CELL)
     bench.machine.handle(MemberKnown(BOB, place), at())
@@ -262,7 +262,7 @@ def test_a_delta_from_another_cell_is_pushed_to_the_whole_mesh() -> None:
     assert pushes(bench.arrive(2, ALICE)) == [CAROL]
 
 
-def test_if_two_peers_feed_a_mesh_the_smaller_id_keeps_its_link_to_the_other_cell() -> None:
+def test_if_two_peers_forward_into_a_mesh_the_smaller_id_keeps_its_link_to_the_other_cell() -> None:
     for own, loser in ((OWN, ALICE), (PeerId(b"\x77" * 20), CAROL)):
         bench = Bench(ALICE, is_mesh=True)
         bench.machine.tree._own = own

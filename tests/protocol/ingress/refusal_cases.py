@@ -600,7 +600,7 @@ def a_branch_that_its_writer_withdrew(gate: Gate) -> bool:
 
 
 def _cut(gate: Gate, delta: Delta) -> None:
-    """Cuts the forked log, as `Peer` would."""
+    """Truncates the forked log, as `Peer` would."""
     gate.store.apply((Truncate(delta.header.chain, 0),))
 
 

@@ -1,7 +1,7 @@
 """A small deterministic network of SWIM machines in virtual time.
 
 Signing and verification run inline with real Ed25519. Unknown peers are introduced after a delay,
-as `Peer` would do. The faults are latency, loss, cut links and killed nodes.
+as `Peer` would do. The faults are latency, loss, broken links and killed nodes.
 """
 
 from __future__ import annotations

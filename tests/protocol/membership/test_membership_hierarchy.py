@@ -170,7 +170,7 @@ def test_a_dead_super_peer_is_replaced_in_its_ring() -> None:
 
 
 @pytest.mark.integration
-def test_rings_form_and_nobody_dies_under_loss() -> None:
+def test_rings_form_and_no_node_is_declared_dead_under_packet_loss() -> None:
     network = world(b"loss", loss_per_mille=50)
     network.run(60 * SECOND)
     assert all(node.deaths == [] for node in network.nodes.values())

@@ -305,7 +305,7 @@ def test_a_direct_ping_is_retried_before_helpers_are_asked() -> None:
 
 
 @pytest.mark.integration
-def test_a_ping_flood_does_not_stop_a_death_from_spreading() -> None:
+def test_a_ping_flood_does_not_stop_a_dead_statement_from_spreading() -> None:
     network = cell_of(24, orgs=4)
     network.run(3 * SECOND)
     liar = network.nodes["n0"].identity.peer

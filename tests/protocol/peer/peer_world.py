@@ -1,7 +1,7 @@
 """A virtual world: real peers and signatures, virtual time and in-memory stores.
 
 It performs effects in the driver's order, and delivers frames and datagrams after a latency. Links
-can be cut, and nodes stopped and restarted.
+can be broken, and nodes stopped and restarted.
 """
 
 from __future__ import annotations
@@ -301,7 +301,7 @@ class World(QueueHarness[Node]):
                 self._put(0, here, ev.StreamClosed(there))
 
     def partition(self, ones: Sequence[Node], others: Sequence[Node]) -> None:
-        """Cuts every link between two groups."""
+        """Breaks every link between two groups."""
         for one in ones:
             for other in others:
                 a, b = one.peer.core.own.peer, other.peer.core.own.peer

@@ -148,7 +148,7 @@ def test_an_absent_peer_is_greeted_at_each_of_its_addresses_in_turn() -> None:
 
 
 @pytest.mark.slow
-def test_sides_of_a_partition_of_days_meet_again_without_their_seed() -> None:
+def test_nodes_reconnect_without_their_seed_after_a_partition_of_several_days() -> None:
     """Records last a day, so each side has retired all its contacts on the other."""
     world = World(found("acme", "bell", "corp"))
     seed, *nodes = (world.add(f, f"{f}-{n}") for n, f in enumerate(("acme", "bell", "corp") * 2))
@@ -169,7 +169,7 @@ def test_sides_of_a_partition_of_days_meet_again_without_their_seed() -> None:
 
 
 class Moving(World):
-    """A datagram arrives only where its receiver is now."""
+    """A datagram arrives only if it is sent to its receiver's current address."""
 
     def _perform_one(self, node: Node, effect: ev.Effect) -> None:
         if isinstance(effect, ev.SendDatagram):
@@ -254,7 +254,7 @@ def test_presenting_a_contacts_record_without_its_key_neither_moves_nor_revives_
 
 
 class Dialled(World):
-    """Counts the calls to an address where nobody is."""
+    """Counts the connection attempts to an unused address."""
 
     calls = 0
 

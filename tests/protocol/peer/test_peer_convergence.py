@@ -145,7 +145,7 @@ def test_a_restart_in_the_middle_ends_in_the_same_replica() -> None:
     assert digest_of(restarted) == digest
 
 
-def test_a_seal_on_an_old_key_also_cuts_the_deltas_that_its_successor_appended() -> None:
+def test_a_seal_on_an_old_key_also_cuts_off_the_deltas_that_its_successor_appended() -> None:
     """The result is the same whether the revocation arrives before or after the deltas."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]

@@ -40,7 +40,7 @@ def test_a_memory_reaches_every_org_and_is_recalled_there_with_its_provenance():
     assert [hit.held.delta.id for hit in recalled.hits] == [answer.ids[0]]
 
 
-def test_a_forget_wins_everywhere():
+def test_a_forget_takes_effect_on_every_node():
     world, nodes, agents = three_orgs()
     request = world.remember(nodes[0], agents[0], "a secret")
     world.run(1)
@@ -71,7 +71,7 @@ def test_a_partition_heals_to_identical_digests():
     )
 
 
-def test_a_node_alone_of_three_stops_writing_when_it_is_no_longer_fresh():
+def test_an_isolated_node_stops_writing_when_its_freshness_statements_expire():
     world, nodes, agents = three_orgs()
     world.partition(nodes[:1], nodes[1:])
     world.run(60)

@@ -118,7 +118,7 @@ def test_an_old_node_gets_no_new_frames_and_is_asked_for_no_foreign_data(mesh):
     assert not link.wants("bell/board")
 
 
-def test_a_fork_proof_stays_with_the_holders(mesh):
+def test_a_fork_proof_is_sent_only_to_holders_of_its_namespace(mesh):
     author = pen(mesh.federation, mesh.ann, mesh.federation.orgs["acme"].node("acme-1", EU))
     proof = fork_proof(*(author.write(text, namespace=BOARD) for text in ("yes", "no")))
     mesh.send(mesh.twin, mesh.acme, Forks((proof.to_bytes(),)))

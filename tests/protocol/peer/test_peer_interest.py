@@ -161,7 +161,7 @@ def test_a_recall_does_not_widen_a_strict_interest() -> None:
 
 
 @pytest.mark.slow
-def test_strict_super_peers_store_nothing_for_their_cell_and_do_not_cut_it_off() -> None:
+def test_strict_super_peers_store_nothing_for_their_cell_and_do_not_isolate_it() -> None:
     federation = found(*ORGS)
     world, org = World(federation), federation.orgs["acme"]
     agent = org.agent("ada")

@@ -55,7 +55,7 @@ def forked() -> tuple[World, Federation, list[Node], Signed[AgentRecord], list[D
     return world, federation, nodes, agents[1], [*stem, *one, *other]
 
 
-def test_a_fork_is_proven_and_its_log_is_cut_before_it_on_every_peer() -> None:
+def test_a_fork_is_proven_and_its_log_is_truncated_before_it_on_every_peer() -> None:
     _, _, nodes, agent, deltas = forked()
     for node in (nodes[0], nodes[2]):
         assert len(node.store.forks()) == 1
@@ -158,13 +158,13 @@ def test_a_revocation_reaches_all_connected_peers_within_twice_the_time_of_a_wri
 
 
 def revoked_now(federation: Federation, org: str, agent: Signed[AgentRecord], *good: Delta):  # type: ignore[no-untyped-def]
-    """A revocation dated in the world's present."""
+    """A revocation dated at the current virtual time."""
     held = federation.orgs[org]
     record = replace(revoked(held, agent, *good).record, at_ms=FOUNDED_MS + 5_000)
     return sign_record(record, held.issuer_key)
 
 
-def test_a_peer_that_cannot_hear_a_revocation_refuses_to_write() -> None:
+def test_a_peer_that_cannot_receive_revocations_refuses_to_write() -> None:
     world, federation, nodes, agents = three()
     world.partition(nodes[1:2], [nodes[0], nodes[2]])
     revocation = revoked_now(federation, "bell", agents[1])

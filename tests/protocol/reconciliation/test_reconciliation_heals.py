@@ -195,7 +195,7 @@ def test_without_pacing_live_deltas_wait_behind_the_repair() -> None:
 
 
 @pytest.mark.slow
-def test_a_repair_resumes_after_the_stream_is_cut() -> None:
+def test_a_repair_resumes_after_the_stream_breaks() -> None:
     partition, seconds = heal(ReconciliationConfig(), cut_at=4)
     assert seconds <= 40
     wasted = max(side.deltas_sent for side in partition.sides) - CHAINS * LENGTH - 10 * seconds

@@ -38,7 +38,7 @@ def lines_read(replica: Replica) -> int:
     return replica.machine.counters["lines_read"]
 
 
-def test_the_first_scan_of_a_replica_is_cut_into_slices() -> None:
+def test_the_first_scan_of_a_replica_is_split_into_slices() -> None:
     replica = Replica(peer(1), config=SMALL)
     world = World(replica)
     for number in range(40):

@@ -66,7 +66,7 @@ class PostgresFollower(StoreFollower):
     ) -> None:
         super().__init__(store, is_local=False)
         own = driver.facades.own
-        # A copy still has the identity of its original, whose database it must not touch.
+        # A clone still has the identity of its original, whose database it must not touch.
         self.database = Database(settings.postgres_url, own.org, b"" if is_copy else own.inception)
         self.mirror = Mirror(self.database, store, self._governance_page)
         self.searches = settings.postgres_search

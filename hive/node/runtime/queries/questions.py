@@ -90,7 +90,7 @@ class Questions:
         if self._vectoriser:
             query = await self._vectoriser.prepare_for_peer(query, job.agent.org)
         hits, _ = await index.rank(query)
-        # Take the hits' copies round-robin, so that one hit with many cannot fill the answer.
+        # Take the hits' duplicates round-robin, so that one hit with many cannot fill the answer.
         turns = zip_longest(*(hit.copies for hit in hits))
         copies = [copy.delta_id for turn in turns for copy in turn if copy][: EXTRA_COUNT_MAX // 2]
         ended = [id for hit in hits if hit.is_ended for id in hit.ids]

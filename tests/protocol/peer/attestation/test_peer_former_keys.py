@@ -71,7 +71,8 @@ def test_a_fork_by_a_rotated_key_removes_nothing_that_its_successor_wrote() -> N
 
 @pytest.mark.integration
 def test_rewriting_positions_that_a_seal_removed_is_no_fork_in_any_order() -> None:
-    """A stolen session wrote, its revocation cut the log, and the agent continued from the cut."""
+    """A stolen session wrote, its revocation truncated the log, and the agent continued from
+    there."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     ann, writer = acme.agent("ann", AT_MS - HOUR_MS), acme.node("acme-1", EU, AT_MS - HOUR_MS)
@@ -162,7 +163,8 @@ def test_a_newer_keys_delta_with_an_unknown_predecessor_truncates_nothing() -> N
 
 
 def test_a_delta_that_two_peers_sent_before_its_record_replaces_the_old_keys_delta() -> None:
-    """Both copies wait for the record. The first truncates the log, so the second finds it cut."""
+    """Both copies wait for the record. The first truncates the log, so the second finds it
+    truncated."""
     federation, records, former, *_ = rotated()
     world, node = observer(federation)
     known, renewed = records[:2], records[2]

@@ -57,7 +57,7 @@ class Cluster:
         return deepcopy(self.a.store)
 
     def revert(self, snapshot):
-        """Restarts `a` from a snapshot, cut off from its peers."""
+        """Restarts `a` from a snapshot, isolated from its peers."""
         self.world.stop(self.a)
         self.world.run(1)
         self.a = self._start_a(deepcopy(snapshot))
@@ -275,7 +275,7 @@ def test_only_the_writer_node_can_withdraw_a_branch_and_only_with_a_genuine_proo
     assert cluster.b.store.has(id) == cluster.c.store.has(id) == bool(flaw)
 
 
-def test_cut_off_deltas_go_only_to_the_node_that_wrote_them(cluster):
+def test_cut_off_deltas_are_sent_only_to_the_node_that_wrote_them(cluster):
     snapshot = cluster.snapshot()
     cluster.remember("before")
     cluster.revert(snapshot)

@@ -106,7 +106,9 @@ class Old(World):
         return report.totals
 
 
-def test_only_uncited_records_that_expired_30_days_ago_go_and_exports_still_verify(tmp_path):
+def test_only_uncited_records_that_expired_30_days_ago_are_deleted_and_exports_still_verify(
+    tmp_path,
+):
     with LmdbStore(tmp_path, LmdbStoreConfig(is_durable=False)) as store:
         world = Old(store)
         world.receive(written(5))
@@ -126,7 +128,7 @@ def test_only_uncited_records_that_expired_30_days_ago_go_and_exports_still_veri
 
 
 @pytest.mark.integration
-def test_a_running_node_collects_by_itself_and_frees_its_memory():
+def test_a_running_node_deletes_expired_records_and_frees_their_memory():
     world = Old()
     world.run(600)
     assert not any(world.has(*records_of(20)))
@@ -175,7 +177,9 @@ def test_a_peer_cannot_bring_a_collected_record_back_except_with_a_delta_that_ci
 
 
 @pytest.mark.parametrize("steps", range(7))
-def test_a_delta_that_arrives_at_any_step_of_a_pass_has_its_records(steps, monkeypatch):
+def test_a_delta_that_arrives_at_any_step_of_garbage_collection_keeps_its_records(
+    steps, monkeypatch
+):
     monkeypatch.setattr("hive.protocol.gc.collection.STEP_COST", 40)
     monkeypatch.setattr("hive.protocol.gc.collection.DROP_COUNT_MAX", 6)
     world = Old()
@@ -186,7 +190,7 @@ def test_a_delta_that_arrives_at_any_step_of_a_pass_has_its_records(steps, monke
     assert world.has(*records_of(20), records_of(25)[1]) == [True, True, True, False]
 
 
-def test_a_write_behind_a_deletion_stores_the_record_again():
+def test_a_write_queued_after_a_records_deletion_stores_the_record_again():
     world = Old()
     retention = world.node.peer.write_queue.leaves
     ids = [each.id for each in reversed(records_of(20)[1:])]
@@ -197,7 +201,7 @@ def test_a_write_behind_a_deletion_stores_the_record_again():
     ] == ids
 
 
-def test_nothing_goes_while_an_entry_is_damaged_or_the_clock_is_unconfirmed():
+def test_no_record_is_deleted_while_an_entry_is_damaged_or_the_clock_is_unconfirmed():
     world = Old(Platter())
     world.receive(written(20))
     world.store.tear(0)

@@ -248,7 +248,7 @@ def test_a_banned_peer_stays_a_member_and_is_served_nothing() -> None:
     assert mine in {member.peer for member in other.peer.hierarchy.cell.view}
 
 
-def test_datagrams_that_do_not_decode_cost_their_sender() -> None:
+def test_undecodable_datagrams_are_charged_to_their_sender() -> None:
     world, one, other = pair()
     theirs = other.peer.core.own.peer
     for kind in (ev.MEMBERSHIP, ev.DISCOVERY):
@@ -283,7 +283,7 @@ def test_an_empty_deltas_frame_is_charged() -> None:
 def test_a_peer_whose_stream_broke_while_its_deltas_waited_is_not_blamed(
     lacks_record: bool,
 ) -> None:
-    """Otherwise an attacker on the path could get honest peers shunned by cutting streams."""
+    """Otherwise an attacker on the path could get honest peers shunned by breaking streams."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     ann, writer = acme.agent("ann", AT_MS - HOUR_MS), acme.node("acme-1", US, AT_MS - HOUR_MS)

@@ -359,7 +359,7 @@ def test_a_memory_that_is_forgotten_many_times_at_once_is_refunded_once() -> Non
     assert count.bytes_count == sum(map(size_of, (*deltas, *forgets))) - len(deltas[0].body)
 
 
-def test_a_log_that_is_cut_twice_at_once_is_refunded_once() -> None:
+def test_a_log_that_is_truncated_twice_at_once_is_refunded_once() -> None:
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     ann, eve = (acme.agent(name, not_before_ms=AT_MS - HOUR_MS) for name in ("ann", "eve"))
@@ -378,7 +378,7 @@ def test_a_log_that_is_cut_twice_at_once_is_refunded_once() -> None:
     assert (count.bytes_count, count.logs) == (sum(map(size_of, kept)), 1)
 
 
-def test_deltas_that_are_cut_before_they_are_durable_are_refunded() -> None:
+def test_deltas_that_are_cut_off_before_they_are_durable_are_refunded() -> None:
     """One frame has a log and its fork, so the disk has nothing yet from which to refund."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]

@@ -17,7 +17,7 @@ def restarted(clock, stop, start):
     return new
 
 
-def test_uptime_confirms_the_pause_between_two_commands():
+def test_a_pause_between_commands_that_matches_uptime_is_not_a_clock_jump():
     clock = restarted(ConfirmedClock(), at(5, 1_000), at(505, 1_500))
     assert clock.jump_us(at(505, 1_500)) == 0
 

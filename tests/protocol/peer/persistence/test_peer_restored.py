@@ -1,4 +1,4 @@
-"""Restoring an older backup does not undo the cuts of revocations and forks."""
+"""Restoring an older backup does not undo the truncations caused by revocations and forks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A *cut* truncates a log. It takes effect at once, and deltas leave the disk in batches."""
+"""Truncating a log takes effect at once, and deltas leave the disk in batches."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class Slowly(MemoryStore):
         self.cut_last: dict[Digest, None] = {}
         """The logs from which the latest disk write removed something."""
         self.refused: Truncate | None = None
-        """The first disk write of this cut is refused."""
+        """The first disk write of this truncation is refused."""
 
     def apply(self, writes: Sequence[Write]) -> None:
         cuts = [Truncate(w.chain, w.last_sequence) for w in writes if isinstance(w, Truncate)]
@@ -149,7 +149,7 @@ def test_no_disk_write_removes_more_than_one_batch(
 
 
 @pytest.mark.integration
-def test_a_cut_continues_after_a_restart(scene: Scene) -> None:
+def test_a_truncation_continues_after_a_restart(scene: Scene) -> None:
     scene.revoke()
     assert scene.ends_on_disk() != {GOOD}
     world, _ = observer(scene.federation)
@@ -163,7 +163,7 @@ def test_a_cut_continues_after_a_restart(scene: Scene) -> None:
 
 @pytest.mark.integration
 @pytest.mark.parametrize("has_begun", [False, True])
-def test_a_cut_continues_when_the_disk_recovers(scene: Scene, has_begun: bool) -> None:
+def test_a_truncation_continues_when_the_disk_recovers(scene: Scene, has_begun: bool) -> None:
     scene.node.store_fails = not has_begun
     scene.revoke()
     scene.node.store_fails = True
@@ -176,7 +176,7 @@ def test_a_cut_continues_when_the_disk_recovers(scene: Scene, has_begun: bool) -
 
 
 @pytest.mark.integration
-def test_new_deltas_of_a_log_wait_for_its_cut_to_finish(scene: Scene) -> None:
+def test_new_deltas_of_a_log_wait_for_its_truncation_to_finish(scene: Scene) -> None:
     federation, longest = scene.federation, scene.logs[0]
     node = federation.orgs["acme"].node("acme-1", EU, AT_MS - HOUR_MS)
     new = Pen(federation, scene.rotation.record, node, key("ann-next"), key("acme-1"))
@@ -194,10 +194,10 @@ def test_new_deltas_of_a_log_wait_for_its_cut_to_finish(scene: Scene) -> None:
 
 @pytest.mark.integration
 @pytest.mark.parametrize("refused_end", [GOOD, 39], ids=["last bit", "bit before"])
-def test_a_retried_cut_removes_nothing_that_was_written_since(
+def test_a_retried_truncation_removes_nothing_that_was_written_since(
     scene: Scene, refused_end: int
 ) -> None:
-    """Other writes reach the disk before the peer retries the cut."""
+    """Other writes reach the disk before the peer retries the truncation."""
     acme, longest = scene.federation.orgs["acme"], scene.logs[0]
     node, bob = acme.node("acme-1", EU, AT_MS - HOUR_MS), acme.agent("bob", AT_MS - HOUR_MS)
     new = Pen(scene.federation, scene.rotation.record, node, key("ann-next"), key("acme-1"))
@@ -218,8 +218,8 @@ def test_a_retried_cut_removes_nothing_that_was_written_since(
     assert head.delta == renewed[-1].id
 
 
-def test_a_cut_that_fails_before_an_earlier_one_is_durable_is_still_retried() -> None:
-    """Deltas written between the two cuts may lie beyond the second."""
+def test_a_truncation_that_fails_before_an_earlier_one_is_durable_is_still_retried() -> None:
+    """Deltas written between the two truncations may lie beyond the second."""
     chain, under_way = Digest(b"c" * 32), log_cuts.LogCuts(MemoryStore())
     for token, end in ((Token(1), 3), (Token(2), 5)):
         under_way.decide(chain, end)
@@ -230,7 +230,7 @@ def test_a_cut_that_fails_before_an_earlier_one_is_durable_is_still_retried() ->
     assert under_way.next_batch() == (Truncate(chain, 5),)
 
 
-def test_cut_deltas_are_not_recalled_while_they_are_still_on_disk() -> None:
+def test_cut_off_deltas_are_not_recalled_while_they_are_still_on_disk() -> None:
     federation = found("acme")
     acme = federation.orgs["acme"]
     ann, bob = (acme.agent(name) for name in ("ann", "bob"))
@@ -251,15 +251,15 @@ def test_cut_deltas_are_not_recalled_while_they_are_still_on_disk() -> None:
 
 
 @pytest.mark.integration
-def test_a_short_log_reopens_while_a_longer_one_is_being_cut(scene: Scene) -> None:
-    """Otherwise the cut of a million deltas would block other authors."""
+def test_a_short_log_reopens_while_a_longer_one_is_being_truncated(scene: Scene) -> None:
+    """Otherwise truncating a million deltas would block other authors."""
     scene.revoke()
     scene.world.run(1)
     assert [*scene.store.cut_last] == [scene.logs[0][0].header.chain]
 
 
 @pytest.mark.integration
-def test_the_stored_list_of_pending_cuts_is_empty_once_they_finish(scene: Scene) -> None:
+def test_the_stored_list_of_pending_truncations_is_empty_once_they_finish(scene: Scene) -> None:
     scene.revoke()
     noted: Any = scene.store.meta(CUTS_META)
     scene.world.run(1)

@@ -107,7 +107,7 @@ def test_a_paged_seal_keeps_exactly_what_it_lists(kind, slice_count, monkeypatch
 
 
 @pytest.mark.parametrize("deltas_first", [True, False])
-def test_a_withheld_page_defers_its_logs_and_cuts_none(deltas_first):
+def test_a_withheld_page_defers_its_logs_and_truncates_none(deltas_first):
     scene = Scene()
     withheld, *given = scene.pages
     is_open = [first.header.chain < withheld.chain_range()[1] for first, _ in scene.logs]
@@ -165,7 +165,7 @@ def test_a_damaged_page_is_reported_and_replaced():
     assert not damaged_records(store, scene.federation.id)
 
 
-def test_a_bundle_needs_the_page_that_decides():
+def test_a_bundle_needs_the_seal_page_that_covers_its_log():
     scene = Scene()
     scene.send_deltas()
     scene.revoke(scene.pages)

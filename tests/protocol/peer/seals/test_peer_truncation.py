@@ -1,4 +1,4 @@
-"""A revocation cuts each log at its first bad position, and reads only the tail to do so."""
+"""A revocation truncates each log at its first bad position, and reads only the tail to do so."""
 
 from __future__ import annotations
 
@@ -116,7 +116,7 @@ REACHED = {
 
 @pytest.mark.parametrize("keep", [0, 1])
 @pytest.mark.parametrize("subject", REACHED)
-def test_a_revocation_cuts_only_its_subjects_logs_and_only_beyond_the_seal(
+def test_a_revocation_truncates_only_its_subjects_logs_and_only_beyond_the_seal(
     subject: str, keep: int
 ) -> None:
     """With `keep` 1 each log loses its last delta, and with 0 all of them."""
@@ -162,7 +162,7 @@ def test_revoking_another_organisation_reads_one_delta_of_each_unaffected_log() 
     assert counted.count <= len(logs) + 2
 
 
-def test_an_issuers_revocation_of_its_own_organisation_cuts_and_reads_nothing() -> None:
+def test_an_issuers_revocation_of_its_own_organisation_truncates_and_reads_nothing() -> None:
     """Each costs only one signature, so thousands could keep a peer with many logs busy."""
     federation, _, node, logs, who = stocked()
     core, issuer = node.peer.core, federation.orgs["acme"].issuer
