@@ -112,7 +112,7 @@ class Listener:
                     nursery.start_soon(datagrams.receive, carrier, interfaces, driver.post_and_run)
                     nursery.start_soon(datagrams.flush, carrier)
                 nursery.start_soon(self._maintain, links)
-                nursery.start_soon(node.identity.copy_watch.run)
+                nursery.start_soon(node.identity.clone_watch.run)
                 nursery.start_soon(node.storage.scrubber.run)
                 nursery.start_soon(sample_lag, driver)
                 nursery.start_soon(self._watch_address, links)

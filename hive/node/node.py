@@ -48,7 +48,7 @@ from hive.node.identity.renewer import Renewer
 from hive.node.identity.restore import take_new_identity
 from hive.node.identity.services import IdentityServices
 from hive.node.identity.sessions import Sessions
-from hive.node.issuer.clone_watch import CopyWatch
+from hive.node.issuer.clone_watch import CloneWatch
 from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.seal_replication import secure_copy
 from hive.node.issuer.service import IssuerService
@@ -203,7 +203,7 @@ class Node:
         self.identity.head_collector = HeadCollector(
             self.driver, lambda: self.address is not None, self.networking.peer_cache
         )
-        self.identity.copy_watch = CopyWatch(
+        self.identity.clone_watch = CloneWatch(
             facades, self.identity.issuer_service, self.admit, log, self.identity.head_collector
         )
         self.storage.scrubber = Scrubber(store, self.driver)
@@ -307,7 +307,7 @@ class Node:
     def _on_news(self, news: events.News) -> None:
         match news:
             case events.TrustNews(label=label, outcome="admitted"):
-                self.identity.copy_watch.admitted(label)
+                self.identity.clone_watch.admitted(label)
                 if label == RevocationRecord.LABEL:
                     self.identity.departure.revocation_admitted()
                 elif label in (OrgRecord.LABEL, IssuerRecord.LABEL):

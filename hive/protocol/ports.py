@@ -379,7 +379,7 @@ class StoreReader(IndexedRecords, Protocol):
         """How many bytes the cut-off deltas of each organisation take."""
 
     def reissues_of(self, origin: DeltaId) -> tuple[DeltaId, ...]:
-        """The deltas in logs that claim to restore this one; `restored_copies` checks them."""
+        """The deltas in logs that claim to restore this one; `restored_reissues` checks them."""
 
     def restored_pairs(
         self, count_max: int, after: tuple[DeltaId, DeltaId] | None = None

@@ -123,7 +123,7 @@ class Clones:
             issuer, source = self._issuer(fault), self._sources[fault]
             if not issuer.is_up:
                 continue
-            due = [copy for copy, _ in self._peers[issuer.number].record_sync.copies_to_revoke()]
+            due = [copy for copy, _ in self._peers[issuer.number].record_sync.clones_to_revoke()]
             for subject in due if _is_revoked(issuer, source) else [source]:
                 self._revoke(issuer, subject, is_copy=subject is not source)
 

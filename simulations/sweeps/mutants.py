@@ -523,7 +523,7 @@ MUTANTS: Final = (
     Mutant(
         name="spares the copies of a revoked node",
         promises=("P4",),
-        around=returning([], "record_sync.copies_to_revoke"),
+        around=returning([], "record_sync.clones_to_revoke"),
         settings=(("faults.cloned node", "1"), ("phases.converge_s", "20")),
         scenario_name="operations",
     ),

@@ -24,14 +24,14 @@ async def revoke(
     wait_s: int = WAIT_S,
 ) -> View:
     """The subject goes first, so that no further clone can enrol. This node is always kept."""
-    async with node.identity.copy_watch.lock:
+    async with node.identity.clone_watch.lock:
         subject = revocations.find_member(node, name)
         kept = [_require_copy(node, subject, reason, each) for each in keep]
         kept += revocations.own_if_copy(node, subject, reason)
         done = await revocations.revoke(
             node, subject.inception.hex(), reason, is_dry_run=is_dry_run, kept=kept, wait_s=wait_s
         )
-        copies = _copies_of(node, subject, reason, kept)
+        copies = _clones_of(node, subject, reason, kept)
         for copy in copies:
             ended = await revocations.revoke(
                 node, copy.inception.hex(), reason, is_dry_run=is_dry_run, kept=kept, wait_s=wait_s
@@ -42,11 +42,11 @@ async def revoke(
     return {**done, "copies": [full_label(each.name, each.inception) for each in copies]}
 
 
-def _copies_of(
+def _clones_of(
     node: Node, subject: AgentRecord | NodeRecord, reason: str, kept: Sequence[bytes]
 ) -> list[NodeRecord]:
     """The unrevoked descendants, each after its source."""
-    known, ended = node.identity.copy_watch.log_new(), [subject]
+    known, ended = node.identity.clone_watch.log_new(), [subject]
     for source in ended:  # grows while it is read
         at = Source(source.inception, source.generation)
         ended += [each for each in known if each not in ended and descends(each, at, reason, kept)]
@@ -54,7 +54,7 @@ def _copies_of(
 
 
 def _require_copy(node: Node, subject: AgentRecord | NodeRecord, reason: str, name: str) -> bytes:
-    copy, copies = revocations.find_member(node, name), _copies_of(node, subject, reason, ())
+    copy, copies = revocations.find_member(node, name), _clones_of(node, subject, reason, ())
     if all(copy.inception != each.inception for each in copies):
         labels = ", ".join(full_label(each.name, each.inception) for each in copies)
         raise ConfigError(

@@ -397,7 +397,7 @@ class Call:
             raise StoreDamaged(
                 f"{prefix} is corrupted on disk and cannot be decoded", hint=DAMAGED_HINT
             )
-        found = found or self._copies_of(octets, prefix) or self._queued_with(prefix)
+        found = found or self._reissues_of(octets, prefix) or self._queued_with(prefix)
         if not found and self.sees_everything and self.node.store.cut_off_ids(octets, 1):
             hint = "a revocation or a fork may have cut it off: see `hive cut-off list`"
             raise NotFound(f"no delta on this node with id {prefix}", hint=hint)
@@ -428,7 +428,7 @@ class Call:
         prefix = self.caller.task.prefix if self.caller.task else ""
         return header.author == self.agent and covers_namespace(prefix, header.namespace)
 
-    def _copies_of(self, octets: bytes, prefix: str) -> list[Held]:
+    def _reissues_of(self, octets: bytes, prefix: str) -> list[Held]:
         """The reissues that replace cut-off deltas with this prefix, so that old ids stay usable.
 
         Once the original is gone, only a reissue by this node's organisation is believed.
@@ -436,7 +436,7 @@ class Call:
         node, found = self.node, list[Held]()
         pairs = node.store.restored_pairs(PREFIX_MATCH_COUNT_MAX, (DeltaId(octets), DeltaId(b"")))
         for origin in dict.fromkeys(id for id, _ in pairs if id.hex().startswith(prefix)):
-            copies = node.history.restored_copies(origin)
+            copies = node.history.restored_reissues(origin)
             if node.history.header_of(origin) is None:
                 orgs = (node.trust.org_of(RecordId(each.delta.header.leaf)) for each in copies)
                 copies = [

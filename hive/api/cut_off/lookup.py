@@ -144,7 +144,7 @@ async def relatives_of(call: Call, held: Held) -> list[Held]:
     earlier = predecessors(header)
     cut = [as_held(kept) for kept in map(store.cut_off, earlier) if kept]
     absent = [id for id in (held.delta.id, *earlier) if not store.has(id)]
-    in_logs = [copy for id in absent for copy in call.node.history.restored_copies(id, header)]
+    in_logs = [copy for id in absent for copy in call.node.history.restored_reissues(id, header)]
     if not store.has(held.delta.id):
         in_logs += filter(None, map(call.get, earlier))
     ids = [id for each in in_logs for id in await version_ids(call, each)]
@@ -168,7 +168,7 @@ async def matching_cut_off(
         return False
 
     def is_candidate(delta: Delta) -> bool:
-        is_last = delta.id not in replaced and not call.node.history.restored_copies(delta.id)
+        is_last = delta.id not in replaced and not call.node.history.restored_reissues(delta.id)
         return is_last and has_text(Held(0, delta, State.LIVE))
 
     await restorable(call, prefix, note_replaced)

@@ -32,7 +32,7 @@ def restored_as(call: Call, delta: Delta) -> DeltaId | None:
     for id in (delta.id, *(origin.id for origin in origins_of(delta.header))):
         if id != delta.id and call.node.store.has(id):
             return id
-        if copies := call.node.history.restored_copies(id, delta.header):
+        if copies := call.node.history.restored_reissues(id, delta.header):
             return copies[0].delta.id
     return None
 

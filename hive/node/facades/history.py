@@ -90,7 +90,7 @@ class History:
         core, delta, header = self._core, kept.delta, kept.delta.header
         if core.trust.org_of(RecordId(header.leaf)) != core.own.org or is_read_log(header):
             return False
-        is_open = self.is_restorable(kept) and not self.restored_copies(delta.id, header)
+        is_open = self.is_restorable(kept) and not self.restored_reissues(delta.id, header)
         return is_open and bool(sealed_forgets.seals_of(core, delta))
 
     def open_targets(self, forget: Delta) -> dict[DeltaId, Header]:
@@ -105,13 +105,13 @@ class History:
         """The header of a delta, whether it is in a log or cut off."""
         return cut_off.header_of(self._core, id)
 
-    def restored_copies(self, origin: DeltaId, like: Header | None = None) -> list[Held]:
+    def restored_reissues(self, origin: DeltaId, like: Header | None = None) -> list[Held]:
         """The reissues of a cut-off delta, oldest first.
 
         Only reissues by the original's organisation count. If the header `like` is given, the
         reissues are compared with it instead of the original's header.
         """
-        return cut_off.restored_copies(self._core, origin, like)
+        return cut_off.restored_reissues(self._core, origin, like)
 
     def current_id(self, id: DeltaId, like: Header | None = None) -> DeltaId:
         """The id of the oldest reissue if the delta was cut off and restored, else `id`."""

@@ -28,9 +28,9 @@ class Records:
     def has_session(self, agent: Inception) -> bool:
         return agent in self._sync.sessions
 
-    def copies_to_revoke(self) -> list[tuple[NodeRecord, RevocationRecord]]:
+    def clones_to_revoke(self) -> list[tuple[NodeRecord, RevocationRecord]]:
         """This organisation's other nodes cloned from a revoked node, with that revocation."""
-        return self._sync.copies_to_revoke()
+        return self._sync.clones_to_revoke()
 
     def readable_namespaces(
         self, agent: Chain, prefix: str, now_ms: int, count_max: int | None

@@ -20,6 +20,7 @@ from hive.node.identity.records import (
 from hive.node.identity.rotation import Rotating, end_former_generations
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.messages import RENEW_AGENT, RenewalLetter, RenewalReply
+from hive.node.network.peer_cache import PeerCache
 from hive.protocol.core import OwnNode
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import NodeRecord
@@ -32,6 +33,10 @@ NEW_KEY_COUNT: Final = 2
 """The first new datagram key was already on the disk, so the peers may know that one too."""
 
 
+class _Networking(Protocol):
+    peer_cache: PeerCache
+
+
 class Renewing(Rotating, Protocol):
     """The parts of a node that renewal needs."""
 
@@ -40,6 +45,9 @@ class Renewing(Rotating, Protocol):
     keyring: FileKeyring
     network: Network
     is_copy: bool
+
+    @property
+    def networking(self) -> _Networking: ...
 
     @property
     def address(self) -> tuple[str, int] | None:

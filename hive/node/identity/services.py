@@ -5,7 +5,7 @@ from __future__ import annotations
 from hive.node.identity.certificate import NodeCertificate
 from hive.node.identity.devices import DeviceMonitor
 from hive.node.identity.renewal import RecordRenewal
-from hive.node.issuer.clone_watch import CopyWatch
+from hive.node.issuer.clone_watch import CloneWatch
 from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.service import IssuerService
 from hive.node.orgs.departure import DepartureWatch
@@ -20,7 +20,7 @@ class IdentityServices:
     renewal: RecordRenewal
     certificate: NodeCertificate
     head_collector: HeadCollector
-    copy_watch: CopyWatch
+    clone_watch: CloneWatch
     devices: DeviceMonitor
     org_requests: RequestExchange
     org_renewal: MembershipRenewal

@@ -31,7 +31,7 @@ GATHER_S: Final = 1.0
 RETRY_S: Final = 30
 
 
-class CopyWatch:
+class CloneWatch:
     """Watches for copied nodes. It runs on every node, but revokes only with the issuer key."""
 
     def __init__(
@@ -84,7 +84,7 @@ class CopyWatch:
 
     async def _check(self) -> None:
         self.log_new()
-        for copy, cause in self._facades.records.copies_to_revoke():
+        for copy, cause in self._facades.records.clones_to_revoke():
             await self._revoke(copy, cause)
 
     async def _revoke(self, copy: NodeRecord, cause: RevocationRecord) -> None:

@@ -57,7 +57,7 @@ class IssuanceLimit:
         records = (each.record for each in named if each.record.org == old.org)
         recent = [each for each in records if each.not_before_ms > now_ms - DAY_MS]
         if is_rebirth:
-            self._require_few_copies(old, recent)
+            self._require_few_clones(old, recent)
             return
         count = sum(record.inception == old.inception for record in recent)
         if count >= self._config.identity_count_max:
@@ -66,7 +66,7 @@ class IssuanceLimit:
                 hint=f"try again later; if its key was stolen, run `hive revoke {old.name}`",
             )
 
-    def _require_few_copies(
+    def _require_few_clones(
         self, old: NodeRecord | AgentRecord, recent: list[NodeRecord | AgentRecord]
     ) -> None:
         same = [

@@ -79,7 +79,7 @@ class ForkProofs(Component):
         writes: list[Write] = [
             PutFork(proof.id, proof.chain, proof.sequence, generation, proof.to_bytes())
         ]
-        writes += self._cut(proof, first_bad)
+        writes += self._truncate(proof, first_bad)
         token = self.core.tokens.fresh()
         effects: Effects = [self._write_queue.store(token, tuple(writes))]
         payload = Forks((proof.to_bytes(),)).to_body()
@@ -89,7 +89,7 @@ class ForkProofs(Component):
         author = Inception(header.author)
         return [*effects, ForkNews(author, header.namespace, proof.sequence)]
 
-    def _cut(self, proof: ForkProof, first_bad: int) -> list[Write]:
+    def _truncate(self, proof: ForkProof, first_bad: int) -> list[Write]:
         if first_bad == NOWHERE:
             return []
         self.core.pending.truncate(proof.chain, first_bad - 1)
@@ -98,7 +98,9 @@ class ForkProofs(Component):
     def all_cuts(self) -> list[Write]:
         """The truncations that all known proofs require, for a store that may lack some of them."""
         proofs = self.core.quarantine.proofs()
-        return [cut for each in proofs for cut in self._cut(each, self._first_bad(each, NOWHERE))]
+        return [
+            cut for each in proofs for cut in self._truncate(each, self._first_bad(each, NOWHERE))
+        ]
 
     def cost(self, message: Record) -> Cost:
         assert isinstance(message, Forks)

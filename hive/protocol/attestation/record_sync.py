@@ -460,7 +460,7 @@ class RecordSync(Component):
                 revoked.pop(node, None)
         return list(revoked.values())
 
-    def copies_to_revoke(self) -> list[tuple[NodeRecord, RevocationRecord]]:
+    def clones_to_revoke(self) -> list[tuple[NodeRecord, RevocationRecord]]:
         """This organisation's other nodes cloned from a revoked node, with that revocation."""
         trust, own = self.core.trust, self.core.own
         copies = (each for each in clones_in(trust, own.org) if each.inception != own.inception)

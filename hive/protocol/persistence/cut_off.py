@@ -61,7 +61,7 @@ def must_leave(core: Core, namespace: str) -> bool:
     return policy.was_holder(own.org)
 
 
-def restored_copies(core: Core, origin: DeltaId, like: Header | None = None) -> list[Held]:
+def restored_reissues(core: Core, origin: DeltaId, like: Header | None = None) -> list[Held]:
     """The reissues of a delta that are in logs, oldest first.
 
     Any delta can claim to be a reissue, so only reissues in the namespace and by the organisation
@@ -81,7 +81,7 @@ def current_id(core: Core, id: DeltaId, like: Header | None = None) -> DeltaId:
     if core.pending.state(id) not in (None, State.VOID):
         return id
     like = header_of(core, id) or like
-    copies = restored_copies(core, id, like) if like else []
+    copies = restored_reissues(core, id, like) if like else []
     return copies[0].delta.id if copies else id
 
 
@@ -169,7 +169,9 @@ class CutOffKeeper:
         core, header = self._core, kept.delta.header
         ids = (current_id(core, DeltaId(id), header) for id in replaced_by(header)[:1])
         has_text = any(held.delta.body for held in map(core.reader.delta, ids) if held)
-        is_settled = core.reader.has(kept.delta.id) or restored_copies(core, kept.delta.id, header)
+        is_settled = core.reader.has(kept.delta.id) or restored_reissues(
+            core, kept.delta.id, header
+        )
         return has_text and not is_settled
 
     def _goes_alone(self, kept: CutOff) -> bool:
@@ -183,7 +185,7 @@ class CutOffKeeper:
         core, id, header = self._core, kept.delta.id, kept.delta.header
         if self._is_named_by_forget(id, header):
             return True
-        if any(each.state is State.FORGOTTEN for each in restored_copies(core, id, header)):
+        if any(each.state is State.FORGOTTEN for each in restored_reissues(core, id, header)):
             return True
         if self._inherited_forget(id, header) is not None:
             return True

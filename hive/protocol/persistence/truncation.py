@@ -106,9 +106,9 @@ class Truncation:
         else:
             candidates = heads()
         found = (head for head in candidates if low <= head.chain < high)
-        return [cut for head in found for cut in self._cut(revocation, record, scope, head)]
+        return [cut for head in found for cut in self._truncate(revocation, record, scope, head)]
 
-    def _cut(
+    def _truncate(
         self, revocation: RecordId, record: RevocationRecord, scope: _Scope, head: Head
     ) -> list[Write]:
         end = self._core.trust.seal_entry(revocation, head.chain)
@@ -163,7 +163,7 @@ class Truncation:
             if number == SLICE_LOG_COUNT or self._read_count >= SLICE_DELTA_COUNT:
                 ranges.appendleft((head.chain, high))
                 break
-            cuts += self._cut(revocation, record, scope, head)
+            cuts += self._truncate(revocation, record, scope, head)
         if not ranges:
             return [*cuts, self.note()]
         self._scans[revocation] = ranges

@@ -44,7 +44,7 @@ from hive.protocol.refusals import Refusal
 from hive.protocol.state.marks import invalidate_marks
 from hive.protocol.state.policy_cuts import CutCheck
 from hive.protocol.state.rule_table import REGIONS_META
-from hive.protocol.state.truncation import CUT_BATCH_COUNT, CUTS_META
+from hive.protocol.state.truncation import CUTS_META, TRUNCATION_BATCH_COUNT
 from hive.protocol.state.withdrawn import WITHDRAWAL_META
 from hive.wire.clock import SECOND_US, Hlc, Now
 from hive.wire.ids import DeltaId, Digest, RecordId
@@ -86,11 +86,11 @@ class WriteQueue(Component):
         """Trust records stored with deltas. Not retried: a resent delta adds them again."""
         self._retries: list[Write] = []
         self._sweeps: dict[Token, None] = {}
-        self._cut_token: Token | None = None
+        self._truncation_token: Token | None = None
         """The transaction that is removing a batch of a long truncation."""
         self._erased: dict[DeltaId, Token] = {}
         """Bodies whose erasure is being committed, so that each is refunded only once."""
-        self._cut_from: dict[Digest, tuple[int, Token]] = {}
+        self._truncated_from: dict[Digest, tuple[int, Token]] = {}
         """The first position that each truncation in progress removes, to avoid a second refund."""
         self._awaited: BoundedMap[tuple[DeltaId, bytes], Forget] = BoundedMap(AWAITED_COUNT_MAX)
         """Forgets whose targets have not arrived, by target and the author or organisation they
@@ -153,7 +153,7 @@ class WriteQueue(Component):
                 case Truncate(chain=chain) if self.core.pending.cuts.is_closed(chain):
                     leaves |= self._leaves_above(write)
                 case Truncate(chain=chain):
-                    names = (forked[chain],) if chain in forked else self._cut_in(chain)
+                    names = (forked[chain],) if chain in forked else self._truncated_in(chain)
                     changes |= {(name, None): None for name in names}
                 case _:
                     pass
@@ -161,11 +161,13 @@ class WriteQueue(Component):
         return tuple(changes)
 
     def _leaves_above(self, bit: Truncate) -> dict[tuple[str, int], Hlc]:
-        page = self.core.reader.chain_slice(bit.chain, bit.last_sequence + 1, CUT_BATCH_COUNT)
+        page = self.core.reader.chain_slice(
+            bit.chain, bit.last_sequence + 1, TRUNCATION_BATCH_COUNT
+        )
         headers = [held.delta.header for held in page]
         return {(header.namespace, leaf_of(header.hlc)): header.stamp for header in headers}
 
-    def _cut_in(self, chain: Digest) -> tuple[str, ...]:
+    def _truncated_in(self, chain: Digest) -> tuple[str, ...]:
         """The namespace of a log being truncated, or all namespaces if its head is gone."""
         head = self.core.reader.head(chain) or self.core.pending.head(chain)
         return (head.namespace,) if head is not None else self.core.reader.namespaces()
@@ -193,7 +195,9 @@ class WriteQueue(Component):
         """Handles a durable store. Returns each token merged into it, with its changes."""
         done = []
         for token in self._merged.pop(merged, (merged,)):
-            self._cut_token = None if token == self._cut_token else self._cut_token
+            self._truncation_token = (
+                None if token == self._truncation_token else self._truncation_token
+            )
             self._retry_writes.pop(token, None)
             self.cut_off.stored(self._affected.pop(token, ()))
             self.leaves.stored(self._added_records.pop(token, ()))
@@ -217,9 +221,9 @@ class WriteQueue(Component):
     def _end_erasing(self, tokens: Container[Token]) -> None:
         if self._erased:
             self._erased = {id: by for id, by in self._erased.items() if by not in tokens}
-        if self._cut_from:
-            cuts = self._cut_from.items()
-            self._cut_from = {chain: cut for chain, cut in cuts if cut[1] not in tokens}
+        if self._truncated_from:
+            cuts = self._truncated_from.items()
+            self._truncated_from = {chain: cut for chain, cut in cuts if cut[1] not in tokens}
 
     def failed(self, merged: Token) -> tuple[Token, ...]:
         """Handles a failed store: queues the writes to retry, and returns the merged tokens."""
@@ -227,7 +231,9 @@ class WriteQueue(Component):
         if any(token in self._sweeps for token in tokens):
             self.expiry.reset_sweep()
         for token in tokens:
-            self._cut_token = None if token == self._cut_token else self._cut_token
+            self._truncation_token = (
+                None if token == self._truncation_token else self._truncation_token
+            )
             self._changes.pop(token, None)
             self._sweeps.pop(token, None)
             self._affected.pop(token, None)
@@ -240,10 +246,10 @@ class WriteQueue(Component):
     def continue_cuts(self) -> Effects:
         """Stores the next batch of deferred truncations, once the previous one is durable."""
         cuts = self.core.pending.cuts
-        if self._cut_token is not None or not (bits := cuts.next_batch()):
+        if self._truncation_token is not None or not (bits := cuts.next_batch()):
             return []
-        self._cut_token = self.core.tokens.fresh()
-        return [self._store(self._cut_token, (*bits, cuts.note()))]
+        self._truncation_token = self.core.tokens.fresh()
+        return [self._store(self._truncation_token, (*bits, cuts.note()))]
 
     def after_commit(self) -> Effects:
         """The writes that follow from those that have just become durable."""
@@ -300,7 +306,7 @@ class WriteQueue(Component):
                 case VoidDelta():
                     self._refund_void(write)
                 case Truncate():
-                    self._refund_cut(write, token)
+                    self._refund_truncated(write, token)
                 case _:
                     pass
 
@@ -315,12 +321,15 @@ class WriteQueue(Component):
             if target.state is State.FORGOTTEN and forgets == [id]:
                 quotas.move(target)
 
-    def _refund_cut(self, cut: Truncate, token: Token) -> None:
+    def _refund_truncated(self, cut: Truncate, token: Token) -> None:
         """Refunds the stored part of a truncation. If other writes are in flight, requests a
         recount."""
         self._is_miscounted |= len(self._changes) > 1
-        first, (end, _) = cut.last_sequence + 1, self._cut_from.get(cut.chain, (_NO_END, token))
-        self._cut_from[cut.chain] = min(first, end), token
+        first, (end, _) = (
+            cut.last_sequence + 1,
+            self._truncated_from.get(cut.chain, (_NO_END, token)),
+        )
+        self._truncated_from[cut.chain] = min(first, end), token
         while first < end:
             page = self.core.reader.chain_slice(cut.chain, first, min(_PAGE, end - first))
             if not page:
@@ -354,7 +363,7 @@ class WriteQueue(Component):
                     self._refund(delta, None, token)
 
     def _refund(self, delta: Delta, row: int | None, token: Token) -> None:
-        end, _ = self._cut_from.get(delta.header.chain, (_NO_END, token))
+        end, _ = self._truncated_from.get(delta.header.chain, (_NO_END, token))
         if delta.id not in self._erased and delta.header.sequence < end:
             self._erased[delta.id] = token
             self.core.quotas.release(delta, len(delta.body), is_cut=False, row=row)

@@ -1,9 +1,9 @@
 """Decides which part of a question this node may answer, for its own agents and for others'.
 
 An asking node does not know which namespaces exist, so questions and answers refer to prefixes. A
-*boundary* (see `_cuts`) is a prefix at which ownership, policy, residency, the agent's rights or
-this node's interest change. Each boundary covers the namespaces below it, down to the next one, and
-gets one reason code.
+*boundary* (see `_boundaries`) is a prefix at which ownership, policy, residency, the agent's rights
+or this node's interest change. Each boundary covers the namespaces below it, down to the next one,
+and gets one reason code.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class ReadAccess:
         """Decides for each selected prefix whether this node answers, and from which namespaces."""
         cuts = {
             prefix: selection.get(enclosing(selection, prefix), False)
-            for prefix in sorted({*selection, *self._cuts(reader)})
+            for prefix in sorted({*selection, *self._boundaries(reader)})
         }
         stored: dict[str, list[str]] = {}
         for name in namespaces_under(self.core.reader, filter(cuts.get, cuts)):
@@ -76,7 +76,7 @@ class ReadAccess:
                 reasons[prefix] = reason
         return Share(reasons, tuple(sorted(namespaces)))
 
-    def _cuts(self, reader: Reader) -> list[str]:
+    def _boundaries(self, reader: Reader) -> list[str]:
         core = self.core
         return [
             *core.access.holders.prefixes(reader.agent.org),

@@ -24,7 +24,7 @@ from hive.protocol.commands import Author
 from hive.protocol.core import Core, Effects
 from hive.protocol.dispatch import Dispatcher
 from hive.protocol.ingress.verdicts import Arrival
-from hive.protocol.persistence.cut_off import current_id, restored_copies
+from hive.protocol.persistence.cut_off import current_id, restored_reissues
 from hive.protocol.ports import CutOff, Position
 from hive.wire.clock import Now
 from hive.wire.ids import DeltaId, Digest, Inception, RecordId
@@ -167,7 +167,7 @@ class Replay:
         """Whether a delta is restorable, and no log has it, its original or a reissue of either."""
         core, header = self._core, kept.delta.header
         lineage = _lineage(kept.delta)
-        if any(core.pending.has(id) or restored_copies(core, id, header) for id in lineage):
+        if any(core.pending.has(id) or restored_reissues(core, id, header) for id in lineage):
             return False
         return self._dispatcher.write_queue.cut_off.is_restorable(kept)
 

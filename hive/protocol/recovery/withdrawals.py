@@ -99,7 +99,7 @@ class Withdrawals(Component):
             withdrawn = parse_stored(entry.value)
             if withdrawn is not None and self._add(withdrawn):
                 self._write_queue.retry_later(
-                    self._cut(withdrawn)
+                    self._truncate(withdrawn)
                 )  # a restored backup may hold the branch
 
     # Receiving.
@@ -110,7 +110,9 @@ class Withdrawals(Component):
             return []
         entry = PutMeta(f"{WITHDRAWAL_META}{self._stored_count}", withdrawn.signed.to_body())
         self._stored_count += 1
-        store = self._write_queue.store(self.core.tokens.fresh(), (entry, *self._cut(withdrawn)))
+        store = self._write_queue.store(
+            self.core.tokens.fresh(), (entry, *self._truncate(withdrawn))
+        )
         for offer in self._offers.values():
             offer.retry_at_us, offer.attempt_count = 0, 0
         header = withdrawn.header
@@ -126,7 +128,7 @@ class Withdrawals(Component):
         self._proofs.lift_void()
         return True
 
-    def _cut(self, withdrawn: Withdrawn) -> list[Write]:
+    def _truncate(self, withdrawn: Withdrawn) -> list[Write]:
         """Cuts off the withdrawn branch if it is stored, found by binary search on timestamps."""
         pending, chain = self.core.pending, withdrawn.proof.chain
         head = pending.head(chain)

@@ -1,9 +1,9 @@
 """Truncates author logs after a fork, a seal or a later key generation.
 
-A truncation hides the log's tail at once. The store then removes it from the end, `CUT_BATCH_COUNT`
-deltas per transaction, because each costs about 150 µs and one long truncation would stall the
-node. Remaining work is persisted and resumes after a restart. The log cannot be extended until its
-last batch has been submitted.
+A truncation hides the log's tail at once. The store then removes it from the end,
+`TRUNCATION_BATCH_COUNT` deltas per transaction, because each costs about 150 µs and one long
+truncation would stall the node. Remaining work is persisted and resumes after a restart. The log
+cannot be extended until its last batch has been submitted.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from hive.protocol.ports import PutFork, PutMeta, PutRecord, StoreReader, Trunca
 from hive.wire.codec import Array, Fields, Integer, Octets, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES, Digest
 
-CUT_BATCH_COUNT: Final = 256
+TRUNCATION_BATCH_COUNT: Final = 256
 """Deltas removed per transaction. More finish a truncation sooner but delay other writes.
 64–1,024."""
 CUTS_META: Final = "cuts"
@@ -34,7 +34,7 @@ class LogCuts:
         """The lowest end of each log whose truncation is not yet durable."""
         self._deferred = noted(reader, CUTS_META, _parse_kept) or {}
         self._in_flight: dict[Token, dict[Digest, int]] = {}
-        self._room = CUT_BATCH_COUNT
+        self._room = TRUNCATION_BATCH_COUNT
         self._ends.update(self._deferred)
 
     def __bool__(self) -> bool:
@@ -43,7 +43,7 @@ class LogCuts:
     @property
     def is_backlogged(self) -> bool:
         """Whether more logs wait to be truncated than one transaction can finish."""
-        return len(self._deferred) > CUT_BATCH_COUNT
+        return len(self._deferred) > TRUNCATION_BATCH_COUNT
 
     def end_of(self, chain: Digest) -> int | None:
         """The last remaining position of a log that is being truncated, or None."""
@@ -79,7 +79,7 @@ class LogCuts:
 
         That metadata is committed together with the fork or record that caused the truncation.
         """
-        self._room = CUT_BATCH_COUNT
+        self._room = TRUNCATION_BATCH_COUNT
         done = tuple([each for each in writes if not self._is_deferred(each)])
         is_cause = self._deferred and any(isinstance(each, PutFork | PutRecord) for each in done)
         return (*done, self.note()) if is_cause or len(done) < len(writes) else done
@@ -96,8 +96,8 @@ class LogCuts:
     def next_batch(self) -> tuple[Truncate, ...]:
         """The next batch of deferred truncations. A log whose truncation it completes can be
         extended again."""
-        room, bits = CUT_BATCH_COUNT, list[Truncate]()
-        for chain, end in tuple(islice(self._deferred.items(), CUT_BATCH_COUNT)):
+        room, bits = TRUNCATION_BATCH_COUNT, list[Truncate]()
+        for chain, end in tuple(islice(self._deferred.items(), TRUNCATION_BATCH_COUNT)):
             size = self._size_above(chain, end)
             if size > room:
                 bits.append(Truncate(chain, end + size - room))

@@ -94,7 +94,7 @@ def test_a_copy_listed_in_keep_stays_valid_and_a_copy_found_later_is_revoked(
             done = await a.call("revoke", name=hint[1], reason="retired", keep=[hint[2]])
             assert (done["copies"], done["sealed_chains"]) == ([], 0)
 
-            async with a.node.identity.copy_watch.lock:
+            async with a.node.identity.clone_watch.lock:
                 await a.node.admit([missed])
                 letter = node_renewal(keyring, parse_untrusted(missed).id)
                 assert "copy of a revoked node" in service.renew(letter)[0].refusal

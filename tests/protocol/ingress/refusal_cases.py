@@ -27,7 +27,7 @@ from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.limits.rate_limits import BudgetConfig, Home
 from hive.protocol.ports import Truncate
 from hive.protocol.state.policy_cuts import Coverage, CutCheck
-from hive.protocol.state.truncation import CUT_BATCH_COUNT
+from hive.protocol.state.truncation import TRUNCATION_BATCH_COUNT
 from hive.trust.capability import FOREVER_MS, RECALL, REMEMBER, Capability
 from hive.trust.crypto.keys import ED25519, PublicKey
 from hive.trust.envelope import Signed, sign_record
@@ -721,7 +721,7 @@ def a_delta_that_leaves_a_gap(gate: Gate) -> bool:
 def a_delta_behind_a_cut_that_the_disk_has_not_carried_out(gate: Gate) -> bool:
     pen = gate.pen()
     deltas = [first := pen.write()]
-    for _ in range(CUT_BATCH_COUNT + 1):
+    for _ in range(TRUNCATION_BATCH_COUNT + 1):
         deltas.append(pen.write(after=deltas[-1]))
     gate.send(*deltas)
     gate.view.store.truncate(first.header.chain, 1)

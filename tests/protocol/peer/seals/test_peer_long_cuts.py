@@ -16,7 +16,7 @@ from hive.protocol.machine import Token
 from hive.protocol.messages import Deltas, Records
 from hive.protocol.ports import Truncate, Write
 from hive.protocol.state import truncation as log_cuts
-from hive.protocol.state.truncation import CUT_BATCH_COUNT, CUTS_META
+from hive.protocol.state.truncation import CUTS_META, TRUNCATION_BATCH_COUNT
 from hive.store.memory_store import MemoryStore
 from hive.trust.identity.rotation import Rotation, rotate_agent
 from hive.trust.records import AgentRecord, SealEntry
@@ -39,7 +39,7 @@ from tests.protocol.peer.peer_world import Node, World
 
 GOOD = 2
 """The number of deltas that the seal keeps."""
-LOG_LENGTHS = (3 * CUT_BATCH_COUNT + 7, *(20 for _ in range(30)))
+LOG_LENGTHS = (3 * TRUNCATION_BATCH_COUNT + 7, *(20 for _ in range(30)))
 
 
 class Slowly(MemoryStore):
@@ -138,14 +138,14 @@ def test_no_disk_write_removes_more_than_one_batch(
     scene: Scene, is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_twin:
-        monkeypatch.setattr(log_cuts, "CUT_BATCH_COUNT", 1 << 20)
+        monkeypatch.setattr(log_cuts, "TRUNCATION_BATCH_COUNT", 1 << 20)
         scene.node.peer.core.pending.cuts._room = 1 << 20
     scene.revoke()
     assert scene.ends() == {GOOD}
     scene.world.run(0.1)
     assert scene.ends_on_disk() == {GOOD}
     assert sum(scene.store.cut_counts) == sum(LOG_LENGTHS) - GOOD * len(LOG_LENGTHS)
-    assert (max(scene.store.cut_counts) > CUT_BATCH_COUNT) is is_twin
+    assert (max(scene.store.cut_counts) > TRUNCATION_BATCH_COUNT) is is_twin
 
 
 @pytest.mark.integration
