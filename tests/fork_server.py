@@ -49,7 +49,8 @@ def serve(descriptor, python):
     from importlib import import_module
 
     gc.disable()
-    for name in ("cli.main", "cli.common.session", "client.embedded", "node.control"):
+    # Released paths, because this also serves the releases.
+    for name in ("cli.main", "cli.session", "client.embedded", "node.control"):
         import_module(f"hive.{name}")
     if "hive.api" in sys.modules:  # release 0.1 has none
         import_module("hive.api.registry").operations()

@@ -39,7 +39,11 @@ _REVOKED = (
     "file", type=click.Path(path_type=Path, dir_okay=False, exists=True, allow_dash=True)
 )
 @click.option("--root", "root", metavar="HEX", help="The digest of the root that you trust.")
-@click.option("--federation", type=OLD_FILE, help="The federation file that you trust.")
+@click.option(
+    "--federation",
+    type=OLD_FILE,
+    help="The federation file that you trust, from `hive org export`.",
+)
 @click.option(
     "--revocation",
     "revocations",

@@ -285,7 +285,7 @@ def _await_approval(
         owned = (f"{each} (shared)" if each in offer.shared else each for each in offer.namespaces)
         session.say(
             f"Asked to join as {offer.name}, with the namespaces {', '.join(owned)}.\n"
-            "Give the fingerprint to the root's holders, by phone for example. They run:\n"
+            "Give the fingerprint to whoever invited you, by phone for example. Approvers run:\n"
             f"  hive org approve {offer.name} --fingerprint {fingerprint}\n"
             "The request stays open if this command ends; run it again to continue."
         )

@@ -114,7 +114,8 @@ class Toolbox:
     ) -> types.CallToolResult:
         if (tool := self.tools.get(params.name)) is None:
             is_known = params.name in tools("full", self._operations)
-            hint = "; it needs the profile `full`" if is_known else ""
+            known = ", ".join(self.tools)
+            hint = "; it needs the profile `full`" if is_known else f"; use {known}"
             raise MCPError(types.INVALID_PARAMS, f"unknown tool {params.name[:ECHO_MAX]!r}{hint}")
         reply = await self.call(context, tool, params.arguments or {})
         return types.CallToolResult(
