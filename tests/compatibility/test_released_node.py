@@ -194,7 +194,7 @@ def test_a_released_node_carries_keys_and_expires_memories_once_upgraded(
         release.hive("join late.invite --home late", cwd=nodes.folder)
     nodes.start("spare", release)
     with connect(nodes.home("spare"), opens_store=False) as spare:
-        eventually(lambda: "supports protocol version 7," in str(spare.call("doctor")))
+        eventually(lambda: "supports protocol versions 7 to 8," in str(spare.call("doctor")))
         assert not spare.call("status")["peers"]["connected"]
     nodes.stop("bell")
     with pytest.raises(AssertionError, match="needs protocol 7"):

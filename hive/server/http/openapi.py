@@ -79,8 +79,14 @@ def document() -> dict[str, Any]:
     }
 
 
+def _tag(operation: Operation) -> str:
+    """Generated clients name their classes after the tags, so a released tag must not change."""
+    package, *below = operation.handler.__module__.split(".")[2:]
+    return below[0] if package in ("memories", "erasure") else package
+
+
 def _post(operation: Operation) -> dict[str, Any]:
-    topic, schema = operation.handler.__module__.split(".")[2], operation.request_schema
+    topic, schema = _tag(operation), operation.request_schema
     return _route(operation.name, operation.description, topic, operation.result_schema) | {
         "parameters": [] if operation.read_only else [_IDEMPOTENCY_KEY],
         "requestBody": {

@@ -43,7 +43,7 @@ def test_a_task_token_ends_with_its_lifetime_its_parent_and_its_agent(skewed, sk
 def test_the_client_renews_a_record_that_expired_long_ago(skew, tmp_path):
     with serving(tmp_path / "home") as served:
         agent = enrol(served, tmp_path, "sleeper")
-    skew.ms = 9 * DAY_MS
+    skew.ms = 92 * DAY_MS  # past the offline recall window
     with serving(tmp_path / "home") as served:
         with connect(served.url, token=agent.token) as client, pytest.raises(Refused):
             client.list()

@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from functools import wraps
 
 import anyio
 import pytest
@@ -174,6 +175,7 @@ def test_schemathesis_finds_no_failure(served, tmp_path, monkeypatch):
     changes = operations()["changes"]
     poll = changes.handler
 
+    @wraps(poll)
     def without_waiting(call, **arguments):
         return poll(call, **arguments | {"wait_s": 0})
 
@@ -191,3 +193,10 @@ def test_schemathesis_finds_no_failure(served, tmp_path, monkeypatch):
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
     print(done.stdout, done.stderr)
     assert done.returncode == 0
+
+
+def test_the_openapi_tags_stay_as_released(served):
+    paths = served.http.get("/openapi.json").json()["paths"]
+    names = ("remember", "recall", "update", "forget", "show", "link")
+    tags = [paths[f"/v1/{name}"]["post"]["tags"][0] for name in names]
+    assert tags == ["writing", "reading", "versions", "forgetting", "log", "graph"]

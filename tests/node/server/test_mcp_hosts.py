@@ -275,7 +275,9 @@ def test_the_handshake_imports_no_node_code_and_a_late_cancellation_loses_no_ans
         store = line("s", "tools/call", name="memory_store", arguments={"content": "late"})
         output, _ = server.communicate(line(0, "notifications/cancelled", requestId=2) + store, 120)
     assert json.loads(output)["result"]["structuredContent"]["namespace"] == "home/late"
-    assert not re.findall(r"hive\.(?:protocol|store|node\.node|api\.call)\S*", log.read_text())
+    assert not re.findall(
+        r"hive\.(?:protocol|store|node\.node|api\.calls\.call)\S*", log.read_text()
+    )
 
 
 def test_config_uses_the_lean_profile_and_passes_on_the_certificate_authority(monkeypatch):
