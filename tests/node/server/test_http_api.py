@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from functools import wraps
 
 import anyio
@@ -12,8 +13,10 @@ import pytest
 from server_world import bearer, serving
 
 from hive import AsyncClient, ConfigError, NotFound, NotPermitted, Refused, Unauthenticated, connect
+from hive.api.calls.visibility import await_writes
 from hive.api.registry import operations
 from hive.api.service import Api
+from hive.errors import NotYetReplicated
 from hive.server.http import idempotency
 
 
@@ -179,7 +182,12 @@ def test_schemathesis_finds_no_failure(served, tmp_path, monkeypatch):
     def without_waiting(call, **arguments):
         return poll(call, **arguments | {"wait_s": 0})
 
+    async def as_if_replicated(call, ids, prefix, timeout_s):
+        with suppress(NotYetReplicated):  # random ids never arrive, and it counts a 503 as a fault
+            await await_writes(call, ids, prefix, 0)
+
     monkeypatch.setitem(vars(changes), "handler", without_waiting)
+    monkeypatch.setattr("hive.api.service.await_writes", as_if_replicated)
     # Its authentication checks send hundreds of bad tokens and expect 401 for each.
     monkeypatch.setattr("hive.server.http.guard.TokenBuckets.take", lambda *_: True)
     served.operator.remember("something to list")
