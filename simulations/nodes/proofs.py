@@ -51,7 +51,8 @@ async def check_proofs(session: Session, node: str, *, must_be_complete: bool = 
     own = [x for x in model.forgotten & model.holdings.logged if _is_gone(session, node, x)]
     for write in sorted(own)[-RECEIPT_COUNT:]:
         since_ms = session.world.now_ms
-        found = await session.call(node, "forget_status", id=write.id, wait_s=1)
+        wait = {} if must_be_complete else {"wait_s": 1}  # a link may still be reopening
+        found = await session.call(node, "forget_status", id=write.id, **wait)
         _check_certificate(session, node, found["certificate"], since_ms)
         memory = model.memory_of(write.id)
         if must_be_complete and not (memory and set(memory.versions) - model.erased):

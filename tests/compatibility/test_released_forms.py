@@ -8,9 +8,9 @@ from types import SimpleNamespace
 import numpy as np
 import pytest
 import trio
+from hive.memory.filters import NO_FILTER
 from node_world import living, run
 
-from hive.memory.filters import NO_FILTER
 from hive.node.home import AGENT_PREFIX, NODE, Home, initialise
 from hive.node.identity import restore, rotation
 from hive.node.issuer.cosigning import end_of
