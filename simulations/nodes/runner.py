@@ -225,6 +225,8 @@ class Runner:
 
     async def _change_policy(self, namespace: str, approval: str) -> None:
         session = self._session
+        if session.is_calm and self._clients.approvals.get(namespace, "") is None:
+            await self._settle()  # a proposal is refused while an approved one takes effect
         self._clients.approvals[namespace] = None
         source = _policy_text(namespace, approval)
         action = await session.call(FOUNDER, "policy_propose", source=source)

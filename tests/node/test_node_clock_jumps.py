@@ -123,3 +123,18 @@ def test_the_founder_administers_the_federation_after_a_start_with_a_wrong_clock
         await world.settle()
         for name in world.names:
             await world.call(name, "remember", text="x", namespace="commons", durability="quorum:5")
+
+
+@pytest.mark.integration
+def test_a_clock_behind_the_last_root_renewal_does_not_replace_the_root(in_world):
+    @in_world
+    async def scenario(world):
+        await world.jump(365)
+        await world.settle()
+        root = world.node("acme-1").trust.root.id
+        for days in (-30, 0):
+            await world.machines["acme-1"].set_clock(days, restart=True)
+            await world.advance(12)
+        await world.settle()
+        assert world.node("bell-1").trust.root.id == root
+        await world.call("bell-1", "remember", text="x", namespace="commons", durability="quorum:4")

@@ -42,8 +42,11 @@ def test_an_expired_memory_never_names_the_next_value_of_its_key(in_world):
     async def _(world):
         a, *_ = clients(world)
         first = await a("remember", text="1111", **KEY)
-        await a("remember", text="2222", expires_at_ms=world.now_ms + 20, **KEY)
+        second = await a("remember", text="2222", expires_at_ms=world.now_ms + 20, **KEY)
         await world.advance(0.03)
+        for each in (first, second):
+            with pytest.raises(NotFound):
+                await a("get", id=each["id"], reach="federation")
         await a("remember", text="3333", **KEY)
         assert world.node("acme-1").store.delta(bytes.fromhex(first["id"])).delta.body
         with pytest.raises(NotFound):

@@ -57,7 +57,7 @@ class RemoteEvidence:
     ) -> T:
         """Runs a function until it asks nothing new. Any holder may see the `typed` lookups.
 
-        No answer has erased or cut-off versions, so those of `erased` are taken from this node.
+        No answer has erased, expired or cut-off versions, so those of `erased` come from this node.
         """
         with closing(PartialGraph(self._call.node.graph.deltas)) as graph:
 
@@ -68,7 +68,8 @@ class RemoteEvidence:
                 return result, _missing(graph, reader)
 
             if erased:
-                graph.index.versions.put_all([x.id for x in erased.versions if not x.has_body])
+                gone = (x for x in erased.versions if not x.has_body or erased.has_expired(x))
+                graph.index.versions.put_all([each.id for each in gone])
             await self._add(graph, (), known)
             result, missing = await trio.to_thread.run_sync(run)
             missing = dict.fromkeys(typed, "") | missing

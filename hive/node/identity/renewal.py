@@ -82,6 +82,9 @@ class SoloRenewal:
             if org.record.inception == self._core.own.org
         ]
         is_ahead = not has_begun(root.record, now_ms)
+        went_back_ms = -self._core.clock.jump_us(clocks.read()) // 1_000
+        if is_ahead and has_begun(root.record, now_ms + went_back_ms):
+            return []  # the clock is behind; replacing the root would void the partners' records
         is_ahead = is_ahead and any(has_begun(org.record, now_ms) for org in orgs)
         roots = self._root(root, now_ms, is_ahead=is_ahead)
         made: list[Signed[OrgRecord]] = []
