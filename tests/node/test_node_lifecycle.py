@@ -6,6 +6,8 @@ import json
 import signal
 import subprocess
 import sys
+import threading
+import time
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -175,11 +177,19 @@ def test_status_and_peers_show_which_namespaces_are_provided_and_by_whom(tmp_pat
     run(main)
 
 
-def test_an_interrupt_while_the_store_is_opened_closes_it_again(tmp_path: Path) -> None:
+def test_an_interrupt_while_the_store_is_opened_closes_it_again(tmp_path, monkeypatch) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
+
+    def interrupted(home, *arguments):
+        monkeypatch.undo()
+        time.sleep(0.05)  # lets the caller begin to wait
+        signal.pthread_kill(threading.main_thread().ident, signal.SIGALRM)
+        time.sleep(0.05)
+        return home.open_store(*arguments)
+
+    monkeypatch.setattr("hive.node.home.Home.open_store", interrupted)
     before = signal.signal(signal.SIGALRM, signal.default_int_handler)
     try:
-        signal.setitimer(signal.ITIMER_REAL, 0.02)
         with pytest.raises(KeyboardInterrupt):
             connect(tmp_path / "home")
     finally:

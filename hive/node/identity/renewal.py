@@ -83,11 +83,8 @@ class SoloRenewal:
         ]
         is_ahead = not has_begun(root.record, now_ms)
         went_back_ms = -self._core.clock.jump_us(clocks.read()) // 1_000
-        if (
-            is_ahead
-            and self._is_ours(root.record)
-            and has_begun(root.record, now_ms + went_back_ms)
-        ):
+        affects_others = self._core.trust.org_count > 1 and is_ahead and self._is_ours(root.record)
+        if affects_others and has_begun(root.record, now_ms + went_back_ms):
             return []  # the clock is behind; replacing the root would void the partners' records
         is_ahead = is_ahead and any(has_begun(org.record, now_ms) for org in orgs)
         roots = self._root(root, now_ms, is_ahead=is_ahead)
