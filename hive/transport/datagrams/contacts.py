@@ -66,6 +66,8 @@ class Contact:
     held: tuple[tuple[int, bytes], ...] = ()
     unanswered_count: int = 0
     """Datagrams sent to it since the last one from it."""
+    lacks_renewal: bool = False
+    """It was called to receive this node's new record, and no such handshake has completed."""
 
 
 class ContactTable:

@@ -10,7 +10,7 @@ from hive.lazy_dataclass import dataclass
 from hive.transport.addresses import Address, crowder_among, oldest_of_most, subnet_of
 from hive.transport.datagrams.config import DatagramConfig
 from hive.transport.datagrams.contacts import KeyPair
-from hive.transport.datagrams.events import ContactAdmitted
+from hive.transport.datagrams.events import ContactAdmitted, OwnIdentity
 from hive.transport.datagrams.paging import Fetch
 from hive.wire.ids import PeerId
 from hive.wire.version import OWN, Versions
@@ -40,6 +40,8 @@ class Agreement:
     counter: int
     floor: int = 0
     version: int = OWN.newest
+    shown: OwnIdentity | None = None
+    """The identity that this node presented in the handshake."""
 
 
 @dataclass(slots=True)
@@ -73,6 +75,8 @@ class Conversation:
     was_fetched: bool = False
     pages_given: int = 0
     was_answered: bool = False
+    shown: OwnIdentity | None = None
+    """The identity that this node presented in its CLAIM."""
 
 
 class ConversationTable:

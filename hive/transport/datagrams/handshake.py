@@ -143,7 +143,7 @@ class FirstContact:
         call = self._table.call(packets.conversation_untrusted(untrusted))
         if call is None or call.phase is not Phase.CALLING:
             return self._drop(Drop.UNEXPECTED)
-        call.was_answered = True
+        call.was_answered, call.shown = True, self._own
         call.ends_at_us = call.began_at_us + self._config.conversation_life_us
         message = packets.claim(
             call.id, cookie, self._own.boot, self._own.record, self._own.versions
@@ -244,7 +244,8 @@ class FirstContact:
         if keys is None or self._is_older(conversation, admitted):
             return None, self._fail(conversation, Drop.WRONG_BOOT if keys else Drop.REFUSED)
         self._ordinal += 1
-        made = Agreement(admitted, keys, conversation.boot, self.counter_floor)
+        shown = conversation.shown if conversation.is_call else own
+        made = Agreement(admitted, keys, conversation.boot, self.counter_floor, shown=shown)
         if conversation.is_call:
             return self._confirm(conversation, made, now_us)
         version = own.versions.agreed(conversation.versions)

@@ -244,7 +244,10 @@ class DatagramMachine:
         contact.heard_us, contact.unanswered_count = now_us, 0
         payload = plaintext[_PAYLOAD_AT:]
         if is_validated and kind >= _FIRST_KIND:
-            return [_new(Opened, (contact.peer_id, kind, payload))]
+            opened = _new(Opened, (contact.peer_id, kind, payload))
+            if contact.lacks_renewal:  # the old session still works, but TLS needs the new record
+                return [opened, *self._call_again(contact, now_us)]
+            return [opened]
         return self._validate_path(contact, address, kind, payload, now_us)
 
     # -- paths
@@ -299,6 +302,10 @@ class DatagramMachine:
         is_ours = tag == self._tag and boot == self._own.boot
         if not is_ours or not counter <= contact.counter < counter + 2**16:
             return self._drop(Drop.UNEXPECTED)
+        return self._call_again(contact, now_us)
+
+    def _call_again(self, contact: Contact, now_us: int) -> list[Effect]:
+        """Repeats the handshake with a contact, with backoff."""
         effects = self._call(contact, contact.address, now_us)
         if effects:
             self._back_off(contact, now_us)
@@ -339,6 +346,7 @@ class DatagramMachine:
         for _ in range(min(self._config.renewal_batch_count, len(self._renewals))):
             contact = self._contacts.get(self._renewals.pop())
             if contact is not None and contact.keys is not None:
+                contact.lacks_renewal = True
                 effects += self._first.call(contact.address, contact.peer_id, now_us)
         return effects
 
@@ -413,6 +421,7 @@ class DatagramMachine:
         contact.counter = max(contact.counter, self._first.counter_floor)
         contact.heard_us = contact.reached_us = now_us
         contact.path, contact.unanswered_count = None, 0
+        contact.lacks_renewal = agreed.shown is not self._own
         self._contacts.move(contact, address)
         held = self._take_held(contact)
         contact.version = agreed.version

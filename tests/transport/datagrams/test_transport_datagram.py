@@ -296,6 +296,21 @@ def test_identity_renewal_repeats_the_handshake_without_losing_messages() -> Non
     assert can_talk(world, alice, bob)
 
 
+def test_a_renewal_that_a_peer_missed_is_repeated_when_the_peer_is_heard_again() -> None:
+    world, alice, bob = met()
+    address, bob.address = bob.address, ("10.44.0.1", 7000)  # unreachable for now
+    alice.key_number = 1
+    alice.handle(IdentityRenewed(alice.identity))
+    world.run(20 * SECOND_US)
+    assert bob.reached == [alice.peer_id]
+    bob.address = address
+    for _ in range(3):
+        bob.say(alice, b"back")
+        world.run(5 * SECOND_US)
+    assert bob.reached == [alice.peer_id] * 2
+    assert can_talk(world, alice, bob)
+
+
 def test_replies_go_to_the_last_validated_address() -> None:
     world, alice, bob = met()
     old, new = alice.address, ("10.44.0.1", 7000)
