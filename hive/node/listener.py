@@ -14,6 +14,7 @@ from hive.node.facades.network import Network
 from hive.node.facades.records import Records
 from hive.node.home import DATAGRAM, NODE, datagram_key, software_key
 from hive.node.identity.addresses import WATCH_INTERVAL_S, AdvertisedAddresses, bind
+from hive.node.identity.records import has_stale_datagram_key
 from hive.node.identity.renewal import CHECK_INTERVAL_S
 from hive.node.identity.renewer import Renewer, Renewing
 from hive.node.identity.restore import Copy, await_new_identity
@@ -37,7 +38,8 @@ from hive.transport.datagrams.machine import DatagramMachine
 from hive.transport.frames import FrameStream, StreamPeer
 from hive.transport.tls.contexts import TlsContexts
 from hive.trust.identity.tls import leaf_pem
-from hive.wire.ids import PeerId
+from hive.trust.records import NodeRecord
+from hive.wire.ids import PeerId, RecordId
 from hive.wire.randomness import Stream
 from hive.wire.schema import label_of_untrusted
 
@@ -81,6 +83,7 @@ class Listener:
         )
         self.datagrams: FallbackDatagrams | None = None
         self._maintenance_due = trio.Event()
+        self._presented: RecordId | None = None
 
     async def serve(self, *, task_status: trio.TaskStatus[None]) -> None:
         """Opens both ports and carries the peer's traffic until cancelled.
@@ -146,6 +149,17 @@ class Listener:
             self.contexts.present(leaf_pem(leaf, software_key(node.keyring.signer(NODE))))
         if node.driver.datagrams is not None:
             node.driver.datagrams.feed(IdentityRenewed(self._own_identity()))
+        self._presented = node.own.record
+
+    def _follow_own_record(self) -> None:
+        """Presents a record that the node switched to without a renewal, as after a clock error."""
+        node = self._node
+        signed = node.trust.signed(node.own.record)
+        if signed is None or signed.id == self._presented:
+            return
+        assert isinstance(signed.record, NodeRecord)
+        if not has_stale_datagram_key(node.keyring, signed.record):  # else a renewal is due
+            self.present_identity()
 
     def issuers_changed(self) -> None:
         """Updates the TLS contexts after the set of issuers changed.
@@ -267,6 +281,7 @@ class Listener:
         while True:
             try:
                 await node.renewer.renew_what_is_due()
+                self._follow_own_record()
                 for kind, days in node.identity.renewal.warnings():
                     hint = "run `hive doctor` for renewal instructions"
                     node.log.write("warning", f"{kind}_ending", days_left=days, hint=hint)

@@ -138,3 +138,13 @@ def test_a_clock_behind_the_last_root_renewal_does_not_replace_the_root(in_world
         await world.settle()
         assert world.node("bell-1").trust.root.id == root
         await world.call("bell-1", "remember", text="x", namespace="commons", durability="quorum:4")
+
+
+def test_a_node_presents_its_current_record_after_its_clock_was_ahead_and_then_behind(in_world):
+    @in_world
+    async def scenario(world):
+        for days in (2, 0, -30, 0):
+            await world.machines["acme-1"].set_clock(days)
+            await world.advance(12)
+        await world.settle()
+        await world.call("acme-1", "remember", text="x", namespace="commons", durability="quorum:4")
