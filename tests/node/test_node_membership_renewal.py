@@ -64,8 +64,27 @@ def test_a_federation_returns_after_every_record_has_expired(in_world, threshold
                 await world.stop(node)
             await world.jump(450)
             await all_share(world)
-        assert root_numbers(world, "cora-1") == list(range(4 if threshold else 3))
+        # A sole holder makes up the renewals that it missed, one for every 200 days.
+        assert root_numbers(world, "cora-1") == list(range(4 if threshold else 5))
         assert set(world.node("bell-1").keyring.material("root")) == backed_up
+
+    in_world(scenario, names=NAMES)
+
+
+@pytest.mark.parametrize("days", [210, 450])
+def test_a_root_holder_reverted_to_before_a_renewal_signs_the_same_root(in_world, days):
+    async def scenario(world):
+        await world.jump(days)
+        await world.settle()
+        roots = root_numbers(world, "cora-1")
+        await world.call("bell-1", "remember", text="kept", namespace="commons")
+        await world.settle()
+        await world.revert("acme-1")
+        await world.settle()
+        for node in NAMES:
+            assert root_numbers(world, node) == roots
+            memories = (await world.call(node, "list", prefix="commons"))["memories"]
+            assert [each["text"] for each in memories] == ["kept"]
 
     in_world(scenario, names=NAMES)
 

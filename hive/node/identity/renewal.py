@@ -5,6 +5,10 @@ A node with the issuer key renews locally; others ask their organisation's nodes
 If one keyring holds the only root, organisation and issuer keys, as on a laptop, those records are
 renewed too. Each new root reveals the key that the previous one committed to. Two keys alternate,
 so a key backup stays usable, and the switch is completed later if a crash interrupts it.
+
+A renewed root depends only on the previous root, not on the time of signing. A node that was
+reverted to before a renewal therefore signs the same root again. A different one could displace
+the first, and void everything that was written under it.
 """
 
 from __future__ import annotations
@@ -60,6 +64,11 @@ from hive.wire.schema import Record
 RIVAL_COUNT_MAX: Final = 4_096
 """How many start times `_rival_of` tries. Each earlier replacement of the same root doubles the
 expected number of tries."""
+START_COUNT: Final = 1_024
+"""How many start times `_scheduled` compares."""
+MISSED_COUNT_MAX: Final = 8
+"""The most missed renewals that are made up. A clock that is decades ahead would otherwise use up
+the federation's limit on roots."""
 
 T = TypeVar("T", OrgRecord, IssuerRecord)
 
@@ -105,7 +114,7 @@ class SoloRenewal:
     def _root(
         self, root: Signed[RootRecord], now_ms: int, *, is_ahead: bool
     ) -> list[Signed[RootRecord]]:
-        """The next root, if this keyring alone can sign it and the current one is due.
+        """The next roots, if this keyring alone can sign them and the current one is due.
 
         A root is due at half its life, or at once if a clock error dated it in the future.
         """
@@ -123,16 +132,26 @@ class SoloRenewal:
         rival = self._rival_of(root, now_ms) if is_ahead else None
         if rival is not None:
             return [rival]
-        following = self._stage_present()
-        successor = next_root(
-            root,
-            keys=(RootKey(own.holder, revealed.public),),
-            threshold=1,
-            next_digests=(following.digest,),
-            next_threshold=1,
-            not_before_ms=now_ms,
+        following, held = self._stage_present(), (self._keyring.signer(ROOT), revealed)
+        if is_ahead or following != own.key or not self._may_schedule(root, now_ms):
+            return [sign_record(_successor(root, revealed.public, following, now_ms), *held)]
+        roots, key = [], revealed.public
+        while _is_due(root.record, root.record.not_after_ms, now_ms):
+            root = sign_record(_scheduled(root, key, following), *held)
+            roots.append(root)
+            key, following = following, key
+        return roots
+
+    def _may_schedule(self, root: Signed[RootRecord], now_ms: int) -> bool:
+        """Whether the successor can start when `root` became due.
+
+        That would void the organisation records that `root` has signed since then.
+        """
+        due_ms = _half_life_ms(root.record, root.record.not_after_ms)
+        return now_ms - due_ms < MISSED_COUNT_MAX * ROOT_LIFE_MS // 2 and not any(
+            org.record.root_record == root.id and org.record.not_before_ms > due_ms - START_COUNT
+            for org in orgs_of(self._core.trust)
         )
-        return [sign_record(successor, self._keyring.signer(ROOT), revealed)]
 
     def _rival_of(self, root: Signed[RootRecord], now_ms: int) -> Signed[RootRecord] | None:
         """Replaces a root record that a wrong clock dated in the future with one dated now.
@@ -208,8 +227,37 @@ def _keys_of(root: Signed[Record] | None) -> tuple[RootKey, ...]:
     return root.record.keys if root is not None and isinstance(root.record, RootRecord) else ()
 
 
+def _successor(
+    root: Signed[RootRecord], key: PublicKey, following: PublicKey, start_ms: int
+) -> RootRecord:
+    """The next root, which reveals `key` and commits to `following`."""
+    return next_root(
+        root,
+        keys=(RootKey(root.record.keys[0].holder, key),),
+        threshold=1,
+        next_digests=(following.digest,),
+        next_threshold=1,
+        not_before_ms=start_ms,
+    )
+
+
+def _scheduled(root: Signed[RootRecord], key: PublicKey, following: PublicKey) -> RootRecord:
+    """The successor that starts when `root` becomes due.
+
+    Of the start times in the second before, this takes the one that gives the largest id. So it
+    loses to a rival that the node has forgotten, such as a rotation by the operator.
+    """
+    due_ms = _half_life_ms(root.record, root.record.not_after_ms)
+    candidates = (_successor(root, key, following, due_ms - ms) for ms in range(START_COUNT))
+    return max(candidates, key=lambda each: each.id_of(each.to_body()))
+
+
+def _half_life_ms(record: RootRecord | OrgRecord | IssuerRecord, ends_ms: int) -> int:
+    return (record.not_before_ms + ends_ms) // 2
+
+
 def _is_due(record: RootRecord | OrgRecord | IssuerRecord, ends_ms: int, now_ms: int) -> bool:
-    return now_ms >= (record.not_before_ms + ends_ms) // 2
+    return now_ms >= _half_life_ms(record, ends_ms)
 
 
 CHECK_INTERVAL_S: Final = 60
