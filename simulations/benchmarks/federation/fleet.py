@@ -48,8 +48,8 @@ SHARING_STEP: Final = 100
 REVOKED_STEP: Final = 1_000
 CONNECTION_COUNT: Final = 4
 """Calls at once on each node."""
-PEER_COUNT_MIN: Final = 5
-"""A node is ready with this many connections. In the smallest fleet, that is all other nodes."""
+PEER_COUNT_MIN: Final = 4
+"""A node is ready with this many connections. In a region of four nodes, one may have no more."""
 NODE_BYTES_MIN: Final = 100 * 10**6
 """A low estimate of the memory that one node needs."""
 COMPARE_PAUSE_S: Final = 2
