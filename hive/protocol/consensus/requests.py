@@ -20,6 +20,7 @@ from hive.protocol.consensus.ledger import Ledger
 from hive.protocol.consensus.messages import Read, ReadReply, Rejected, Submit
 from hive.protocol.consensus.storage import SignRequest, Storage
 from hive.protocol.core import Core
+from hive.protocol.limits.backoff import Delays, Retry
 from hive.wire.clock import Now
 from hive.wire.ids import PeerId
 
@@ -32,9 +33,9 @@ _BUSY: Final = Outcome(refusal="too many governance requests are waiting", is_un
 class _Request:
     done: Done | None
     ends_us: int
+    retry: Retry
     command: Command | None = None
     command_id: bytes = b""
-    send_at_us: int = 0
     refusals: dict[PeerId, str] = field(default_factory=dict)
     indexes: dict[PeerId, tuple[int, int]] = field(default_factory=dict)
     outcome: Outcome | None = None
@@ -47,6 +48,8 @@ class Requests:
         self, core: Core, config: GovernanceConfig, storage: Storage, ledger: Ledger
     ) -> None:
         self._core, self._config, self._storage, self._ledger = core, config, storage, ledger
+        # A voter drops a proposal that is not repeated within 4 * retry_us.
+        self._delays = Delays(config.retry_us, 2 * config.retry_us)
         self.open: dict[int, _Request] = {}
         self.finished_count = 0
         self.reported_leader: PeerId | None = None
@@ -56,7 +59,7 @@ class Requests:
         """The next retransmission or timeout."""
         if not self.open:
             return None
-        return min(min(each.send_at_us, each.ends_us) for each in self.open.values())
+        return min(min(each.retry.due_us, each.ends_us) for each in self.open.values())
 
     def read(self, now: Now, done: Done) -> None:
         """Starts a linearizable read."""
@@ -70,7 +73,8 @@ class Requests:
             request.outcome = Outcome(refusal=f"the proposal exceeds {PAYLOAD_BYTES_MAX} bytes")
 
     def _begin(self, now: Now, done: Done | None) -> tuple[int, _Request]:
-        request = _Request(done, now.monotonic_us + self._config.request_timeout_us)
+        ends_us = now.monotonic_us + self._config.request_timeout_us
+        request = _Request(done, ends_us, Retry(self._delays))
         if self._ledger.charter is None:
             request.outcome = Outcome(refusal="governance is not enabled")
         elif len(self.open) >= REQUEST_COUNT_MAX:
@@ -104,8 +108,8 @@ class Requests:
                 self.finished_count += 1
                 if request.done is not None:
                     request.done(outcome or NO_QUORUM)
-            elif now.monotonic_us >= request.send_at_us:
-                request.send_at_us = now.monotonic_us + self._config.retry_us
+            elif request.retry.is_due(now.monotonic_us):
+                request.retry.attempted(now.monotonic_us)
                 if self._ledger.is_current:
                     self._send(nonce, request)
 
@@ -144,4 +148,5 @@ class Requests:
     def _signed(self, request: _Request, command: Command, signature: bytes) -> None:
         if not request.command_id:
             request.command = replace(command, signature=signature)
-            request.command_id, request.send_at_us = command.id, 0
+            request.command_id = command.id
+            request.retry.reset()
