@@ -287,6 +287,7 @@ class Assembly:
             agents=self.record_sync.agents,
             expired_in=self.write_queue.expiry.ended_of,
             notices=self.legacy_forgets.notices,
+            record_frames=self.record_sync.author_frames,
         )
 
     def _build_services(self, config: PeerConfig, ports: PeerPorts) -> None:

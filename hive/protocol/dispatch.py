@@ -31,13 +31,13 @@ from hive.protocol.ingress.outcomes import (
 )
 from hive.protocol.ingress.pipeline import IngressPipeline
 from hive.protocol.ingress.verdicts import Arrival
-from hive.protocol.machine import Token, Verify
+from hive.protocol.machine import Token, Verify, earliest
 from hive.protocol.messages import Deltas, WantRecords
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutForget
 from hive.protocol.refusals import Refusal
 from hive.protocol.replication import Replication
-from hive.wire.clock import Now
+from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId, RecordId
 from hive.wire.schema import Record
 
@@ -92,6 +92,10 @@ class Dispatcher(Component):
             effects += [store, Reply(request, Imported(count))]
         self._imports.clear()
         return effects
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        return earliest(self.ingress.missing.deadline)
 
     def ticked(self, now: Now) -> Effects:
         return self.dispatch(self.ingress.ticked(now), now)

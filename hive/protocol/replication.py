@@ -30,6 +30,7 @@ from hive.protocol.directory import Directories
 from hive.protocol.dissemination import events as gossip
 from hive.protocol.dissemination.disseminator import Disseminator, summed, within
 from hive.protocol.dissemination.messages import CELL, ID_BYTES, RING, TREE_LABELS, Push
+from hive.protocol.dissemination.plumtree import RecordFrames
 from hive.protocol.events import (
     DISSEMINATION,
     CloseStream,
@@ -104,6 +105,7 @@ class Replication(Component):
         agents: Mapping[Inception, RecordId],
         expired_in: Callable[[Run], Sequence[Delta]],
         notices: Callable[[PeerId, Sequence[Delta]], list[bytes]],
+        record_frames: RecordFrames,
     ) -> None:
         super().__init__(core)
         own = core.own
@@ -131,6 +133,7 @@ class Replication(Component):
             announced=self._announced,
             is_shared=core.access.holders.is_shared,
             is_durable=lambda payload: core.reader.has(DeltaId(payload.last_delta)),
+            record_frames=record_frames,
         )
         self.pins = StreamPins(core, self._pin_changed, self._connect)
         self.strict_peers = StrictPeers(core, is_own_strict=config.strict_interest)
@@ -577,6 +580,7 @@ def _tops(prefixes: Iterable[str]) -> tuple[str, ...]:
 def _stored(run: Run, org: bytes) -> gossip.StoredDelta:
     header, id = run.first, run.name[:ID_BYTES]
     made_at_us = hlc_wall_us(run.last_stamp)
+    record = header.leaf if header.sequence == 1 else b""
     return gossip.StoredDelta(
-        id, header.namespace, header.residency, made_at_us, run.envelope, run.ids[-1], org
+        id, header.namespace, header.residency, made_at_us, run.envelope, run.ids[-1], org, record
     )

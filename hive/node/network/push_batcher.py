@@ -4,6 +4,8 @@ Each frame costs its receiver a wake-up, a pass through ingress and an fsync, ho
 holds. Occasional writes are sent at once. In a burst, pushes wait for the end of the current window
 and travel as one frame per peer. Forwarded pushes never wait, so the delay does not grow with hops.
 
+A new author's record is sent ahead of its delta, so it is held and merged in the same way.
+
 Any other frame first flushes the held pushes. This keeps each stream in order, so no peer gets an
 announcement or a receipt request for a delta whose push is still held.
 """
@@ -18,8 +20,10 @@ from itertools import groupby
 from typing import Final
 
 from hive.protocol.dissemination.messages import Push
-from hive.protocol.messages import DELTA_COUNT_MAX
+from hive.protocol.messages import DELTA_COUNT_MAX, RECORD_COUNT_MAX, Records
+from hive.trust.records import AgentRecord
 from hive.wire.clock import MILLISECOND_US
+from hive.wire.codec import peek_untrusted
 from hive.wire.ids import PeerId
 from hive.wire.schema import label_of_untrusted
 
@@ -37,13 +41,14 @@ class PushBatcher:
     def __init__(self, send: Callable[[PeerId, bytes], None]) -> None:
         self._send = send
         self._held: dict[PeerId, list[Push]] = {}
+        self._records: dict[PeerId, list[bytes]] = {}
         self._counts: Counter[PeerId] = Counter()
         self._window_ends_us = 0
         self._is_burst = self._is_merging = False
 
     @property
     def deadline(self) -> int | None:
-        return self._window_ends_us if self._held else None
+        return self._window_ends_us if self._held or self._records else None
 
     @contextmanager
     def merging(self) -> Iterator[None]:
@@ -57,6 +62,12 @@ class PushBatcher:
             self.flush()
 
     def send(self, receiver: PeerId, payload: bytes, now_us: int) -> None:
+        is_holding = self._is_merging or (self._is_burst and now_us < self._window_ends_us)
+        if is_holding and (record := _agent_record(payload)):
+            if len(self._records.get(receiver, ())) == RECORD_COUNT_MAX:
+                self.flush()
+            self._records.setdefault(receiver, []).append(record)
+            return
         push = _local_push(payload)
         if push is None or not (self._count(receiver, now_us) or self._is_merging):
             self.flush()
@@ -67,7 +78,11 @@ class PushBatcher:
         self._held.setdefault(receiver, []).append(push)
 
     def flush(self) -> None:
-        held, self._held = self._held, {}
+        if not (self._held or self._records):
+            return
+        held, records, self._held, self._records = self._held, self._records, {}, {}
+        for receiver, envelopes in records.items():
+            self._send(receiver, Records(tuple(envelopes)).to_body())
         for receiver, pushes in held.items():
             for _, group in groupby(pushes, lambda push: (push.is_aside, push.gateway)):
                 alike = list(group)
@@ -85,6 +100,15 @@ class PushBatcher:
         self._counts[receiver] += 1
         self._is_burst |= self._counts[receiver] > BURST_COUNT
         return self._is_burst
+
+
+def _agent_record(payload: bytes) -> bytes:
+    """The envelope, if the frame holds one small agent record and no other."""
+    if len(payload) > HELD_BYTES_MAX or label_of_untrusted(payload) != Records.LABEL:
+        return b""
+    envelopes = Records.from_body_untrusted(payload).envelopes
+    label = label_of_untrusted(peek_untrusted(envelopes[0], 0)) if len(envelopes) == 1 else ""
+    return envelopes[0] if label == AgentRecord.LABEL else b""
 
 
 def _local_push(payload: bytes) -> Push | None:

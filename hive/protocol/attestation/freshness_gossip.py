@@ -3,7 +3,8 @@
 Issuers sign at the same clock tick, so their statements travel together. A node subscribes to the
 neighbours that deliver first, at least two, and asks all again if a statement is late, so no
 neighbour can withhold one. It asks by datagram, to avoid a storm of streams when an issuer
-restarts, and by stream only if that gets no answer.
+restarts, and by stream only if that gets no answer. Each answer holds every issuer's statement, so
+the requests back off for as long as any statement is late.
 
 Internal statements go to every connected node of the same organisation, and to no other.
 """
@@ -19,12 +20,14 @@ from hive.policy.epochs import UNKNOWN_EPOCH, epoch_root
 from hive.protocol.component import ANY_VERSION, Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import SMALL_TALK_BYTES_MAX, SendDatagram, SendFrame, SignAs, small_talk
+from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.machine import Token, earliest
 from hive.protocol.messages import Records, StatementsWanted, portions
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signature, Signed
 from hive.trust.records import FreshnessRecord, IssuerRecord
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
+from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import Digest, Inception, PeerId, RecordId
 from hive.wire.schema import Record
 from hive.wire.version import OWN_AUTHORITY
@@ -65,9 +68,11 @@ class FreshnessGossip(Component):
         self._batch: dict[bytes, _Batched] = {}
         self._forward_at: MonotonicUs | None = None
         self._late_at: MonotonicUs | None = None
+        interval_us = core.freshness.config.interval_us
+        self._late_retry = Retry(Delays(interval_us, 2 * interval_us))
         self._sources: dict[PeerId, None] = {}
         self._first: dict[bytes, PeerId | None] = {}  # first sender, by issuer
-        self._unsubscribed: dict[PeerId, None] = {}
+        self._unsubscribed: dict[PeerId, Retry] = {}
         self._asked: dict[PeerId, None] = {}  # asked by datagram, no reply yet
         self._non_subscribers: dict[PeerId, None] = {}
 
@@ -115,7 +120,8 @@ class FreshnessGossip(Component):
             silent, self._asked = self._asked, {}
             effects += [SendFrame(peer, StatementsWanted(1).to_body()) for peer in silent]
             effects += self._ask_all()
-            self._expect(now, self.core.freshness.config.interval_us)
+            self._late_retry.attempted(now.monotonic_us, round_length=2)
+            self._expect(now)
         due_at = self._signs_at
         if due_at is not None and now.monotonic_us < due_at:
             return effects
@@ -186,20 +192,21 @@ class FreshnessGossip(Component):
             if sender is not None and self.core.freshness.lacks(root):
                 effects.append(self.core.want_revocations(sender))
         if sender in self.core.connected and public:
-            effects += self._update_subscription(sender, has_news)
+            effects += self._update_subscription(sender, has_news, now)
         if has_news:
-            self._expect(now, 0)
+            self._expect(now)
         return effects
 
-    def _expect(self, now: Now, rest_us: int) -> None:
-        """Sets when a statement counts as late, at least `rest_us` from now."""
+    def _expect(self, now: Now) -> None:
+        """Sets when to ask for a late statement. News from other issuers does not end the delay."""
         silent_since = self.core.freshness.silent_since(now)
-        wait_us = self.core.freshness.config.interval_us * 3 // 2
-        self._late_at = (
-            None
-            if silent_since is None
-            else MonotonicUs(max(silent_since + wait_us, now.monotonic_us + rest_us))
-        )
+        if silent_since is None:
+            self._late_at = None
+            return
+        late_at = silent_since + self.core.freshness.config.interval_us * 3 // 2
+        if late_at > max(now.monotonic_us, self._late_retry.due_us):
+            self._late_retry.reset()
+        self._late_at = MonotonicUs(max(late_at, self._late_retry.due_us))
 
     def _add_to_batch(
         self, statement: Signed[FreshnessRecord], is_new: bool, sender: PeerId | None, now: Now
@@ -243,14 +250,18 @@ class FreshnessGossip(Component):
 
     # Subscriptions.
 
-    def _update_subscription(self, source: PeerId, has_news: bool) -> Effects:
+    def _update_subscription(self, source: PeerId, has_news: bool, now: Now) -> Effects:
         """Subscribes to a neighbour that delivered first, or unsubscribes from a redundant one."""
         if has_news or len(self._sources) < TELLERS:
             self._sources[source] = None
         elif self._is_redundant(source):
             self._sources.pop(source, None)
-            self._unsubscribed[source] = None
-            return [small_talk(source, StatementsWanted(0).to_body())]  # unsubscribes; may be lost
+            config = self.core.freshness.config
+            delays = Delays(config.interval_us // 2, config.age_us_max)
+            retry = self._unsubscribed.setdefault(source, Retry(delays))
+            if retry.is_due(now.monotonic_us):  # one batch of statements takes several datagrams
+                retry.attempted(now.monotonic_us)
+                return [small_talk(source, StatementsWanted(0).to_body())]  # may be lost
         return []
 
     def _is_redundant(self, source: PeerId) -> bool:
@@ -265,7 +276,7 @@ class FreshnessGossip(Component):
 
     def _ask_all(self) -> Effects:
         """Resubscribes to all neighbours. The next statements show which are fastest."""
-        asked = {**self._unsubscribed, **self._sources}
+        asked = dict.fromkeys((*self._unsubscribed, *self._sources))
         self._asked |= asked
         self._unsubscribed, self._sources = {}, {}
         return [small_talk(peer, StatementsWanted(1).to_body()) for peer in asked]
@@ -309,5 +320,6 @@ class FreshnessGossip(Component):
             if isinstance(signed.record, FreshnessRecord)
             if not self.core.freshness.is_internal(signed.record) or self._takes_internal(peer)
         ]
-        told = portions(known, STATEMENT_BYTES_PER_MESSAGE)
+        bytes_max = FRAME_BYTES_MAX // 2 if say is SendFrame else STATEMENT_BYTES_PER_MESSAGE
+        told = portions(known, bytes_max)
         return [say(peer, Records(portion).to_body()) for portion in told]

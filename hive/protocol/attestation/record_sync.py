@@ -1,8 +1,9 @@
 """Admits, stores, forwards and fetches trust records.
 
-New roots, organisations, issuers and revocations go to every connected peer. Node, agent and
-session records are fetched on demand. A record with unknown signers waits in a bounded buffer. A
-revocation truncates the affected logs in the transaction that stores it (P9).
+New roots, organisations, issuers and revocations go to every connected peer. An author's record is
+sent ahead of the push that starts its log. Otherwise node, agent and session records are fetched on
+demand. A record with unknown signers waits in a bounded buffer. A revocation truncates the affected
+logs in the transaction that stores it (P9).
 """
 
 from __future__ import annotations
@@ -170,6 +171,7 @@ class RecordSync(Component):
         self._statements: BoundedMap[Digest, Signed[FreshnessRecord]] = BoundedMap(STATEMENTS_KEPT)
         self._sent: BoundedMap[tuple[PeerId, RecordId], None] = BoundedMap(SENT_COUNT_MAX)
         """(Peer, record) pairs: the peer was sent this signer of agent records, with its chain."""
+        self._sent_authors: BoundedMap[tuple[PeerId, bytes], None] = BoundedMap(SENT_COUNT_MAX)
         self._requests: BoundedMap[PeerId, _Request] = BoundedMap(REQUEST_COUNT_MAX)
         self._notices: dict[Token, list[PeerId]] = {}
         """The peers that are sent their own revocation once that `Store` is durable."""
@@ -506,6 +508,18 @@ class RecordSync(Component):
         newest = self.core.trust.newest_above(shown, now.wall_us // MILLISECOND_US)
         fresh = tuple(each.to_bytes() for each in newest if each.id not in shown.record_ids)
         return [SendFrame(peer, Records(fresh).to_body())] if fresh else []
+
+    def author_frames(self, peer: PeerId, records: Sequence[bytes]) -> list[bytes]:
+        """The frames with those authors' records that the peer was not sent recently.
+
+        Without them, the peer would defer the deltas, and meanwhile graft them from other peers.
+        """
+        unsent = [each for each in dict.fromkeys(records) if (peer, each) not in self._sent_authors]
+        self._sent_authors.put_all((peer, each) for each in unsent)
+        found = (self.core.trust.signed(RecordId(each)) for each in unsent)
+        envelopes = [x.to_bytes() for x in found if x and isinstance(x.record, AgentRecord)]
+        bytes_max = self._config.record_bytes_per_message
+        return [Records(some).to_body() for some in portions(envelopes, bytes_max)]
 
     # Requests from peers.
 

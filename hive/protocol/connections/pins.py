@@ -8,12 +8,14 @@ opens it, from behind a NAT), and is repeated on the stream in case the datagram
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from dataclasses import field
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import DISSEMINATION, SendDatagram
+from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.limits.bounded import SharedMap
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Flag
@@ -25,6 +27,8 @@ ACCEPTED_COUNT_MAX: Final = 128
 """Pins accepted from other nodes; the organisation with the most loses its oldest first."""
 OPEN_TIMEOUT_US: Final = 15 * SECOND_US
 RETRY_MAX_US: Final = 30 * SECOND_US
+ATTEMPTS_PER_DELAY: Final = 3
+_DELAYS: Final = Delays(SECOND_US, RETRY_MAX_US)
 
 
 @record("pin", 1, bytes_max=64)
@@ -38,7 +42,7 @@ class Pin(Record):
 @dataclass(slots=True)
 class _Attempt:
     began_at: int
-    retry_at: int
+    retry: Retry = field(default_factory=lambda: Retry(_DELAYS))
 
 
 class StreamPins(Component):
@@ -79,15 +83,14 @@ class StreamPins(Component):
             return MonotonicUs(0)
         if not self._opening:
             return None
-        return MonotonicUs(min(each.retry_at for each in self._opening.values()))
+        return MonotonicUs(min(each.retry.due_us for each in self._opening.values()))
 
     def ticked(self, now: Now) -> Effects:
         now_us = now.monotonic_us
         effects = self._apply(now) if self._is_stale else []
         for peer, attempt in self._opening.items():
-            if attempt.retry_at <= now_us:
-                wait_us = min(max(SECOND_US, (now_us - attempt.began_at) // 2), RETRY_MAX_US)
-                attempt.retry_at = now_us + wait_us
+            if attempt.retry.is_due(now_us):
+                attempt.retry.attempted(now_us, ATTEMPTS_PER_DELAY)
                 if self.core.contacts.speaks(peer, self.version):
                     effects.append(SendDatagram(peer, DISSEMINATION, Pin(True).to_body()))
                 effects += self._connect(peer, now)
@@ -105,7 +108,7 @@ class StreamPins(Component):
                 continue
             self._opening.pop(peer, None)
             if peer in self._own and peer not in self.core.connected:
-                self._opening[peer] = _Attempt(now.monotonic_us, now.monotonic_us)
+                self._opening[peer] = _Attempt(now.monotonic_us)
             effects += [*self.send(peer, Pin(peer in self._own)), *self._report(peer, now)]
         return effects
 
@@ -117,8 +120,9 @@ class StreamPins(Component):
         return self.send(peer, Pin(True)) if peer in self._own else []
 
     def disconnected(self, peer: PeerId, now: Now) -> Effects:
-        if peer in self._own:
-            self._opening.setdefault(peer, _Attempt(now.monotonic_us, now.monotonic_us + SECOND_US))
+        if peer in self._own and peer not in self._opening:
+            attempt = self._opening[peer] = _Attempt(now.monotonic_us)
+            attempt.retry.attempted(now.monotonic_us, ATTEMPTS_PER_DELAY)
         return self._release(peer, now)
 
     def cost(self, message: Record) -> Cost:

@@ -17,7 +17,7 @@ class GovernanceConfig:
     stall_us: int = 3 * SECOND_US
     """How long a valid proposal may stay uncertified before the leader is replaced."""
     retry_us: int = 500 * MILLISECOND_US
-    """The delay before a retransmission. It doubles once for a proposal or read."""
+    """The first delay before a retransmission. Later ones are longer."""
     request_timeout_us: int = 5 * SECOND_US
     announce_us: int = 10 * SECOND_US
     """The interval between announcements of an unchanged log position."""

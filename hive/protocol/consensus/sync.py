@@ -22,12 +22,15 @@ from hive.protocol.consensus.ledger import Ledger
 from hive.protocol.consensus.messages import ENTRY_COUNT_MAX, Fetch, InstallSnapshot, Update
 from hive.protocol.consensus.storage import Storage
 from hive.protocol.core import Core
+from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.machine import earliest
 from hive.protocol.messages import WantRecords
 from hive.wire.clock import Now
 from hive.wire.ids import PeerId, RecordId
 
 PAGE_BYTES_MAX: Final = 1024 * 1024
+FETCH_ROUND_LENGTH: Final = 2
+"""The delay between fetches doubles after this many without progress."""
 BACKFILL_ATTEMPTS: Final = 8
 """After this many fetches without progress, a peer is assumed to lack the older entries."""
 
@@ -48,7 +51,8 @@ class Sync:
         self._transfer = Transfer(config, storage, ledger)
         self.sources: dict[PeerId, tuple[int, int]] = {}
         """Peers that claim entries which this node lacks. Each claim triggers one fetch."""
-        self._fetch_at_us = self._announce_at_us = 0
+        self._fetch = Retry(Delays(config.retry_us, 4 * config.retry_us))
+        self._announce_at_us = 0
         self._published = (0, 0)
         self._contradicting: dict[PeerId, None] = {}
         self._backfills: dict[PeerId, tuple[int, int]] = {}
@@ -94,9 +98,9 @@ class Sync:
     def deadline(self) -> int | None:
         """The next fetch or announcement."""
         has_audience = self._ledger.charter is not None and self._core.connected
-        fetch_at_us = self._fetch_at_us if self.sources else None
+        fetch_at_us = self._fetch.due_us if self.sources else None
         if download := self._transfer.download:
-            fetch_at_us = min(download.ask_at_us, download.ends_us)
+            fetch_at_us = min(download.retry.due_us, download.ends_us)
         return earliest(fetch_at_us, self._announce_at_us if has_audience else None)
 
     @property
@@ -142,16 +146,15 @@ class Sync:
             self._announce_at_us = now_us + self._config.announce_us
             self._broadcast(Update(*self._position))
         self._transfer.advance(now_us)
-        while self.sources and now_us >= self._fetch_at_us and not self._transfer.download:
+        while self.sources and self._fetch.is_due(now_us) and not self._transfer.download:
             peer = next(iter(self.sources))
             if self.sources.pop(peer) > self._position:
                 is_invited = ledger.charter is not None and self.awaited_checkpoint is not None
                 self._storage.send(peer, WantChunk() if is_invited else Fetch(*self._position))
+                self._fetch.attempted(now_us, round_length=FETCH_ROUND_LENGTH)
             elif self.is_backfilling and self._attempt_backfill(peer, now_us):
                 self._storage.send(peer, Fetch(ledger.generation, ledger.position.first, True))
-            else:
-                continue
-            self._fetch_at_us = now_us + self._config.retry_us
+                self._fetch.due_us = now_us + self._config.retry_us  # most peers lack the history
 
     def _attempt_backfill(self, peer: PeerId, now_us: int) -> bool:
         """Counts a fetch, or returns False to slow down fetches from a peer without the entries."""
@@ -197,7 +200,7 @@ class Sync:
         except (ProtocolViolation, MalformedFrame, LocalError) as error:
             self.last_refusal = f"from {sender.hex()[:12]}: {error}"
         if self._ledger.version != version:
-            self._fetch_at_us = 0
+            self._fetch.reset()
 
     def receive_transfer(self, sender: PeerId, message: WantChunk | Chunk, now: Now) -> None:
         """Takes one message of a snapshot that travels in chunks."""
@@ -212,7 +215,7 @@ class Sync:
             if ledger.index and not ledger.is_current:  # the sender may have pruned the fork
                 self._suspect_own_branch(sender)
             self._install(sender, package)
-            self._fetch_at_us = 0
+            self._fetch.reset()
         except (ProtocolViolation, MalformedFrame, LocalError) as error:
             self.last_refusal = f"from {sender.hex()[:12]}: {error}"
 

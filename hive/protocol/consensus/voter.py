@@ -46,6 +46,7 @@ from hive.protocol.consensus.reconfiguration import Reconfiguration
 from hive.protocol.consensus.storage import SignRequest, Storage
 from hive.protocol.consensus.sync import Sync
 from hive.protocol.core import Core
+from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.limits.bounded import SharedMap, in_turn
 from hive.protocol.machine import earliest
 from hive.protocol.messages import ID_COUNT_MAX, WantRecords
@@ -76,6 +77,7 @@ class _Pooled:
     sender: PeerId
     since_us: int
     heard_us: int
+    forwarding: Retry
     check_at_us: int = 0
 
 
@@ -95,7 +97,9 @@ class VoterRole:
         self._recovered_index = self.raft.last.index
         self._pool: SharedMap[bytes, _Pooled] = SharedMap(POOL_COUNT_MAX, POOL_BYTES_MAX)
         self._endorsements: dict[PeerId, Endorse] = {}
-        self._signing, self._sign_at_us = b"", 0
+        self._signing = b""
+        self._sign_retry = Retry(Delays(self._config.retry_us, 2 * self._config.retry_us))
+        self._forward_delays = Delays(self._config.retry_us, 8 * self._config.retry_us)
         self._progress_us = self._review_at_us = int(now.monotonic_us)
         self._distrusted_until_us: dict[PeerId, int] = {}
         self._catch_up_until_us = now.monotonic_us + self._config.stall_us
@@ -235,7 +239,7 @@ class VoterRole:
         if pooled is not None and is_direct:
             pooled.command, pooled.sender, pooled.heard_us = command, sender, now_us
         elif pooled is None and (is_direct or sender in self.raft.configuration.electorate):
-            pooled = _Pooled(command, sender, now_us, now_us)
+            pooled = _Pooled(command, sender, now_us, now_us, Retry(self._forward_delays))
             org = self._host.core.budgets.org_of(sender)
             self._pool.put(org, command_id, pooled, len(command.payload))
 
@@ -357,10 +361,14 @@ class VoterRole:
         """Forwards a waiting proposal, and stops following a leader that may be censoring it."""
         config, now_us = self._config, self._now.monotonic_us
         waited_us = now_us - max(pooled.since_us, self.raft.leader_since_us)
+        if now_us - self.raft.leader_since_us < 2 * config.retry_us:
+            pooled.forwarding.reset()
         if waited_us < 2 * config.retry_us or now_us < pooled.check_at_us:
             return
         pooled.check_at_us = now_us + config.retry_us
-        self._storage.send(leader, Submit(pooled.command))
+        if pooled.forwarding.is_due(now_us):
+            pooled.forwarding.attempted(now_us)
+            self._storage.send(leader, Submit(pooled.command))
         if not self.raft.configuration.liars:
             return
         if self._verdict(pooled.command, self._check(), pooled.sender):
@@ -372,9 +380,11 @@ class VoterRole:
 
     def _sign(self, entry_hash: Digest) -> None:
         now_us = self._now.monotonic_us
-        is_due = entry_hash != self._signing or now_us >= self._sign_at_us
-        if is_due and self._own in self.raft.configuration.electorate:
-            self._signing, self._sign_at_us = entry_hash, now_us + self._config.retry_us
+        if entry_hash != self._signing:
+            self._signing = entry_hash
+            self._sign_retry.reset()
+        if self._sign_retry.is_due(now_us) and self._own in self.raft.configuration.electorate:
+            self._sign_retry.attempted(now_us)
             done = partial(self._signed, entry_hash)
             self._storage.emit(SignRequest(Entry.LABEL, entry_hash, done))
 

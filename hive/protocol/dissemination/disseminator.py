@@ -35,7 +35,7 @@ from hive.protocol.dissemination.events import (
 )
 from hive.protocol.dissemination.messages import CELL, RING, VIEW_MESSAGES, Graft, IHave, Prune
 from hive.protocol.dissemination.payloads import Payload
-from hive.protocol.dissemination.plumtree import PlumTree
+from hive.protocol.dissemination.plumtree import PlumTree, RecordFrames
 from hive.protocol.dissemination.views import PartialView
 from hive.protocol.machine import Received, Send, Ticked, earliest
 from hive.protocol.messages import PREFIX_COUNT_MAX, Interest
@@ -64,6 +64,7 @@ class Disseminator:
         announced: Callable[[PeerId, tuple[str, ...]], tuple[str, ...]] | None = None,
         is_shared: Callable[[str], bool] = lambda namespace: True,
         is_durable: Callable[[Payload], bool] = lambda payload: True,
+        record_frames: RecordFrames = lambda peer, records: (),
     ) -> None:
         self._config = config
         self._own = own
@@ -91,6 +92,7 @@ class Disseminator:
             self.wants,
             Stream(seed, "trees", own),
             is_durable,
+            record_frames,
         )
         self._withholding_check_at: MonotonicUs | None = None
         self.deadline: MonotonicUs | None = None

@@ -103,6 +103,8 @@ class StoredDelta:
     """The full id of the envelope's last delta, used to check that the envelope is durable."""
     org: bytes = b""
     """The author's organisation. The delta counts against its share of links and caches."""
+    author_record: bytes = b""
+    """The id of the author's record if the delta starts a log, since receivers may lack it."""
 
 
 @dataclass(frozen=True, slots=True)

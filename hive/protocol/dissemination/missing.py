@@ -9,6 +9,7 @@ from dataclasses import field
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.dissemination.config import TreeConfig
+from hive.protocol.limits.backoff import Delays
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 
@@ -124,7 +125,8 @@ class Missing:
     def due(self, now_us: MonotonicUs, patience_us: Callable[[PeerId], int]) -> list[GraftRequest]:
         """Returns the grafts to send now, and gives up on ids with no announcer left.
 
-        `patience_us` gives the time that each announcer has to deliver.
+        `patience_us` gives the time that the first announcer has to deliver. Later ones get longer,
+        because on an overloaded network every further graft only adds a duplicate.
         """
         asks: list[GraftRequest] = []
         while self._due and self._due[0][0] <= now_us:
@@ -138,8 +140,10 @@ class Missing:
             if asked is None:
                 self.remove(id)
                 continue
+            first_us = max(patience_us(asked), self.patience_us)
+            delays = Delays(first_us, max(first_us, self._config.graft_far_us))
+            lack.due_at = MonotonicUs(now_us + delays.after(len(lack.asked)))
             lack.asked[asked] = lack.announcers.pop(asked)
-            lack.due_at = MonotonicUs(now_us + patience_us(asked))
             heapq.heappush(self._due, (lack.due_at, id))
         return asks
 

@@ -35,6 +35,8 @@ class Payload:
     """The full id of the envelope's last delta, used to check that the envelope is durable."""
     org: bytes = b""
     """The author's organisation. The delta counts against its share of links and caches."""
+    author_record: bytes = b""
+    """See `StoredDelta`."""
 
 
 @dataclass(slots=True)

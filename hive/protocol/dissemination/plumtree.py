@@ -65,6 +65,8 @@ from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
 
 Out = Send | Blamed
+RecordFrames = Callable[[PeerId, Sequence[bytes]], Sequence[bytes]]
+"""Given a peer and the ids of authors' records, returns the frames to send before their deltas."""
 PENDING_MAX = 16_384
 """Pushed ids awaiting the result of ingress. The oldest is evicted, as if it had never arrived."""
 PUSHED_MAX = 1_024
@@ -88,6 +90,7 @@ class PlumTree:
         wants: Callable[[str], bool],
         stream: Stream,
         is_durable: Callable[[Payload], bool] = lambda payload: True,
+        record_frames: RecordFrames = lambda peer, records: (),
     ) -> None:
         self._config = config
         self._own = own
@@ -99,6 +102,7 @@ class PlumTree:
         self.links: dict[PeerId, Link] = {}
         self.payloads = Payloads(config)
         self.is_durable = is_durable
+        self._record_frames = record_frames
         self.missing = Missing(config)
         self.trees = Trees(config, views)
         self.counts = Counts()
@@ -258,6 +262,7 @@ class PlumTree:
                 now.monotonic_us,
                 delta.last_delta,
                 delta.org,
+                delta.author_record,
             )
             self.payloads.put(payload)
             self._update_edges(payload, arriving, now)
@@ -370,6 +375,10 @@ class PlumTree:
                     earlier = self._pushed_on.get(each.last_delta) or ()
                     others = [x for x in earlier if x.peer != link.peer]
                     self._pushed_on.put(each.last_delta, (*others, link))
+            if records := [
+                x.author_record for x in payloads[sent : sent + count] if x.author_record
+            ]:
+                self._out += [Send(link.peer, x) for x in self._record_frames(link.peer, records)]
             sent += count
             self.counts.pushed += count
             self._out.append(Send(link.peer, body))

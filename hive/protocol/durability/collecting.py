@@ -23,6 +23,7 @@ from hive.protocol.durability.commands import AwaitDurable, Durable, NotDurable
 from hive.protocol.durability.placement import Placement, required_classes
 from hive.protocol.durability.signing import ReceiptSigner, WantReceipt
 from hive.protocol.events import Reply, RequestId
+from hive.protocol.limits.backoff import Delays
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Check, Token, earliest
 from hive.protocol.messages import Deltas, WantRecords
@@ -35,6 +36,7 @@ SPARE_COUNT: Final = 2
 RETRY_US: Final = SECOND_US // 2
 RETRY_US_MAX: Final = 2 * SECOND_US
 """The longest retry interval, doubled if receipts are slow. It must stay below `WATCH_US`."""
+_DELAYS: Final = Delays(RETRY_US, RETRY_US_MAX)
 SMOOTHING: Final = 8
 """A new sample has weight 1/8 in the moving average of waits, as in TCP's round-trip estimate."""
 WAIT_COUNT_MAX: Final = 4_096
@@ -144,8 +146,8 @@ class ReceiptCollector(Component):
                 start = (wait.attempts - 1) * count % len(rest)
                 wait.targets += (rest[start:] + rest[:start])[:count]
             self.pin(wait.targets, now)
+        pause_us = max(_DELAYS.after(wait.attempts), 2 * self._mean_wait_us)
         wait.attempts += 1
-        pause_us = max(min(RETRY_US * wait.attempts, RETRY_US_MAX), 2 * self._mean_wait_us)
         wait.retry_at_us = min(now.monotonic_us + pause_us, wait.until_us)
         return self._request(wait, [*wait.targets, self.core.own.peer], now)
 

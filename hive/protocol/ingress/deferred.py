@@ -29,7 +29,7 @@ class DeferredConfig:
     """Bytes held. 1 MiB–1 GiB."""
 
     record_retry_us: int = SECOND_US // 2
-    """Shortest time between two requests to one peer for the same record."""
+    """The first delay before a missing record is requested again, from any peer."""
     verifying_bytes_max: int = 64 * 1024 * 1024
     """Bytes of arrivals awaiting signature verification. Further arrivals are dropped, and
     reconciled later. 8 MiB–1 GiB.

@@ -22,6 +22,7 @@ from hive.protocol.ingress.batches import Committer, IngressBatch, forgets_in, s
 from hive.protocol.ingress.checks import Ingress
 from hive.protocol.ingress.deferred import DeferredConfig, DeferredQueue
 from hive.protocol.ingress.local_batches import LocalBatches
+from hive.protocol.ingress.missing_records import MissingRecords
 from hive.protocol.ingress.outcomes import (
     DeltaRefused,
     DeltasAdmitted,
@@ -29,7 +30,6 @@ from hive.protocol.ingress.outcomes import (
     GapFound,
     NotTaken,
     Output,
-    RecordsMissing,
     RevocationsMissing,
     StoreWrites,
 )
@@ -45,12 +45,11 @@ from hive.protocol.ingress.verdicts import (
     Waiting,
     refusal_of,
 )
-from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Token, Verify
 from hive.protocol.ports import PutBody, Truncate, Write
 from hive.protocol.refusals import Refusal
 from hive.trust.verification.chain import Chain
-from hive.wire.clock import MonotonicUs, Now
+from hive.wire.clock import Now
 from hive.wire.ids import DeltaId, PeerId, RecordId
 
 _POLICY: Final = RecordId(b"policy")
@@ -76,9 +75,7 @@ class IngressPipeline:
         self._bodies: dict[DeltaId, None] = {}
         """Bodies being committed for stored headers, so that each is charged only once."""
         self._body_writes: dict[Token, DeltaId] = {}
-        self._asked: BoundedMap[tuple[PeerId | None, RecordId], MonotonicUs] = BoundedMap(
-            config.count_max
-        )
+        self.missing = MissingRecords(config.record_retry_us, config.count_max)
 
     # Entry points.
 
@@ -161,6 +158,7 @@ class IngressPipeline:
 
     def records_admitted(self, records: Sequence[RecordId], now: Now) -> list[Output]:
         """Rechecks the deltas that waited for these trust records."""
+        self.missing.admitted(records)
         self._released += [a for record in records for a in self.waiting.release_record(record)]
         return self._drain(now)
 
@@ -171,7 +169,7 @@ class IngressPipeline:
     def ticked(self, now: Now) -> list[Output]:
         """Rechecks the deltas that waited for a time that has now come."""
         self._released += self.waiting.release_due(now.wall_us)
-        return self._drain(now)
+        return [*self.missing.due(now.monotonic_us), *self._drain(now)]
 
     # Step 10: verifying each signature once.
 
@@ -299,7 +297,8 @@ class IngressPipeline:
             return [refused]
         if waiting.records:
             self.waiting.for_record(id, arrival, waiting.records[0])
-            return [refused, *self._ask_for(waiting.records, sender, judgement.now)]
+            now_us = judgement.now.monotonic_us
+            return [refused, *(self.missing.ask(waiting.records, sender, now_us) if sender else ())]
         if waiting.until_us:
             self.waiting.until(id, arrival, waiting.until_us)
             return [refused]
@@ -308,20 +307,6 @@ class IngressPipeline:
         head = self._view.store.head(chain)
         first = head.sequence + 1 if head else 1
         return [refused, GapFound(sender, run.first, first, sequence - 1)]
-
-    def _ask_for(
-        self, records: Sequence[RecordId], sender: PeerId | None, now: Now
-    ) -> list[Output]:
-        """Requests missing records, at most once per `record_retry_us` for each peer and record."""
-        wanted = []
-        for record in records:
-            asked_at = self._asked.get((sender, record))
-            patience_us = self.waiting.config.record_retry_us
-            if asked_at is None or now.monotonic_us - asked_at >= patience_us:
-                self._asked.pop((sender, record))
-                self._asked.put((sender, record), now.monotonic_us)
-                wanted.append(record)
-        return [RecordsMissing(sender, tuple(wanted))] if wanted else []
 
     def _fork(self, judgement: Judgement, other: DeltaId) -> list[Output]:
         """Handles two deltas at one position. A fork truncates the log at once, in memory too."""

@@ -28,6 +28,10 @@ class Delays(NamedTuple):
     def after(self, doubling_count: int) -> int:
         return min(self.first_us << min(doubling_count, 32), self.longest_us)
 
+    def following(self, last_us: int) -> int:
+        """The delay after one of `last_us`, which is 0 before the first."""
+        return min(max(self.first_us, 2 * last_us), self.longest_us)
+
 
 class Retry:
     """When one task should be tried next. A new one is due at once."""

@@ -18,6 +18,7 @@ from hive.policy.regions import admits
 from hive.protocol.component import Component, Cost
 from hive.protocol.consensus.members import Member, Members
 from hive.protocol.core import Core, Effects
+from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.machine import Token
 from hive.protocol.messages import IDS_PER_CHECK, Deltas
 from hive.protocol.persistence.cut_off import must_leave
@@ -38,6 +39,7 @@ PAGE_COUNT: Final = 128
 OFFER_COUNT_MAX: Final = 16
 """Namespaces offered in one round."""
 RETRY_US: Final = SECOND_US // 2
+OFFER_DELAYS: Final = Delays(RETRY_US, 4 * SECOND_US)
 STALL_US: Final = 15 * SECOND_US
 """Time without progress before another holder is tried."""
 
@@ -80,6 +82,8 @@ class Transfer:
     """Up to which sequence the holder has each log."""
     offer: Offer | None = None
     page_end: tuple[Digest, int] | None = None
+    retry: Retry = field(default_factory=lambda: Retry(OFFER_DELAYS))
+    """Delays the repetition of an unanswered offer."""
 
 
 def peer_of(member: Member) -> PeerId:
@@ -148,7 +152,12 @@ class Handover(Component):
     def advance(self, now: Now) -> Effects:
         """Sends the offers that are due, and erases what is fully confirmed."""
         oldest = sorted(self.transfers.items(), key=lambda item: item[1].offered_at_us)
-        due = [item for item in oldest if now.monotonic_us - item[1].offered_at_us >= RETRY_US]
+        due = [
+            (namespace, transfer)
+            for namespace, transfer in oldest
+            if now.monotonic_us - transfer.offered_at_us >= RETRY_US
+            if transfer.retry.is_due(now.monotonic_us)
+        ]
         return [effect for item in due[:OFFER_COUNT_MAX] for effect in self._step(*item, now)]
 
     def _heads(self, namespace: str) -> list[Head]:
@@ -184,7 +193,9 @@ class Handover(Component):
         if transfer.offer is None or transfer.offer.deltas != deltas:
             transfer.offer = Offer(namespace, transfer.epoch, self.core.stream.bits(63), deltas)
             transfer.page_end = chain, page[-1].delta.header.sequence
-        return self.send(peer, transfer.offer)
+        if effects := self.send(peer, transfer.offer):
+            transfer.retry.attempted(now.monotonic_us)
+        return effects
 
     def _erase(self, heads: list[Head]) -> Effects:
         """Stores the lengths of the logs, and erases the logs on a later call.
@@ -227,6 +238,7 @@ class Handover(Component):
         if not is_expected or not self._may_send(name, transfer, sender):
             return []
         offered, transfer.offer = transfer.offer.deltas, None
+        transfer.retry.reset()
         if message.positions:
             ids = [id for at, (id, _) in enumerate(offered) if at in message.positions]
             envelopes = [

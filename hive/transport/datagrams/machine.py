@@ -30,6 +30,7 @@ from collections import Counter
 from typing import assert_never
 
 from hive.errors import MalformedFrame
+from hive.protocol.limits.backoff import Delays
 from hive.protocol.machine import Ticked
 from hive.transport.addresses import Address, subnet_of
 from hive.transport.datagrams import packets
@@ -315,9 +316,10 @@ class DatagramMachine:
         """Doubles the delay before the next handshake, because an on-path attacker can forge RESET.
         A real restart of the peer clears the delay."""
         config = self._config
-        is_new = now_us - contact.reset_at_us > 2 * config.rehello_interval_max_us
-        wait_us = max(config.rehello_interval_us, 0 if is_new else 2 * contact.reset_wait_us)
-        contact.reset_wait_us = min(wait_us, config.rehello_interval_max_us)
+        if now_us - contact.reset_at_us > 2 * config.rehello_interval_max_us:
+            contact.reset_wait_us = 0
+        delays = Delays(config.rehello_interval_us, config.rehello_interval_max_us)
+        contact.reset_wait_us = delays.following(contact.reset_wait_us)
         contact.reset_at_us = now_us
         contact.call_at_us = now_us + contact.reset_wait_us
 

@@ -4,7 +4,8 @@ import pytest
 
 from hive.node.network.push_batcher import BURST_COUNT, HELD_BYTES_MAX, WINDOW_US, PushBatcher
 from hive.protocol.dissemination.messages import Push
-from hive.protocol.messages import DELTA_COUNT_MAX
+from hive.protocol.messages import DELTA_COUNT_MAX, Records
+from hive.wire.codec import encode
 from hive.wire.randomness import Stream
 
 ANN, BOB = b"a" * 20, b"b" * 20
@@ -83,3 +84,17 @@ def test_each_peer_gets_the_same_deltas_in_the_same_order():
     assert len(sent) < len(given)
     for peer in (ANN, BOB):
         assert deltas(sent, peer) == deltas(given, peer)
+
+
+def records(*labels):
+    return Records(tuple(encode((encode((label, 1)), ())) for label in labels)).to_body()
+
+
+def test_authors_records_are_merged_ahead_of_their_pushes_but_a_revocation_never_waits():
+    batcher, sent = bursting()
+    for frame in (push(b"1"), records("agent"), push(b"2"), records("agent"), push(b"3")):
+        batcher.send(ANN, frame, 0)
+    assert sent == []
+    batcher.send(ANN, records("revocation"), 0)
+    expected = records("agent", "agent"), push(b"1", b"2", b"3"), records("revocation")
+    assert sent == [(ANN, frame) for frame in expected]

@@ -12,7 +12,7 @@ import pytest
 from hive.protocol import events as ev
 from hive.protocol import refusals
 from hive.protocol.attestation.freshness_gossip import FreshnessGossip
-from hive.protocol.messages import Records, StatementsWanted, WantRevocations
+from hive.protocol.messages import Records, StatementsWanted, WantRecords, WantRevocations
 from hive.protocol.reconciliation.messages import Probe
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import FreshnessRecord
@@ -250,3 +250,39 @@ def test_a_replica_check_by_datagram_is_answered_without_a_stream() -> None:
     assert [type(each) for each in one.peer.handle(asked, now) if is_frame(each)] == [
         ev.SendDatagram
     ]
+
+
+@pytest.mark.integration
+def test_news_from_other_issuers_does_not_repeat_the_requests_for_a_dead_one() -> None:
+    world = Overheard()
+    skews_us = (0, 0, SECOND_US, 0)  # so that the two live issuers' statements travel apart
+    nodes = [
+        world.add(ORGS[n % 3], f"node-{n}", is_issuer=n < 3, skew_us=skew_us)
+        for n, skew_us in enumerate(skews_us)
+    ]
+    world.join_all(*nodes)
+    world.run(31)
+    world.stop(nodes[0])
+    world.run(1)
+    asked: Counter[PeerId] = Counter()
+
+    def overhear(effect: ev.Effect) -> bool:
+        if is_frame(effect) and effect.payload == StatementsWanted(1).to_body():
+            asked[effect.receiver] += 1
+        return False
+
+    world.loses = overhear
+    world.run(45)
+    assert 0 < max(asked.values()) <= 2 * 3, "two neighbours ask, each once in an interval"
+
+
+@pytest.mark.integration
+def test_a_new_authors_record_is_sent_once_and_ahead_of_its_deltas() -> None:
+    world, nodes = mesh(3, "scribe")
+    world.loses = lambda effect: is_frame(effect) and not isinstance(effect, ev.SendFrame)
+    for namespace in ("commons/a", "commons/b"):
+        scribe = world.federation.orgs["acme"].agent("scribe")
+        world.remember(nodes[0], scribe, "something new", namespace=namespace)
+        world.run(0.2)
+    assert len(set(world.digests())) == 1
+    assert (world.count(Records.LABEL), world.count(WantRecords.LABEL)) == (2, 0)

@@ -14,6 +14,7 @@ from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.entries import Certified, Id, Number
 from hive.protocol.consensus.ledger import STATE_BYTES_MAX, Ledger
 from hive.protocol.consensus.storage import Storage
+from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.limits.bounded import BoundedMap
 from hive.wire.codec import Integer, Octets
 from hive.wire.ids import ZERO_DIGEST, PeerId
@@ -61,8 +62,8 @@ class _Download:
     peer: PeerId
     checkpoint: bytes
     size_bytes: int
+    retry: Retry
     data: bytearray = field(default_factory=bytearray)
-    ask_at_us: int = 0
     ends_us: int = 0
 
 
@@ -94,14 +95,16 @@ class Transfer:
         """Adds a chunk. Returns the untrusted package after the last. Raises `MalformedFrame`."""
         download = self.download
         if download is None and not chunk.offset and chunk.index > self._ledger.index:
-            download = _Download(sender, chunk.checkpoint, chunk.size_bytes)
+            delays = Delays(2 * self._config.retry_us, self._config.request_timeout_us)
+            download = _Download(sender, chunk.checkpoint, chunk.size_bytes, Retry(delays))
         if download is None or (download.peer, download.checkpoint) != (sender, chunk.checkpoint):
             return None
         rest = download.size_bytes - len(download.data)
         if (chunk.offset, len(chunk.data)) != (len(download.data), min(CHUNK_BYTES, rest)):
             return None
         download.data += chunk.data
-        download.ask_at_us, download.ends_us = 0, now_us + self._config.request_timeout_us
+        download.retry.reset()
+        download.ends_us = now_us + self._config.request_timeout_us
         self.download = download if len(chunk.data) < rest else None
         return None if self.download else Package.from_body_untrusted(bytes(download.data))
 
@@ -110,6 +113,6 @@ class Transfer:
         download = self.download
         if download and now_us >= download.ends_us:
             self.download = None
-        elif download and now_us >= download.ask_at_us:
-            download.ask_at_us = now_us + 2 * self._config.retry_us
+        elif download and download.retry.is_due(now_us):
+            download.retry.attempted(now_us)
             self._storage.send(download.peer, WantChunk(download.checkpoint, len(download.data)))
