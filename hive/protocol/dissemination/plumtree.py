@@ -66,7 +66,8 @@ from hive.wire.randomness import Stream
 
 Out = Send | Blamed
 RecordFrames = Callable[[PeerId, Sequence[bytes]], Sequence[bytes]]
-"""Given a peer and the ids of authors' records, returns the frames to send before their deltas."""
+"""Given a peer and the ids of authors' records, returns the frames to send before their deltas.
+Only the writer node sends them: on relays, every duplicate push would carry one too."""
 PENDING_MAX = 16_384
 """Pushed ids awaiting the result of ingress. The oldest is evicted, as if it had never arrived."""
 PUSHED_MAX = 1_024
@@ -375,9 +376,8 @@ class PlumTree:
                     earlier = self._pushed_on.get(each.last_delta) or ()
                     others = [x for x in earlier if x.peer != link.peer]
                     self._pushed_on.put(each.last_delta, (*others, link))
-            if records := [
-                x.author_record for x in payloads[sent : sent + count] if x.author_record
-            ]:
+            own = (x for x in payloads[sent : sent + count] if x.origin.source is None)
+            if records := [x.author_record for x in own if x.author_record]:
                 self._out += [Send(link.peer, x) for x in self._record_frames(link.peer, records)]
             sent += count
             self.counts.pushed += count
