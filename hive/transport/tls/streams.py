@@ -20,7 +20,7 @@ import resource
 import socket
 import ssl
 from collections import Counter
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from enum import StrEnum
@@ -101,7 +101,7 @@ class TlsStreams:
 
     async def dial(self, address: Address, expected: Inception) -> FrameStream:
         """A stream to exactly this node, accepted by both sides; raises `TransportError`."""
-        tls = await self._connect(address, self._contexts.client())
+        tls = await self._connect(address, self._contexts.client)
         async with _closed_on_failure(tls):
             peer = self._bind(tls)
             if peer is None or peer.inception != expected:
@@ -112,7 +112,7 @@ class TlsStreams:
 
     async def dial_unsafe_for_enrolment(self, address: Address) -> FrameStream:
         """An unauthenticated stream, only for content sealed with an invite's secret."""
-        tls = await self._connect(address, self._contexts.unsafe_client())
+        tls = await self._connect(address, self._contexts.unsafe_client)
         async with _closed_on_failure(tls):
             stream = FrameStream(tls, self._config, address, None)
             await self._await_acceptance(stream)
@@ -120,7 +120,7 @@ class TlsStreams:
 
     async def dial_tunnel(self, address: Address, source: str | None = None) -> FrameStream:
         """An unauthenticated stream for datagrams, from the local address `source` if given."""
-        tls = await self._connect(address, self._contexts.tunnel_client(), source)
+        tls = await self._connect(address, self._contexts.tunnel_client, source)
         return self._tunnel_stream(tls, address)
 
     def is_proxied(self, host: str) -> bool:
@@ -144,12 +144,13 @@ class TlsStreams:
             raise TransportError(f"nothing is listening at {format_address(address)}") from error
 
     async def _connect(
-        self, address: Address, context: ssl.SSLContext, source: str | None = None
+        self, address: Address, context: Callable[[], ssl.SSLContext], source: str | None = None
     ) -> _Tls:
+        """Calls `context` only once the address answers: creating one costs milliseconds."""
         place, transport = format_address(address), await self._open(address, source)
         try:
             async with _closed_on_failure(transport):
-                return await self._handshake(transport, context, is_server=False)
+                return await self._handshake(transport, context(), is_server=False)
         except (trio.BrokenResourceError, trio.TooSlowError, MalformedFrame) as error:
             raise TransportError(f"handshake with {place} failed: {_cause(error)}") from error
 
