@@ -22,7 +22,6 @@ from hive.api.calls.schema import Range
 from hive.errors import NotYetDurable
 from hive.memory.deltas.delta import ACTION_OF, Header, Kind
 from hive.memory.deltas.log import Head, Held, State
-from hive.memory.proofs.bundle import needed_records
 from hive.memory.proofs.storage_receipts import DurabilityProof
 from hive.node.monitoring.writes import describe_holders
 from hive.node.views import View
@@ -32,7 +31,7 @@ from hive.protocol.refusals import DURABILITY_NOT_MET, Refusal
 from hive.trust.capability import FORGET_OWN, covers_namespace
 from hive.trust.records import chain_digest
 from hive.wire.clock import SECOND_US
-from hive.wire.ids import DeltaId, RecordId
+from hive.wire.ids import DeltaId
 
 RECENT_LOG_COUNT: Final = 64
 
@@ -165,18 +164,12 @@ async def _collect(call: Call, deltas: Sequence[Held]) -> list[Receipts]:
             holders = describe_holders(call.node, namespace)
             raise _not_yet_durable(call, deltas, f"{answer.reason}; {holders}")
         assert isinstance(answer, Durable)
-        records = _signer_records(call, [each.receipt.node_record for each in answer.receipts])
+        records = call.node.writes.signer_records(
+            tuple(x.receipt.node_record for x in answer.receipts)
+        )
         proof = DurabilityProof(namespace, answer.classes, ids, answer.receipts, records)
         views.append(cast("Receipts", proof.to_view(trust)))
     return views
-
-
-def _signer_records(call: Call, signers: Sequence[RecordId]) -> tuple[bytes, ...]:
-    """The signers' trust chains, and only those revocations that affect a signer."""
-    trust, read = call.node.trust, call.node.store.record
-    chains = filter(None, map(trust.chain_of, signers))
-    revocations = [each for chain in chains for each in trust.revocations_of(chain)]
-    return needed_records(trust, [*signers, *revocations], read, with_revocations=False)
 
 
 def _not_yet_durable(call: Call, deltas: Iterable[Held], reason: str) -> NotYetDurable:

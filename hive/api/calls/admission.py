@@ -133,6 +133,9 @@ async def _require_holders(call: Writer, namespace: str, drafts: Sequence[Draft]
     kinds = {each.kind for each in drafts} - {Kind.FORGET}
     # An agent without the capability gets ingress's refusal, and learns nothing of holders.
     if any(call.allows(ACTION_OF[kind], namespace) for kind in kinds):
+        if call.node.writes.has_enough_holders(namespace, call.durability):
+            call.node.driver.expect_receipt_request()
+            return
         answer = await call.node.driver.ask(CheckWrite(namespace, call.durability))
         if isinstance(answer, Declined):
             raise refused(Declined(with_nodes(call.node, answer.refusal, namespace)))

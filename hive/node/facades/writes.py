@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from functools import lru_cache
+from typing import Final, NamedTuple
 
 import trio
 
 from hive.memory.deltas.authoring import Draft, Unsigned
 from hive.memory.deltas.log import Head
+from hive.memory.proofs.bundle import needed_records
 from hive.node import clocks
 from hive.protocol.commands import Author
 from hive.protocol.durability.commands import CheckWrite
@@ -16,7 +18,9 @@ from hive.protocol.peer import Peer
 from hive.protocol.recovery.healing import STEP_US
 from hive.protocol.refusals import Refusal
 from hive.wire.clock import SECOND_US
-from hive.wire.ids import Inception, PeerId
+from hive.wire.ids import Inception, PeerId, RecordId
+
+SIGNER_SET_COUNT: Final = 32
 
 
 class Holder(NamedTuple):
@@ -30,6 +34,7 @@ class Writes:
     def __init__(self, peer: Peer) -> None:
         self._core, self._authoring, self._lag = peer.core, peer.authoring, peer.lag
         self._healing, self._placement = peer.healing, peer.receipts.placement
+        self._signer_records = lru_cache(SIGNER_SET_COUNT)(self._find_signer_records)
 
     def refusal(self, agent: Inception, namespace: str) -> Refusal | None:
         """Why the peer would refuse a short write now. Nothing is signed or stored."""
@@ -74,6 +79,23 @@ class Writes:
         """True if a durability class or a bound on replication lag can refuse the write."""
         classes = self.durability_classes(namespace, requested)
         return bool(classes or lag_bound_s(self._core, namespace))
+
+    def has_enough_holders(self, namespace: str, requested: str = "") -> bool:
+        """True if `CheckWrite` would succeed at once and change nothing, so it can be left out."""
+        if lag_bound_s(self._core, namespace):
+            return False
+        return self._lag.refusal(CheckWrite(namespace, requested), clocks.read()) is None
+
+    def signer_records(self, signers: tuple[RecordId, ...]) -> tuple[bytes, ...]:
+        """The trust chains of receipts' signers, and only those revocations that affect one."""
+        trust = self._core.trust
+        return self._signer_records(signers, (trust.version, trust.root and trust.root.id))
+
+    def _find_signer_records(self, signers: tuple[RecordId, ...], _: object) -> tuple[bytes, ...]:
+        trust, read = self._core.trust, self._core.reader.record
+        chains = filter(None, map(trust.chain_of, signers))
+        revocations = [each for chain in chains for each in trust.revocations_of(chain)]
+        return needed_records(trust, [*signers, *revocations], read, with_revocations=False)
 
     def length_at_partners(self, head: Head) -> int:
         """How much of a log another organisation has confirmed in answer to `MeasureLag`."""

@@ -4,7 +4,8 @@ Each frame costs its receiver a wake-up, a pass through ingress and an fsync, ho
 holds. Occasional writes are sent at once. In a burst, pushes wait for the end of the current window
 and travel as one frame per peer. Forwarded pushes never wait, so the delay does not grow with hops.
 
-A new author's record is sent ahead of its delta, so it is held and merged in the same way.
+A new author's record is sent ahead of its delta, so it is held and merged in the same way. A push
+that a receipt request is about to follow is held too, so that both wake the receiver once.
 
 Any other frame first flushes the held pushes. This keeps each stream in order, so no peer gets an
 announcement or a receipt request for a delta whose push is still held.
@@ -27,7 +28,7 @@ from hive.wire.codec import peek_untrusted
 from hive.wire.ids import PeerId
 from hive.wire.schema import label_of_untrusted
 
-WINDOW_US: Final = 25 * MILLISECOND_US
+WINDOW_US: Final = 50 * MILLISECOND_US
 BURST_COUNT: Final = 3
 """A burst starts with more pushes than this to one peer in a window, and ends after a window with
 fewer."""
@@ -44,11 +45,15 @@ class PushBatcher:
         self._records: dict[PeerId, list[bytes]] = {}
         self._counts: Counter[PeerId] = Counter()
         self._window_ends_us = 0
-        self._is_burst = self._is_merging = False
+        self._is_burst = self._is_merging = self._expects_request = False
 
     @property
     def deadline(self) -> int | None:
         return self._window_ends_us if self._held or self._records else None
+
+    def expect_request(self) -> None:
+        """Holds the next pushes until another frame is sent, or the window ends."""
+        self._expects_request = True
 
     @contextmanager
     def merging(self) -> Iterator[None]:
@@ -58,7 +63,7 @@ class PushBatcher:
             yield
         finally:
             self._is_merging = False
-        if not self._is_burst:
+        if not (self._is_burst or self._expects_request):
             self.flush()
 
     def send(self, receiver: PeerId, payload: bytes, now_us: int) -> None:
@@ -69,7 +74,8 @@ class PushBatcher:
             self._records.setdefault(receiver, []).append(record)
             return
         push = _local_push(payload)
-        if push is None or not (self._count(receiver, now_us) or self._is_merging):
+        is_awaiting = self._is_merging or self._expects_request  # `_count` may flush
+        if push is None or not (self._count(receiver, now_us) or is_awaiting):
             self.flush()
             self._send(receiver, payload)
             return
@@ -80,6 +86,7 @@ class PushBatcher:
     def flush(self) -> None:
         if not (self._held or self._records):
             return
+        self._expects_request = False
         held, records, self._held, self._records = self._held, self._records, {}, {}
         for receiver, envelopes in records.items():
             self._send(receiver, Records(tuple(envelopes)).to_body())

@@ -81,6 +81,9 @@ CONCURRENT_SLICE_COUNT: Final = 4
 YIELD_TICKS: Final = 3
 """Scheduler turns in one yield. One receives the commit notification, and the next sends the
 reply."""
+DEADLINE_AGE_US_MAX: Final = 20_000
+"""The peer's deadline is costly to compute, and is computed after every commit. So while a commit
+is pending, one of up to this age is used. A new timer fires at most this late."""
 
 
 class Driver:
@@ -124,6 +127,8 @@ class Driver:
         self._pushes = PushBatcher(self._send_frame)
         self._commits = GroupCommit(store, self._committed)
         self._commit_at_us: int | None = None
+        self._peer_due_us: int | None = None
+        self._peer_due_expires_us = 0
         self._is_handling = False
         self._fatal_error: Exception | None = None
         self._readers: dict[PeerId, trio.Event] = {}
@@ -167,7 +172,7 @@ class Driver:
         if self.inbox.has_next():
             self._alarm.ring()
         else:
-            self._alarm.move(self._due_us(self.peer.deadline, now), now.monotonic_us)
+            self._alarm.move(self._due_us(self._peer_deadline(now), now), now.monotonic_us)
 
     async def has_room(self, sender: PeerId) -> None:
         """Waits while the inbox is full and has frames of this sender.
@@ -219,6 +224,10 @@ class Driver:
         finally:
             if is_write:
                 self._scheduler.count_writes(-1, clocks.read().monotonic_us)
+
+    def expect_receipt_request(self) -> None:
+        """Lets the next local push wait for the request for storage receipts that follows it."""
+        self._pushes.expect_request()
 
     def tell(self, command: Command) -> None:
         """Queues a command whose answer nobody needs."""
@@ -338,19 +347,27 @@ class Driver:
         return self._scheduler.is_claimed(clocks.read().monotonic_us)
 
     def _tick_due(self, now: Now) -> int | None:
-        """Runs the timers that are due. Returns the peer's deadline, which is costly to compute."""
+        """Runs the timers that are due. Returns the peer's deadline."""
         now_us = now.monotonic_us
         if self._pushes.deadline is not None and self._pushes.deadline <= now_us:
             self._pushes.flush()
-        deadline = self.peer.deadline
+        deadline = self._peer_deadline(now)
         if deadline is None or deadline <= now_us:
             self._handle(Ticked(), now)
-            deadline = self.peer.deadline
+            self._peer_due_expires_us = 0
+            deadline = self._peer_deadline(now)
         if self.datagrams is not None:
             due = self.datagrams.deadline
             if due is not None and due <= now_us:
                 self.datagrams.tick()
         return deadline
+
+    def _peer_deadline(self, now: Now) -> int | None:
+        if self._commits.pending_count and now.monotonic_us < self._peer_due_expires_us:
+            return earliest(self._peer_due_us, self._peer_due_expires_us)
+        self._peer_due_us = self.peer.deadline
+        self._peer_due_expires_us = now.monotonic_us + DEADLINE_AGE_US_MAX
+        return self._peer_due_us
 
     def _due_us(self, peer_deadline: int | None, now: Now) -> int:
         """The earliest timer, on the monotonic clock."""
@@ -420,6 +437,7 @@ class Driver:
             self._token.run_sync_soon(self.post_and_run, self._deliver_commits)
 
     def _deliver_commits(self) -> None:
+        self._peer_due_expires_us = 0
         with self._pushes.merging() if self._commits.finished_count > 1 else nullcontext():
             self._commits.deliver()
 

@@ -48,6 +48,8 @@ class GroupCommit:
         self._store, self._wake = store, wake
         self._open: _Group | None = None
         self._finished: deque[tuple[Done, HiveError | None]] = deque()
+        self.pending_count = 0
+        """Batches that were submitted and not yet delivered."""
 
     def submit(self, writes: Sequence[Write], done: Done, now_us: int) -> None:
         """Adds a batch to the open group."""
@@ -55,6 +57,7 @@ class GroupCommit:
             self._open = _Group(now_us)
             self._store.hold()
         group = self._open
+        self.pending_count += 1
         group.batch_count += 1
         group.size += delta_count(writes) or 1
         group.grown_at_us = now_us
@@ -98,4 +101,5 @@ class GroupCommit:
         """Calls `done` for each finished batch, in the order in which they finished."""
         for _ in range(len(self._finished)):
             done, error = self._finished.popleft()
+            self.pending_count -= 1
             done(error)

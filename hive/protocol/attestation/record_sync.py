@@ -1,9 +1,9 @@
 """Admits, stores, forwards and fetches trust records.
 
-New roots, organisations, issuers and revocations go to every connected peer. A node sends its agent's
-record ahead of the push that starts a log. Otherwise node, agent and session records are fetched on
-demand. A record with unknown signers waits in a bounded buffer. A revocation truncates the affected
-logs in the transaction that stores it (P9).
+New roots, organisations, issuers and revocations go to every connected peer. A node sends its
+agent's record ahead of the push that starts a log. Otherwise node, agent and session records are
+fetched on demand. A record with unknown signers waits in a bounded buffer. A revocation truncates
+the affected logs in the transaction that stores it (P9).
 """
 
 from __future__ import annotations

@@ -15,6 +15,7 @@ from abc import ABC, abstractmethod
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import replace
+from functools import lru_cache
 from typing import Annotated, ClassVar, Final
 
 from hive.errors import DamagedMetadata
@@ -51,6 +52,7 @@ def tag_of(federation: bytes, namespace: str) -> bytes:
     return digest("hive/namespace-tag", federation + namespace.encode())[:TAG_BYTES]
 
 
+@lru_cache(maxsize=1_024)
 def path_of(federation: bytes, namespace: str) -> tuple[bytes, ...]:
     """The tags of a namespace's ancestors, and its own last."""
     names = namespace.split("/")

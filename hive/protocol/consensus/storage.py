@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Final, TypeAlias, TypeVar
 
 from hive.lazy_dataclass import dataclass
+from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.ports import DropMeta, PutMeta, StoreReader, noted
 from hive.wire.ids import Digest, PeerId
 from hive.wire.schema import Record, label_of_untrusted
@@ -13,6 +15,9 @@ from hive.wire.schema import Record, label_of_untrusted
 PREFIX: Final = "governance/"
 HELD_COUNT_MAX: Final = 8_192
 """The most outputs that may wait for a write. Further ones are dropped and later retransmitted."""
+DECODED_COUNT_MAX: Final = 2_048
+DECODED_BYTES_MAX: Final = 512
+"""Recently written values up to this size are not decoded again. New anchors are read often."""
 
 R = TypeVar("R", bound=Record)
 
@@ -40,6 +45,7 @@ class Storage:
         self._behind_write: list[Output] = []
         self._ready: list[Output] = []
         self._waiters: list[Callable[[], None]] = []
+        self._decoded: BoundedMap[bytes, Record] = BoundedMap(DECODED_COUNT_MAX)
         self.retry_at_us: int | None = None
 
     def get(self, name: str, cls: type[R]) -> R | None:
@@ -47,7 +53,17 @@ class Storage:
         for batch in (self._dirty, self._writing):
             if name in batch and ((value := batch[name]) is None or isinstance(value, cls)):
                 return value
-        return noted(self._reader, PREFIX + name, cls.from_body_untrusted, PREFIX)
+        return noted(self._reader, PREFIX + name, partial(self._decode, cls), PREFIX)
+
+    def _decode(self, cls: type[R], body: bytes) -> R:
+        known = self._decoded.get(body) if len(body) <= DECODED_BYTES_MAX else None
+        return known if isinstance(known, cls) else cls.from_body_untrusted(body)
+
+    def _encode(self, value: Record) -> bytes:
+        body = value.to_body()
+        if len(body) <= DECODED_BYTES_MAX:
+            self._decoded.put(body, value)
+        return body
 
     def may_contain(self, name: str, octets: bytes) -> bool:
         """False if the value's encoding lacks these bytes. Cheaper than decoding it."""
@@ -85,7 +101,7 @@ class Storage:
         if self._dirty and not self._writing and now_us >= (self.retry_at_us or 0):
             self._writing, self._dirty, self.retry_at_us = self._dirty, {}, None
             writes = tuple(
-                PutMeta(PREFIX + name, value.to_body()) if value else DropMeta(PREFIX + name)
+                PutMeta(PREFIX + name, self._encode(value)) if value else DropMeta(PREFIX + name)
                 for name, value in self._writing.items()
             )
         if not self._dirty:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import struct
+from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from hive.errors import MalformedFrame, StoreDamaged
@@ -30,6 +31,8 @@ from hive.wire.codec import decode_typed, encode
 from hive.wire.ids import DeltaId, Digest
 
 STATE_BYTES: Final = 1
+DECODED_HEADER_COUNT: Final = 512
+"""A new delta is read back several times: for its reply, its receipts, its anchor and the index."""
 _IN_ROW, _IN_PROOF_TREE, _IN_RECEIPT_TREE, _OPAQUE = 0, 1, 2, 3
 
 
@@ -269,6 +272,7 @@ def references_in(txn: Transaction, tables: Tables, value: bytes) -> References:
     return References(receipts, tuple(groves))
 
 
+@lru_cache(maxsize=DECODED_HEADER_COUNT)
 def header_of(header_bytes: bytes) -> Header:
     """Decodes a stored header without validating it again; raises `StoreError` if it is damaged."""
     try:

@@ -98,3 +98,17 @@ def test_authors_records_are_merged_ahead_of_their_pushes_but_a_revocation_never
     batcher.send(ANN, records("revocation"), 0)
     expected = records("agent", "agent"), push(b"1", b"2", b"3"), records("revocation")
     assert sent == [(ANN, frame) for frame in expected]
+
+
+@pytest.mark.parametrize("is_requested", [True, False])
+def test_a_push_waits_for_its_receipt_request_or_for_the_end_of_the_window(is_requested):
+    batcher, sent = recording()
+    batcher.expect_request()
+    batcher.send(ANN, push(b"1"), 0)
+    assert (sent, batcher.deadline) == ([], WINDOW_US)
+    if is_requested:
+        batcher.send(ANN, b"request", 1)
+    else:
+        batcher.flush()
+    batcher.send(ANN, push(b"2"), 2)
+    assert [frame for _, frame in sent] == [push(b"1"), *[b"request"] * is_requested, push(b"2")]
