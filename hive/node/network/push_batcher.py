@@ -28,7 +28,7 @@ from hive.wire.codec import peek_untrusted
 from hive.wire.ids import PeerId
 from hive.wire.schema import label_of_untrusted
 
-WINDOW_US: Final = 50 * MILLISECOND_US
+WINDOW_US: Final = 100 * MILLISECOND_US
 BURST_COUNT: Final = 3
 """A burst starts with more pushes than this to one peer in a window, and ends after a window with
 fewer."""

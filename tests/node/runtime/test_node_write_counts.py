@@ -80,7 +80,7 @@ def test_commits_frames_and_reads_per_write(in_world, counts, durability, client
         async with trio.open_nursery() as nursery:
             for number in range(client_count):
                 nursery.start_soon(client, number)
-        await world.advance(0.1)
+        await world.advance(0.2)
         assert counts["deltas"] == 64
         assert {x: counts[x] / 64 for x in limits if counts[x] / 64 > limits[x]} == {}
 
