@@ -9,6 +9,7 @@ import pytest
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import State
 from hive.protocol import events as ev
+from hive.protocol.attestation.record_sync import RecordSync
 from hive.protocol.commands import AdmitRecords, Authored, Declined
 from hive.protocol.ingress.checks import STEPS
 from hive.protocol.messages import Deltas
@@ -219,7 +220,8 @@ def test_issuers_whose_clocks_were_ahead_count_for_freshness_again_once_correcte
     assert isinstance(nodes[2].answers[request], Authored)
 
 
-def test_records_that_a_peer_never_saw_are_fetched_on_demand() -> None:
+def test_records_that_a_peer_never_saw_are_fetched_on_demand(monkeypatch) -> None:
+    monkeypatch.setattr(RecordSync, "author_frames", lambda *_: [])  # as in earlier releases
     world, _, nodes, agents = three()
     assert nodes[2].peer.core.trust.signed(agents[0].id) is None
     request = world.remember(nodes[0], agents[0], "from a stranger")
