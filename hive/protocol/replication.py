@@ -105,7 +105,7 @@ class Replication(Component):
         agents: Mapping[Inception, RecordId],
         expired_in: Callable[[Run], Sequence[Delta]],
         notices: Callable[[PeerId, Sequence[Delta]], list[bytes]],
-        record_frames: RecordFrames,
+        record_frames: RecordFrames = lambda peer, records: (),
     ) -> None:
         super().__init__(core)
         own = core.own
