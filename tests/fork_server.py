@@ -18,6 +18,17 @@ FORWARDED = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 MESSAGE_BYTES_MAX = 1 << 20
 DESCRIPTORS = range(64)
 """Up to those of bash's process substitution."""
+LOADED_ON_DEMAND = (
+    "hive.cli.memory.recall",
+    "hive.cli.memory.remember",
+    "hive.client.client",
+    "hive.search.index",
+    "hive.search.page",
+    "hnswlib",
+    "lmdb",
+    "simsimd",
+    "tantivy",
+)
 
 
 def is_open(descriptor):
@@ -44,16 +55,29 @@ def call(path, *arguments):
     sys.exit(code if code >= 0 else 128 - code)
 
 
-def serve(descriptor, python):
-    """Serves until stdin closes. Commands get `python` as their `sys.executable`."""
+def warm_up():
+    """Does once what hive does on first use, and every command would otherwise repeat."""
     from importlib import import_module
 
-    gc.disable()
     # Released paths, because this also serves the releases.
     for name in ("cli.main", "cli.session", "client.embedded", "node.control"):
         import_module(f"hive.{name}")
     if "hive.api" in sys.modules:  # release 0.1 has none
         import_module("hive.api.registry").operations()
+    if "hive.lazy_dataclass" not in sys.modules:  # the releases load everything at once
+        return
+    for name in LOADED_ON_DEMAND:
+        import_module(name)
+    for name, module in list(sys.modules.items()):
+        for each in list(vars(module).values()) if name.startswith("hive.") else ():
+            if isinstance(each, type):
+                getattr(each, "__dataclass_fields__", each.__init__)
+
+
+def serve(descriptor, python):
+    """Serves until stdin closes. Commands get `python` as their `sys.executable`."""
+    gc.disable()
+    warm_up()
     gc.freeze()
     gc.enable()
     sys.executable = python

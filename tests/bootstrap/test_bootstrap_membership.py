@@ -92,6 +92,7 @@ def test_a_member_gains_an_assertion_a_region_and_a_quota(world):
     world.share("bell", "acme", "commons")
 
 
+@pytest.mark.integration
 def test_with_offline_keys_a_grant_takes_effect_at_the_issuers_renewal(world, tmp_path):
     found(tmp_path).member("acme", "acme")
     world.up("acme")

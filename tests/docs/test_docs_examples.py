@@ -46,6 +46,7 @@ def test_page_runs(page, shell):
         assert expected in output
 
 
+@pytest.mark.integration
 def test_ceremonies_page_builds_a_working_federation(shell):
     start, separator, rest = script(CEREMONIES).partition("export HIVE_HOME")
     shell.output(start)

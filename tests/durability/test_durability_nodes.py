@@ -115,6 +115,7 @@ def test_an_impossible_class_writes_nothing(pair, name, code):
     assert "commons/no" not in acme.call("status")["store"]["namespaces"]
 
 
+@pytest.mark.integration
 def test_a_timeout_gives_the_id_and_a_retry_writes_no_duplicate(pair, urls, ack):
     acme, bell = pair
     options = "--durability", "quorum:2", "--home", acme.home
@@ -150,6 +151,7 @@ def test_clients_skip_a_node_that_is_down(urls):
             connect(wrong)
 
 
+@pytest.mark.integration
 def test_an_unanswered_read_is_repeated_elsewhere_but_a_write_is_not(pair, urls, ack):
     with frozen(pair["acme-1"]):
         with connect(urls, patience_s=3) as client:

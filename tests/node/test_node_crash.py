@@ -61,6 +61,7 @@ def test_a_node_killed_twenty_times_loses_no_acknowledged_write(
         assert set(acknowledged) <= held or len(acknowledged) > 10_000
 
 
+@pytest.mark.integration
 def test_a_node_killed_while_saving_its_indexes_finds_everything_again(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:

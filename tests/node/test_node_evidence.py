@@ -250,6 +250,7 @@ async def a_flood_of_children_leaves_room_for_others(acme, bell, corp):
     assert honest in column((await acme.get(id=root))["cited_by"], "id")
 
 
+@pytest.mark.integration
 def test_a_retraction_flags_the_memories_that_depend_on_it(tmp_path):
     check(
         tmp_path,

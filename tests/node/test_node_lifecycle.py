@@ -24,6 +24,7 @@ from hive.node.home import Home, initialise
 Start = Callable[..., Process]
 
 
+@pytest.mark.integration
 def test_a_stopped_node_announces_its_departure_and_peers_show_it_as_left(
     tmp_path: Path, start: Start
 ) -> None:
@@ -118,6 +119,7 @@ def test_a_port_in_use_is_reported_and_the_store_is_released(tmp_path: Path, sta
         assert hive.remember("otters hold hands")["sequence"] == 1
 
 
+@pytest.mark.integration
 def test_a_node_starts_though_one_of_its_interfaces_is_down(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     homes = [realm.member("acme"), realm.member("bell")]
@@ -206,6 +208,7 @@ def test_doctor_does_not_call_a_healthy_node_stale_just_after_its_start(tmp_path
             assert (doctor["refuses_writes"], doctor["findings"]) == (False, [])
 
 
+@pytest.mark.integration
 def test_an_isolated_node_recalls_and_reports_how_long_it_has_been_isolated(
     tmp_path: Path, skew: Skew
 ) -> None:

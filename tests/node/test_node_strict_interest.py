@@ -66,6 +66,7 @@ def test_reads_and_writes_outside_it_say_so_and_do_not_widen_it(tmp_path):
     run(scene)
 
 
+@pytest.mark.integration
 def test_writes_from_before_the_setting_are_delivered_and_can_be_forgotten(tmp_path):
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
     acme, bell = realm.member("acme"), realm.member("bell")

@@ -145,6 +145,7 @@ def test_a_replica_without_a_lease_applies_no_forget(world):
     assert not late.store.has(backdated.id)
 
 
+@pytest.mark.integration
 def test_a_partitioned_node_keeps_what_a_new_policy_holds(world):
     world.enact("acme/x")
     target = written(world, world.us)

@@ -92,6 +92,7 @@ def test_recall_merges_filters_and_stores_nothing(tmp_path):
     run(main)
 
 
+@pytest.mark.integration
 def test_copies_endings_and_floods_are_judged_across_holders(tmp_path):
     async def main():
         async with AsyncExitStack() as stack:

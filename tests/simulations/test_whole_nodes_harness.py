@@ -37,6 +37,7 @@ async def eventful(world):
     return world.fingerprint, ids, await world.call("cora-1", "recall", text="pump")
 
 
+@pytest.mark.integration
 def test_a_seed_replays_in_a_process_with_another_hash_order(in_world):
     program = (
         f"from tests.simulations.{Path(__file__).stem} import eventful, worlds;"
@@ -151,6 +152,7 @@ def test_revocations_cut_off_what_the_issuer_has_not_seen(in_world):
             await revoked.networking.listener.streams.dial(bell.tls_address, bell.own.inception)
 
 
+@pytest.mark.integration
 def test_after_a_jump_records_are_renewed_and_forgotten_text_leaves_the_files(in_world):
     @in_world
     async def _(world):

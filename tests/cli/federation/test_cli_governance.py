@@ -70,6 +70,7 @@ def test_a_voter_keeps_voting_through_key_rotations(laptop):
     assert laptop.ask("governance", "verify")["entries"] >= index
 
 
+@pytest.mark.integration
 def test_a_cloned_laptop_does_not_vote_until_it_is_reset(laptop, tmp_path):
     laptop.ask("governance", "enable")
     copy = Laptop(shutil.copytree(laptop.home, tmp_path / "copy"))

@@ -55,6 +55,7 @@ def test_a_retired_namespace_leaves_the_disk_and_its_bundle_revives_nothing(tmp_
         assert not check(store)
 
 
+@pytest.mark.integration
 def test_an_older_backup_revives_a_retired_namespace_only_in_another_home(tmp_path):
     laptop, rescue, backup = Laptop(tmp_path / "home"), Laptop(tmp_path / "new"), tmp_path / "old"
     laptop.ask("init", "--org", "acme")

@@ -43,6 +43,7 @@ def process_of(home: Path) -> int:
     return int((home / "node.pid").read_text(encoding="ascii"))
 
 
+@pytest.mark.integration
 def test_a_detached_node_serves_survives_a_second_start_and_stops(home: Path) -> None:
     up = json.loads(typed(home, "up", "--detach", "--json").stdout)
     assert (up["pid"], up["node"]) == (process_of(home), "laptop")

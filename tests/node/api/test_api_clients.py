@@ -94,6 +94,7 @@ def test_a_hung_node_is_an_error(node, monkeypatch, patience_s):
         node.signal(signal.SIGCONT)
 
 
+@pytest.mark.integration
 def test_the_async_client_works_embedded_and_reconnects_after_a_node_restart(tmp_path, start):
     home = Home(tmp_path / "home")
     initialise(home.path, listen="127.0.0.1:0")

@@ -107,6 +107,7 @@ def _take_agent(original: Home, other: Home) -> None:
     other.open_keyring(None).recover(file, SECRET)
 
 
+@pytest.mark.integration
 def test_a_clone_of_the_issuers_home_gets_a_new_identity_and_the_original_keeps_its_own(
     tmp_path: Path,
 ) -> None:

@@ -114,6 +114,7 @@ def test_a_restored_node_survives_revoking_its_former_identity(tmp_path: Path) -
     assert shows(copy, remember(copy, "still writable"), "still writable")
 
 
+@pytest.mark.integration
 def test_a_federated_recall_labels_a_holder_that_has_the_same_name_as_the_asking_node(
     tmp_path: Path,
 ) -> None:

@@ -281,6 +281,7 @@ def test_repeated_renewal_checks_renew_only_once(tmp_path: Path, skew: Skew) -> 
     run(main)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("hours", [13, 25])
 def test_the_issuer_renews_a_member_even_after_its_record_expired(
     tmp_path: Path, skew: Skew, hours: int
@@ -309,6 +310,7 @@ def test_the_issuer_renews_a_member_even_after_its_record_expired(
     run(after)
 
 
+@pytest.mark.integration
 def test_streams_and_logs_continue_after_a_node_key_rotation(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     homes = [realm.member(org) for org in ("acme", "bell")]
@@ -418,6 +420,7 @@ def test_a_revoked_agents_writes_are_refused_on_its_own_node_at_once(tmp_path: P
         assert hive.remember("the other agent goes on")["sequence"] == 1
 
 
+@pytest.mark.integration
 def test_a_clock_ten_minutes_ahead_refuses_own_writes_and_names_the_clock(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:

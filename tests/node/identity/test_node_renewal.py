@@ -279,6 +279,7 @@ def _streams(node: Living) -> list[RecordId]:
     return [peer.node_record_id for peer in links.ends()]
 
 
+@pytest.mark.integration
 def test_a_laptop_that_slept_for_a_day_writes_again_within_seconds(
     tmp_path: Path, skew: Skew
 ) -> None:

@@ -160,6 +160,7 @@ def test_an_impostor_that_answers_with_another_revocation_cannot_keep_an_old_key
     run(main)
 
 
+@pytest.mark.integration
 def test_without_the_issuer_a_rotation_changes_nothing_and_says_what_it_needs(
     tmp_path: Path,
 ) -> None:
@@ -246,6 +247,7 @@ class Thief:
         return countersigned(self.issuer_service, letter)
 
 
+@pytest.mark.integration
 def test_a_revoked_agent_cannot_return_with_its_precommitted_key(tmp_path: Path) -> None:
     async def main() -> None:
         async with invited(tmp_path) as (one, two, _):
@@ -260,6 +262,7 @@ def test_a_revoked_agent_cannot_return_with_its_precommitted_key(tmp_path: Path)
     run(main)
 
 
+@pytest.mark.integration
 def test_a_remote_rotation_changes_only_the_keys(tmp_path: Path) -> None:
     async def main() -> None:
         async with invited(tmp_path) as (one, two, _):
@@ -315,6 +318,7 @@ def test_a_newly_rotated_key_can_revoke_only_its_predecessor_and_only_once(
     run(main)
 
 
+@pytest.mark.integration
 def test_a_keyring_thief_cannot_remove_memories_with_an_empty_seal(
     tmp_path: Path,
 ) -> None:
@@ -333,6 +337,7 @@ def test_a_keyring_thief_cannot_remove_memories_with_an_empty_seal(
     run(main)
 
 
+@pytest.mark.integration
 def test_a_foreign_revocation_of_an_old_key_does_not_prevent_the_real_one(
     tmp_path: Path,
 ) -> None:
@@ -363,6 +368,7 @@ def test_a_foreign_revocation_of_an_old_key_does_not_prevent_the_real_one(
     run(main)
 
 
+@pytest.mark.integration
 def test_a_retired_agent_cannot_rotate(tmp_path: Path) -> None:
     async def main() -> None:
         async with invited(tmp_path) as (one, _, _):

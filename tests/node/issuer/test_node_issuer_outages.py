@@ -113,6 +113,7 @@ def test_an_expired_record_allows_local_reads_for_a_grace_period_but_no_writes(t
     run(main)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("name", ["two", "two-agent"])
 def test_a_revocation_issued_while_the_node_was_offline_ends_its_grace_period(tmp_path, skew, name):
     async def main():

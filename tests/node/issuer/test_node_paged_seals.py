@@ -67,6 +67,7 @@ def test_a_large_rotation_waits_for_the_upgrade_and_then_keeps_every_write(tmp_p
     run(main)
 
 
+@pytest.mark.integration
 def test_the_issuer_takes_the_pages_of_another_nodes_rotation(tmp_path: Path):
     realm = found(tmp_path, ("acme",))
 

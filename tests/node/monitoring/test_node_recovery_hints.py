@@ -260,6 +260,7 @@ def test_damaged_or_missing_keys_are_recovered(
     require_working(laptop)
 
 
+@pytest.mark.integration
 def test_a_header_that_is_lost_everywhere_does_not_prevent_backups(laptop: Home) -> None:
     lost = remember(laptop, "the head of the log")
     with disk_of(laptop) as disk:

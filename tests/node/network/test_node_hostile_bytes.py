@@ -30,6 +30,7 @@ def junk(count: int, largest: int) -> Iterator[bytes]:
         yield bytes([number % 8]) + piece[1:] if number % 2 and piece else piece
 
 
+@pytest.mark.integration
 def test_twenty_thousand_random_datagrams_are_counted_and_dropped(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:

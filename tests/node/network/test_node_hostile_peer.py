@@ -117,6 +117,7 @@ async def check_aftermath(acme: Living, bell: Living, fair: Delta) -> None:
     await until(lambda: bell.holds(written), "acme goes on")
 
 
+@pytest.mark.integration
 def test_a_fork_is_proven_to_all_peers_and_ended_by_a_key_rotation(
     tmp_path: Path,
 ) -> None:

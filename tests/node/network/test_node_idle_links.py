@@ -78,6 +78,7 @@ def test_two_nodes_stay_fresh_for_minutes_without_a_stream(tmp_path: Path, skew:
     run(main)
 
 
+@pytest.mark.integration
 def test_a_resting_link_to_a_restarted_node_is_reestablished(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     acme, bell = realm.member("acme"), realm.member("bell")

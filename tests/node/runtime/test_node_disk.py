@@ -277,6 +277,7 @@ def test_a_missing_or_damaged_key_file_is_reported(home: Home, name: str) -> Non
     assert missing.value.hint
 
 
+@pytest.mark.integration
 def test_a_briefly_unreadable_key_does_not_stop_a_running_node(home: Home) -> None:
     """A running node reads its key every two seconds, and whenever an issuer record arrives."""
 

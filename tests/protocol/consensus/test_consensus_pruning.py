@@ -220,6 +220,7 @@ def test_a_node_keeps_few_branches_however_often_it_writes(monkeypatch):
     assert sum(each.root.count for each in roots.table.live().values()) <= 3 * 12
 
 
+@pytest.mark.integration
 def test_a_node_on_an_abandoned_branch_follows_a_reset_that_its_peers_have_pruned():
     hive = upgraded(Governed(voters=1))
     voter, successor, follower = hive.nodes

@@ -113,6 +113,7 @@ def test_no_message_exceeds_a_datagram(crowd: tuple[World, list[Resident]]) -> N
     assert world.sent_bytes_max <= DATAGRAM_BYTES_MAX <= PAYLOAD_BYTES_MAX
 
 
+@pytest.mark.integration
 def test_every_read_finds_what_was_published_at_five_percent_loss(
     crowd: tuple[World, list[Resident]],
 ) -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from itertools import combinations
 
+import pytest
+
 from hive.protocol.config import PeerConfig
 from hive.protocol.membership.election import rank
 from hive.protocol.membership.place import Place
@@ -26,6 +28,7 @@ def unelected_names(org, region, cell):
     ]
 
 
+@pytest.mark.integration
 def test_private_data_converges_although_every_super_peer_is_foreign():
     federation = found("acme", *FOREIGN, threshold=1)
     world, org = World(federation), federation.orgs["acme"]

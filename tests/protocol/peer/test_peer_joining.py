@@ -49,6 +49,7 @@ def grown():
     return world, world.grow(8, SMALL)
 
 
+@pytest.mark.integration
 def test_a_joining_node_contacts_only_its_neighbourhood(grown):
     _, per_join = grown
     assert per_join[ev.Dial] <= 7 * K

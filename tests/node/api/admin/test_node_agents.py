@@ -190,6 +190,7 @@ def test_a_node_with_issue_agent_manages_agents_within_its_own_rights(
     run(main)
 
 
+@pytest.mark.integration
 def test_a_revoked_agent_key_is_not_renewed_by_another_signer(
     tmp_path: Path,
 ) -> None:
@@ -225,6 +226,7 @@ def test_a_revoked_agent_key_is_not_renewed_by_another_signer(
     run(main)
 
 
+@pytest.mark.integration
 def test_a_node_without_the_right_cannot_issue_agents(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme",))
 
@@ -239,6 +241,7 @@ def test_a_node_without_the_right_cannot_issue_agents(tmp_path: Path) -> None:
     run(main)
 
 
+@pytest.mark.integration
 def test_a_node_renews_its_own_agents_while_the_issuer_is_down(tmp_path: Path, skew: Skew) -> None:
     realm = found(tmp_path, ("acme",))
     acme = realm.member("acme")

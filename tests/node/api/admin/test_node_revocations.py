@@ -109,6 +109,7 @@ def test_doctor_explains_every_refusal_except_duplicates(tmp_path: Path) -> None
     run(main)
 
 
+@pytest.mark.integration
 def test_the_issuer_refuses_keys_of_another_organisation(tmp_path: Path) -> None:
     """An attacker with valid keys of bell asks acme's issuer to renew them."""
     realm = found(tmp_path, ("acme", "bell"))

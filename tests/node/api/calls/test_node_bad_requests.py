@@ -133,6 +133,7 @@ BAD_LINES = [
 ]
 
 
+@pytest.mark.integration
 def test_no_line_on_the_control_socket_harms_the_node(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:

@@ -93,6 +93,7 @@ def test_a_client_outlives_its_node(node: Process, start: Callable[..., Process]
         assert client.status()
 
 
+@pytest.mark.integration
 def test_a_connection_kept_over_a_restart_serves_the_next_call(
     node: Process, start: Callable[..., Process]
 ) -> None:
