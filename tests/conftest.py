@@ -9,6 +9,7 @@ from __future__ import annotations
 import fcntl
 import gc
 import os
+import sys
 from collections.abc import Callable
 from functools import cache
 from pathlib import Path
@@ -20,6 +21,7 @@ from hive.custody.file import create_keyring
 from hive.trust.crypto.secrets_at_rest import RANDOM_PASSPHRASE
 from simulations.benchmarks.fixtures.postgres import find_programs, temporary_server
 from tests.compatibility import release as releases
+from tests.forking import forking_python
 from tests.postgres.postgres_world import sql
 
 # Every run draws the same examples, and none fails for being slow on a busy machine.
@@ -143,6 +145,12 @@ def cheap_keyrings(request):
             assert create_keyring.__defaults__ == (None,)
             patch.setattr(create_keyring, "__defaults__", (RANDOM_PASSPHRASE,))
         yield
+
+
+@pytest.fixture
+def forked_nodes(monkeypatch):
+    """Nodes that a command in this process starts with `--detach` come from the fork server."""
+    monkeypatch.setattr(sys, "executable", forking_python())
 
 
 @pytest.fixture(scope="session")

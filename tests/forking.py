@@ -50,6 +50,12 @@ def forking_hive(build=None):
     return _script(hive, f'exec {call} "$@"')
 
 
+def forking_python():
+    """A value for `sys.executable` with which the node of `hive up --detach` is forked."""
+    wrapper = forking_hive().parents[1] / "python"
+    return str(wrapper) if wrapper.exists() else sys.executable
+
+
 def _script(path, line):
     path.parent.mkdir(exist_ok=True)
     path.write_text(f"#!/bin/sh\n{line}\n")

@@ -7,6 +7,7 @@ import pytest
 from hive import HiveError, NotFound, connect
 from tests.compatibility.release import PROTOCOL_6, PROTOCOL_7, since
 from tests.postgres.postgres_world import is_in_files, sql
+from tests.tiers import first_by_default
 
 pytestmark = pytest.mark.usefixtures("set_age")
 governed = pytest.mark.parametrize("commit", since(PROTOCOL_6))
@@ -40,7 +41,7 @@ def assert_whole_and_writable(hive, home, expected):
     assert {hit["id"] for hit in hits} >= {*pumps, written["id"]}
 
 
-@pytest.mark.parametrize("home", ["acme", "laptop"])
+@pytest.mark.parametrize("home", first_by_default(1, ["acme", "laptop"]))
 def test_home_opens_whole_and_keeps_its_identity(hive, in_place, expected, home):
     status = hive(f"status --home {home}")
     assert_includes(status, expected[home]["status"])

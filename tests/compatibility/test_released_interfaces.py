@@ -34,6 +34,7 @@ def test_commands_accept_the_released_flags_and_require_no_new_ones(commit):
         assert new["arguments_max"] >= old["arguments_max"], name
 
 
+@pytest.mark.usefixtures("forked_nodes")
 @pytest.mark.parametrize("first", walkthrough.SESSIONS)
 def test_commands_routes_and_tools_return_the_released_json_keys(first, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

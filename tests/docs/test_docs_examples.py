@@ -24,6 +24,15 @@ EXPECTED_OUTPUT = {
 }
 
 
+IN_DEFAULT_TIER = ("README", "getting-started", "two-organisations", "mcp", "memories", "erasure")
+
+
+def tier_of(page, text):
+    if SLOW in text:
+        return [pytest.mark.slow]
+    return [] if page.stem in IN_DEFAULT_TIER else [pytest.mark.integration]
+
+
 @pytest.fixture
 def shell(tmp_path, request):
     """The README runs the installed command, so that its start-up is tested too."""
@@ -35,7 +44,7 @@ def shell(tmp_path, request):
 @pytest.mark.parametrize(
     "page",
     [
-        pytest.param(page, id=page.stem, marks=[pytest.mark.slow] if SLOW in text else [])
+        pytest.param(page, id=page.stem, marks=tier_of(page, text))
         for page, text in PAGES.items()
         if script(page) and page != CEREMONIES
     ],

@@ -13,6 +13,7 @@ from hive.graph.paging import Pager, Query
 from hive.memory.deltas.bodies import EntityBody, InvalidateBody, LinkBody
 from hive.wire.randomness import Stream
 from tests.graph.graph_oracle import NAMES, NAMESPACES, ZERO, Oracle, feed, history, pick, statement
+from tests.tiers import first_by_default
 
 COMMONS = Scope((("commons", 0),))
 EVERYTHING = Query(results.all_links, seeks=True)
@@ -60,7 +61,7 @@ def groups(items):
     return sorted(tuple(link["id"] for link in item["links"]) for item in items)
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", first_by_default(8, range(40)))
 def test_answers_match_the_oracle_in_any_arrival_order(seed, index, replica):
     stream = Stream(seed.to_bytes(4), "graph")
     statements = history(stream)

@@ -19,6 +19,7 @@ from simulations.faults.swarm import DRAWS
 from simulations.invariants.guarantees import NOT_BUILT, PROMISES
 from simulations.sweeps.scenario import UNDRAWN, load, names, parse, to_plain, with_settings
 from simulations.sweeps.trial import Case, Outcome, Trial, case_of, parse_case, run, standing
+from tests.tiers import first_by_default
 
 SMALL = """
 [world]
@@ -39,7 +40,7 @@ def small(seed: int) -> Case:
     return case_of(parse(SMALL, "small"), seed)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", first_by_default(1, range(4)))
 def test_small_worlds_keep_every_promise(seed: int) -> None:
     outcome = run(small(seed))
     assert outcome.violations == ()

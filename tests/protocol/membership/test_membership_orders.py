@@ -13,6 +13,7 @@ from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.events import Joined, LeaveRequested, Retired
 from hive.protocol.membership.messages import Gossip, Standing
 from hive.wire.randomness import Stream
+from tests.tiers import first_by_default
 
 MILLISECOND = 1_000
 DELAYS_US = 0, 1, MILLISECOND, 300 * MILLISECOND, 2 * SECOND
@@ -63,7 +64,7 @@ class Late(Network):
             self.feed(hearer, Retired(self.nodes[author].identity.peer))
 
 
-@pytest.mark.parametrize("seed", range(24))
+@pytest.mark.parametrize("seed", first_by_default(6, range(24)))
 def test_no_order_of_events_raises_an_exception(seed: int) -> None:
     network = Late(seed.to_bytes(1, "big"))
     network.add_converged(4 + seed % 3, orgs=1 + seed % 2)

@@ -24,6 +24,7 @@ from simulations.world.federation import FOUNDED_MS, Federation
 from tests.protocol.peer.peer_federation import EU, US, found, key
 from tests.protocol.peer.peer_history import AT_MS, HOUR_MS, log, observer, pen, revoked, tell
 from tests.protocol.peer.peer_world import Node, World
+from tests.tiers import first_by_default
 
 LONG = 600
 
@@ -114,7 +115,7 @@ REACHED = {
 }
 
 
-@pytest.mark.parametrize("keep", [0, 1])
+@pytest.mark.parametrize("keep", first_by_default(1, [1, 0]))
 @pytest.mark.parametrize("subject", REACHED)
 def test_a_revocation_truncates_only_its_subjects_logs_and_only_beyond_the_seal(
     subject: str, keep: int
