@@ -44,7 +44,7 @@ from hive.search.languages import (
     split_elisions,
 )
 
-ANALYSER_VERSION: Final = f"terms 7.2, {vars(tantivy)['__version__'].partition(',')[0]}"
+ANALYSER_VERSION: Final = f"terms 7.3, {vars(tantivy)['__version__'].partition(',')[0]}"
 """Saved with an index, which is rebuilt when it differs. tantivy supplies the stemmer."""
 SHORT_HASH_LENGTHS: Final = range(7, 13)
 """A long hexadecimal id is also found by its abbreviations of these lengths."""
@@ -52,9 +52,9 @@ CODE_LENGTH_MIN: Final = 5
 """A word this long that contains a digit counts as an identifier."""
 KEYWORD_COUNT_MAX: Final = 4
 TERM_BYTES_MAX: Final = 1_024
-UNACCENTED_PERCENT: Final = 10
+UNACCENTED_PERCENT: Final = 3
 """The weight of a Vietnamese syllable without its accents, which many other syllables share."""
-SYLLABLE_PAIR_PERCENT: Final = 40
+SYLLABLE_PAIR_PERCENT: Final = 25
 """The weight of a pair of Vietnamese syllables, each of which has already counted."""
 
 _IDEOGRAPHS: Final = "\u3005\u3400-\u4dbf\u4e00-\u9fff\uac00-\ud7a3\U00020000-\U000323af"

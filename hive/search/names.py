@@ -18,9 +18,11 @@ SUBJECT_WORDS_MAX: Final = 8
 QUERY_WORDS_MAX: Final = 48
 SCANNED_CHARACTERS_MAX: Final = 8_192
 
+_ACCENTED_CAPITALS: Final = "".join(filter(str.isupper, map(chr, range(0xC0, 0x180))))
+"""Latin Extended-A alternates capitals with small letters, so no range describes them."""
 # Atomic groups, because Python 3.11.2 matches too much with a possessive quantifier on a group.
 _CAPITALISED: Final = (
-    "[A-Z\u00c0-\u00d6\u00d8-\u00de\u0100-\u017f\u0386-\u03ab\u0400-\u042f](?<!\\w.)"
+    f"[A-Z{_ACCENTED_CAPITALS}\u0386-\u03ab\u0400-\u042f](?<!\\w.)"
     "(?:\\.|\\w*+(?>(?:[-'\u2019](?!s\\b)\\w++)*))"
 )
 _LINK: Final = " (?:of the|of|the|de|del|la|da|du|van|von|der|for|and|&) "

@@ -186,3 +186,9 @@ def test_a_text_is_a_strong_match_by_itself():
     embedder = StaticEmbedder()
     assert strong_matches(embedder, "is the boiler valve leaking?", texts) == [True, *[False] * 3]
     assert strong_matches(embedder, "OPS-3812", ["OPS-3812 done", "OPS-3821"]) == [True, False]
+
+
+@pytest.mark.parametrize("word", ["đặt", "żaden", "şehir", "často"])
+def test_an_accented_word_is_a_name_only_if_it_is_capitalised(word):
+    assert not name_terms(word)
+    assert name_terms(word.title())
