@@ -68,18 +68,21 @@ UNSPACED_WORDS: Final = (
 """A pattern for the function words of Chinese, Japanese and Thai, and Korean endings."""
 
 REVISING_WORDS: Final = {
-    "de": "auf jetzt nun inzwischen",
-    "es": "a ahora",
-    "fr": "à maintenant désormais",
-    "pt": "para agora",
-    "it": "a ora adesso",
-    "nl": "naar nu voortaan",
-    "sv": "till nu",
-    "pl": "do teraz",
-    "ru": "до теперь",
-    "ar": "إلى الآن",
+    "en": "to|now instead",
+    "de": "auf|jetzt nun inzwischen",
+    "es": "a|ahora",
+    "fr": "à|maintenant désormais",
+    "pt": "para|agora",
+    "it": "a|ora adesso",
+    "nl": "naar|nu voortaan",
+    "sv": "till|nu",
+    "pl": "do|teraz",
+    "ru": "до|теперь",
+    "ar": "إلى|الآن",
+    "zh": "到 为 成|现",
+    "ja": "に|今",
 }
-"""The "to" of "rose to 9", followed by words for "now"."""
+"""The "to" of "rose to 9", a bar, and words for "now"."""
 
 LETTERS: Final = {
     "de": "äöüß",

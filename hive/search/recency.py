@@ -16,7 +16,7 @@ from hive.search.dates import READ_CHARACTERS_MAX, Prefer, preference, read_date
 from hive.search.languages import ENGLISH, detect
 from hive.search.question import reference_ms
 from hive.search.series import term_set
-from hive.search.statements import CHANGED_WORDS_MAX, Statement, only_asks, restates
+from hive.search.statements import BY_CHARACTER, CHANGED_WORDS_MAX, Statement, only_asks, restates
 
 COMPARED_COUNT: Final = 30
 LEADER_COUNT: Final = 3
@@ -24,11 +24,12 @@ LEADER_COUNT: Final = 3
 PASSING_COUNT_MAX: Final = 4
 """Statements that may pass one hit, so that it stays on the page."""
 SCORE_PERCENT_MIN: Final = 30
-WORDS_SCORE_PERCENT_MIN: Final = 10
-"""The same outside English, where a score may come from words alone and falls faster."""
+"""Only in English. Elsewhere a score may come from words alone, and then says little."""
 LACKING_COUNT_MAX: Final = 2
 SENTENCE_BYTES_MAX: Final = 4 * 20
 """The terms of one sentence, four bytes each. Longer texts are not read as reworded or asking."""
+INDEXED_PER_WORD: Final = 3
+"""A Chinese or Japanese word is indexed as its characters and their pairs."""
 
 
 class Recency:
@@ -37,7 +38,9 @@ class Recency:
     def __init__(self, query: Query, text_of: Callable[[bytes], str]) -> None:
         self._text, self._text_of = query.text[:READ_CHARACTERS_MAX], text_of
         self._statements: dict[bytes, Statement] = {}
-        self._is_english = detect(self._text).code == ENGLISH
+        language = detect(self._text).code
+        self._is_english = language == ENGLISH
+        self._terms_per_word = INDEXED_PER_WORD if language in BY_CHARACTER else 1
         now_ms = reference_ms(query)
         self.names_past_period = any(x.until_ms < now_ms for x in read_dates(query.text, now_ms))
 
@@ -86,8 +89,10 @@ class Recency:
     ) -> list[Candidate]:
         if leader.is_ended or not leader.is_strong:
             return []
-        lacking_max = LACKING_COUNT_MAX if len(leader.words) <= SENTENCE_BYTES_MAX else 0
-        percent_min = SCORE_PERCENT_MIN if self._is_english else WORDS_SCORE_PERCENT_MIN
+        sentence_max = SENTENCE_BYTES_MAX * self._terms_per_word
+        is_sentence = len(leader.words) <= sentence_max
+        lacking_max = LACKING_COUNT_MAX * self._terms_per_word if is_sentence else 0
+        percent_min = SCORE_PERCENT_MIN if self._is_english else 0
         rivals = [
             each
             for each in others
@@ -100,11 +105,12 @@ class Recency:
         found: list[Candidate] = []
         own = term_set(leader.words if rivals else b"") - STOP_TERMS
         for each in sorted(rivals, key=lambda each: -prefers * each.stated):
-            if leader.matched & ~each.matched and len(each.words) > SENTENCE_BYTES_MAX:
+            if leader.matched & ~each.matched and len(each.words) > sentence_max:
                 continue
             # A first test on the index's terms, which include tags, saves reading most texts.
             other = term_set(each.words) - STOP_TERMS
-            if max(len(own - other), len(other - own)) > CHANGED_WORDS_MAX + len(own & other):
+            changed_max = CHANGED_WORDS_MAX * self._terms_per_word + len(own & other)
+            if max(len(own - other), len(other - own)) > changed_max:
                 continue
             is_reversed = prefers is Prefer.OLDER and each.matched == leader.matched
             later, earlier = (leader, each) if is_reversed else (each, leader)

@@ -2,7 +2,8 @@
 
 The question says which fact is meant. A text's other content words are its *value*: "Paris" in
 "Ann lives in Paris", for "Where does Ann live?". A restatement has a value of the same type (a
-number, a name, or plain words). If it lacks a word of the question, it needs further evidence.
+number, a name, or plain words). If it lacks a word of the question, it needs further evidence,
+which `POINTS` weighs.
 
 Word order, quantities and shared roots are evidence in any language. Synonyms and verbs of change
 count only in English. A quantity with the same unit is not enough: "charges 18", "refunded 15".
@@ -15,7 +16,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Sequence
-from functools import cached_property
+from functools import cache, cached_property
 from itertools import pairwise
 from typing import Final
 
@@ -25,29 +26,50 @@ from hive.search.analysis import QUESTION_WORDS, STOP_TERMS, stem_terms, terms, 
 from hive.search.dates import READ_CHARACTERS_MAX, names_present
 from hive.search.embedders.static import StaticEmbedder
 from hive.search.function_words import REVISING_WORDS, UNSPACED_WORDS
-from hive.search.languages import ENGLISH, detect, is_function_word
+from hive.search.languages import ENGLISH, JAPANESE, detect, is_function_word
 from hive.search.scoring import UNIT
 from hive.search.series import Terms
 
+BY_CHARACTER: Final = ("zh", "ja")
 CHANGED_WORDS_MAX: Final = 7
 """Texts that differ in more content words must have at least as many in common."""
-REWORDED_WORDS_MAX: Final = 3
-"""The new plain words of a text that lacks a word of the question."""
+LOOSE_WORDS_MIN: Final = 6
+FACTOR_MAX: Final = 4
+POINTS: Final = {
+    "same unit": 2,  # "30 euros", "35 euros"
+    "to": 1,  # "moved to Berlin"
+    "to a quantity": 5,  # "rose to 35 euros"
+    "now": 5,
+    "old value": 3,  # "left Acme for Globex"
+    "shared root": 6,  # "supplier" for "supplies"
+    "similar word": 4,  # "price" for "cost"
+    "verb of change": 5,
+    "same place": 1,  # the value follows the same word
+    "plain value": -3,  # nothing shows that it is of the same type
+    "further word": -1,
+    "swapped word": -5,  # "closes at 6" for "opens at 8"
+    "other subject": -6,  # "The ticket costs" for "The plan costs"
+    "other object": -6,  # "moved the meeting to Friday"
+    "direct object": -3,  # "now speaks French"
+    "other magnitude": -5,  # "50 euros" for "3000 euros"
+}
+"""The evidence for and against a rewording. The points follow a logistic regression on the
+development facts of `hive bench quality`."""
+POINTS_MIN: Final = 3
+UNCOUNTED_WORDS_MAX: Final = 4
+"""Each further word that only one of the texts has counts against a rewording."""
 ROOT_LETTERS_MIN: Final = 4
 ENDING_LETTERS_MAX: Final = 3
 # Cosine similarities of single words, in per cent.
-SYNONYM_PERCENT: Final = 40
+SYNONYM_PERCENT: Final = 30
 CHANGE_PERCENT: Final = 25
-RELATED_PERCENT: Final = 15
 
 _CHANGE_WORDS: Final = "moved changed switched migrated"
 _CHANGE_TERMS: Final = frozenset(stem_terms(f"now instead took {_CHANGE_WORDS}"))
-_TO, _FOR, _IN, _THE, _IS, _ARE, _POSSESSIVE = stem_terms("to for in the is are s")
+_THE, _OF, _IS, _ARE, _POSSESSIVE = stem_terms("the of is are s")
 _FUNCTION_TERMS: Final = STOP_TERMS | {_POSSESSIVE}
-_VERB: Final = re.compile(
-    r"[Ww]ho (?P<verb>[a-z]+s)\b|[WwHh]\w+ (?P<noun>(?:\w+ ){0,2})(?:do |does |(?:is|are) .+ed\W*$)"
-)
 _NUMBER: Final = re.compile(r"\b[A-Za-z]*+\d\w*", re.ASCII)
+_DIGITS: Final = re.compile("[0-9]{1,18}")
 _HAN_OR_KANA: Final = "[\u3041-\u30ff\u4e00-\u9fff]"
 _DIRECT_QUESTION: Final = re.compile(r"(?:[^.!?;\n\u3002]|\.(?=\w))*[?\uff1f\u061f]\s*")
 _ASKING_TERMS: Final = frozenset(stem_terms(" ".join([*QUESTION_WORDS, "if", "whether"])))
@@ -64,7 +86,8 @@ class Statement:
     def __init__(self, text: str, question: Statement | None = None) -> None:
         self.text = text = text[:READ_CHARACTERS_MAX]
         self.language: str = question.language if question else detect(text).code
-        self.is_by_character = self.language in ("zh", "ja")
+        self.is_by_character = self.language in BY_CHARACTER
+        self.terms_per_word = 2 if self.is_by_character else 1
         if self.is_by_character:
             text = re.sub(_HAN_OR_KANA, r" \g<0> ", re.sub(UNSPACED_WORDS, " ", text))
         is_spaced = text.isascii() or self.is_by_character
@@ -128,13 +151,15 @@ def only_asks(text: Statement, question: Statement) -> bool:
 def restates(new: Statement, old: Statement, question: Statement, *, lacks_terms: bool) -> bool:
     """`lacks_terms` says that `old` matches a term of the question which `new` does not."""
     removed, added, kept = old.value - new.terms, new.value - old.terms, old.value & new.value
-    if max(len(removed), len(added)) > max(CHANGED_WORDS_MAX, len(kept)):
+    if max(len(removed), len(added)) > max(CHANGED_WORDS_MAX * new.terms_per_word, len(kept)):
+        return False
+    if not (old.content and new.content):
         return False
     asked = frozenset(question.content)
-    if lacks_terms and not (new.is_by_character and asked <= new.terms):
+    if lacks_terms and not (new.is_by_character and asked & old.terms <= new.terms):
         return _is_reworded(new, old, question)
     topic = asked & old.terms & new.terms  # empty if both match only through tags
-    if not (old.content and new.content) or _has_other_subject(new, old, asked):
+    if _has_other_subject(new, old, asked):
         return False
     # "Ann" alone does not show that two memories are both about Ann's job.
     if 2 * len(topic) <= len(asked) and not kept and topic <= question.names:
@@ -147,73 +172,122 @@ def restates(new: Statement, old: Statement, question: Statement, *, lacks_terms
         return _has_same_unit(new, old)
     start = _common_length(new.order, old.order)
     has_same_opening = old.order[start] in removed
+    before, values = _values(new, old)
+    has_same_place = not new.before(values).isdisjoint(old.before(before))
+    if _is_loose(removed, added, kept, new.terms_per_word) and not new.changes:
+        is_replaced = has_same_place or _is_target(new, old, values)
+        return _has_same_unit(new, old) or (is_replaced and bool(old.types(before & removed)))
     if types := old.types(removed):  # but "at 9:00" may become "at noon"
-        is_in_place = has_same_opening and len(new.order) == start + 1
-        return is_in_place or bool(types & new.types(added))
+        if has_same_opening and len(new.order) == start + 1:
+            return True
+        is_typed = bool(types & new.types(added))
+        return is_typed and (has_same_place or not _is_other_predicate(new, old, values))
     if new.changes or kept or has_same_opening:
         return True
     # "Bo forgot the wifi password" mentions the topic, and gives it no value.
     return len(topic) > 1 and (old.content[0] == new.content[0] or new.content[-1] in added)
 
 
+def _values(new: Statement, old: Statement) -> tuple[Terms, Terms]:
+    """The old text's numbers, else its names, else its plain words; and new terms of that type."""
+    added = new.value - old.terms
+    if numbers := old.value & old.numbers:
+        return numbers, added & new.numbers
+    if names := old.value & old.names:
+        return names, added & new.names
+    return old.value, added - new.numbers - new.names
+
+
+def _is_loose(removed: Terms, added: Terms, kept: Terms, terms_per_word: int) -> bool:
+    """Whether both texts say much that the other does not, as two remarks on one topic do."""
+    is_long = len(removed) + len(added) >= LOOSE_WORDS_MIN * terms_per_word
+    return is_long and min(len(removed), len(added)) > max(terms_per_word, len(kept))
+
+
+def _is_other_predicate(new: Statement, old: Statement, values: Terms) -> bool:
+    """Whether the value has another unit, or is the object of a new verb: "visited Japan"."""
+    if new.changes or _has_same_unit(new, old) or _is_target(new, old, values):
+        return False
+    fresh = new.before(values) - old.terms - values
+    if values & new.numbers:
+        return bool(fresh - {_IS, _ARE})
+    return not (fresh & new.value).isdisjoint(new.after(old.content))
+
+
+def _is_target(new: Statement, old: Statement, values: Terms) -> bool:
+    """Whether a value follows a new "to". If the old text has that word too, it may mean "at"."""
+    to = _revising_terms(new.language)[0] - old.terms
+    order = new.order[::-1] if new.language == JAPANESE else new.order
+    return any(
+        x in to and not values.isdisjoint(order[at + 1 : at + 2 + new.terms_per_word])
+        for at, x in enumerate(order)
+    )
+
+
+@cache
+def _revising_terms(language: str) -> tuple[Terms, Terms]:
+    to, _, now = REVISING_WORDS.get(language, "").partition("|")
+    return frozenset(stem_terms(to)), frozenset(stem_terms(now))
+
+
 def _is_reworded(new: Statement, old: Statement, question: Statement) -> bool:
     """Whether `new` replaces the value although it lacks words of the question."""
+    found = _evidence(new, old, question)
+    return sum(POINTS[name] * count for name, count in found.items()) >= POINTS_MIN
+
+
+def _evidence(new: Statement, old: Statement, question: Statement) -> dict[str, int]:
+    """How often each entry of `POINTS` applies. Empty if the subject or the type differs."""
     topic = old.terms.intersection(question.content)
     lacking, shared, added = topic - new.terms, topic & new.terms, new.value - old.terms
-    if not (lacking and shared and added) or question.types(lacking):
-        return False
-    types, offered = old.types(old.value), new.types(added)
-    if not (types & offered if types else not offered) or _is_narrowed(new, shared, added):
-        return False
-    plain = added - new.names - new.numbers
-    values = added - plain if types else added
-    verbs, attribute = _verb_and_attribute(question, old)
-    verbs |= old.after([_IS, _ARE]).intersection(question.content[-1:])  # "is kept"
+    before, values = _values(new, old)
+    if not (lacking and shared and values) or lacking & question.numbers:
+        return {}
+    if question.language != "de" and lacking & question.names - {question.order[0]}:
+        return {}  # German capitalises every noun
+    types, width = old.types(before), new.terms_per_word
     is_quantity = _has_same_unit(new, old)
-    is_target = not values.isdisjoint(new.after([_TO]))
-    if not lacking <= verbs | attribute:
-        # "The team grew to 9" omits a word. Any noun in its place would make it another fact.
-        others = [x for x in new.words(plain - new.before([_TO])) if not x.endswith("ed")]
-        return is_quantity and bool(is_target or new.changes) and not others
-    if is_quantity and _is_revised(new, old, plain):
-        return True
-    if types and len(plain) <= 2 and _share_root(question.words(lacking & verbs), new.words(added)):
-        return is_quantity or not old.value & old.numbers
-    # "Carol took over from Bob", "Vic left Acme for Globex"
-    is_exchange = _FOR in new.after(old.value) & new.before(values)
-    if old.value and old.value <= new.terms and (new.changes or is_exchange):
-        return True
-    if types and attribute & new.terms:  # "Which port does the server use?"
-        return True
-    if len(plain) > REWORDED_WORDS_MAX:
-        return False
-    if is_quantity and (new.changes or is_target):
-        return True
-    # Opposites are similar too, so a word that simply takes the verb's place needs a change word.
-    others = new.words(added if new.changes else added - new.after(old.before(lacking)))
-    if (types or new.changes) and _are_similar(question.words(lacking), others, SYNONYM_PERCENT):
-        return is_quantity or not old.value & old.numbers
-    replaced = old.words(old.value) if new.changes and "number" not in types else []
-    if _are_similar(replaced, new.words(values), RELATED_PERCENT):  # "coffee", "switched to tea"
-        return True
-    # "Ann moved to Berlin" changes a place, and "Ann moved the meeting to Friday" does not.
-    rest = [term for term in new.order if term in added or term in new.changes or term == _TO]
-    verb = new.words([rest[rest.index(_TO) - 1]]) if _TO in rest[1:] else []
-    if shared <= question.names:  # "Ann switched to Linux" does not say what she changed
-        is_place = "name" in types and _IN in old.terms
-        return is_place and _are_similar(["moved"], verb, SYNONYM_PERCENT)
-    return _reports_change(verb)
+    others = added - values if types else added
+    if (before & old.numbers and not is_quantity) or _is_narrowed(new, shared, others):
+        return {}
+    to, now = _revising_terms(new.language)
+    is_target, is_now = _is_target(new, old, values), bool(now & new.terms - old.terms)
+    has_same_place = not new.before(values).isdisjoint(old.before(before))
+    missing, offered = question.words(lacking), new.words(added)
+    skeletons = [
+        [0 if term in varied else term for term in text.order if term not in value]
+        for text, value, varied in ((old, before, lacking), (new, values, others))
+    ]
+    has_root = _share_root(missing, offered)
+    subject = next((term for term in new.content if term not in now), None)
+    return {
+        "same unit": is_quantity,
+        "to": is_target,
+        "to a quantity": is_target and is_quantity,
+        "now": is_now,
+        "old value": bool(before) and before <= new.terms,
+        "shared root": has_root,
+        "similar word": _are_similar(missing, offered, SYNONYM_PERCENT),
+        "verb of change": _reports_change(new.words(others | new.changes)),
+        "same place": has_same_place,
+        "plain value": not types and bool(before) and not (new.is_by_character and is_target),
+        "further word": max(
+            0, (len(old.value - new.terms) + len(added)) // width - UNCOUNTED_WORDS_MAX
+        ),
+        "swapped word": skeletons[0] == skeletons[1] and not has_root,
+        "other subject": old.content[0] in lacking and subject in others and not is_target,
+        "other object": bool(others & new.after([_THE]) & new.before(to)),
+        "direct object": bool(types)
+        and not is_quantity
+        and bool(new.before(values) & others - now),
+        "other magnitude": is_quantity and _differ_widely(old.text, new.text),
+    }
 
 
-def _is_revised(new: Statement, old: Statement, plain: Terms) -> bool:
-    """Whether `new` repeats the old quantity beside another, or has a new "to" or "now"."""
-    if old.value & old.numbers <= new.terms:  # "went from 40 kg to 35 kg"
-        return True
-    if len(plain) > REWORDED_WORDS_MAX or not (words := REVISING_WORDS.get(new.language)):
-        return False
-    to, *now = stem_terms(words)
-    is_target = to in new.before(new.numbers) - old.terms  # it can also mean "at"
-    return is_target or not (new.terms - old.terms).isdisjoint(now)
+def _differ_widely(earlier: str, later: str) -> bool:
+    """Whether each earlier number differs from each later one by more than `FACTOR_MAX`."""
+    one, other = ([int(x) for x in _DIGITS.findall(each)] for each in (earlier, later))
+    return not any(max(x, y) <= FACTOR_MAX * min(x, y) for x in one for y in other)
 
 
 def _share_root(verbs: Sequence[str], words: Sequence[str]) -> bool:
@@ -221,24 +295,6 @@ def _share_root(verbs: Sequence[str], words: Sequence[str]) -> bool:
     long = (each for each in verbs if len(each) >= ROOT_LETTERS_MIN)
     roots = tuple(x[: max(ROOT_LETTERS_MIN, len(x) - ENDING_LETTERS_MAX)] for x in long)
     return any(word.lower().startswith(roots) for word in words)
-
-
-def _verb_and_attribute(question: Statement, answer: Statement) -> tuple[set[int], set[int]]:
-    """The terms of "use" and "port" in "Which port does the server use?". Either may be empty."""
-    if question.language != ENGLISH:
-        # The verb changes places with the subject ("Was kostet das Abo?", "Das Abo kostet 9 Euro"),
-        # or follows the value as it follows the question word ("Wer leitet", "Petra leitet").
-        asked = [term for term in question.content if term in answer.terms]
-        is_inverted = max(asked, key=answer.order.index) == asked[0]
-        follows_value = question.order[1:2] == answer.order[1:2] == asked[:1]
-        is_verb = is_inverted or (follows_value and answer.order[0] in answer.value)
-        return set(asked[:1] if is_verb else ()), set()
-    if not (match := _VERB.match(question.text)):
-        return set(), set()
-    if match["verb"]:
-        return set(stem_terms(match["verb"])), set()
-    after_name = question.after(question.names - _FUNCTION_TERMS) & set(question.content[-2:])
-    return after_name or set(question.content[-1:]), set(stem_terms(match["noun"]))
 
 
 def _has_same_unit(new: Statement, old: Statement) -> bool:
@@ -254,8 +310,10 @@ def _is_narrowed(new: Statement, shared: Terms, added: Terms) -> bool:
     """Whether a new word joins the subject: "the spare licence", "the licence discount is"."""
     modifiers = new.after([_THE]) & new.before(shared)
     heads = new.after(shared) & new.before([_IS])
+    if _OF in new.after(shared):  # "the cost of hosting"
+        heads |= new.after([_OF])
     if _POSSESSIVE in new.after(shared) and not new.numbers:  # "Ann's sister"
-        heads |= new.after([_POSSESSIVE])
+        heads |= new.after([_POSSESSIVE]) - new.before(shared)
     words = new.words(added & (modifiers | heads))
     return any(not _reports_change([word]) for word in words)
 
@@ -278,7 +336,9 @@ def _has_other_subject(new: Statement, old: Statement, asked: Terms) -> bool:
     at = _common_length(new.order, old.order)
     if len(new.order) == len(old.order) and not at and new.types(asked) and not new.changes:
         return [x for x in new.order if x in asked] != [x for x in old.order if x in asked]
-    if not 0 < at < len(old.order) or old.order[at] not in asked:
+    if not 0 < at < len(old.order):
+        return False
+    if old.order[at] not in asked and new.order[at : at + 1] != [_POSSESSIVE]:
         return False
     if old.order[at] in old.numbers and new.types(new.order[at : at + 1]):  # "Pump 3 at 7 bar"
         return True

@@ -208,9 +208,10 @@ def test_a_reworded_update_wins_but_a_question_or_another_fact_does_not(store, l
         "|Обед теперь длится 45 минут",
         "Wer leitet das Labor?|Petra leitet das Labor|Die Leitung des Labors liegt bei Sven"
         "|Sven putzt das Labor",
+        "王伟住在哪里？|王伟住在北京|王伟从北京搬到了上海|王伟喜欢喝茶",
         "会议室的租金是多少？|会议室的租金是500元|会议室租金涨到了600元|会议室的押金是800元",
     ],
-    ids=["to", "now", "root", "characters"],
+    ids=["to", "now", "root", "old value", "characters"],
 )
 def test_a_reworded_update_wins_in_other_languages(store, case):
     question, fact, update, *others = case.split("|")
@@ -218,6 +219,23 @@ def test_a_reworded_update_wins_in_other_languages(store, case):
     assert store.find(question)[0] == fact
     store.add(update, org=b"bell")
     assert store.find(question)[:2] == [update, fact]
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        "What kind of writing does Tim do?|Tim is writing a fantasy novel that brings him joy"
+        "|Tim loves writing and reading to stay motivated and push himself to improve",
+        "Who is Lily's doctor?|Lily's doctor is Dr Patel|Lily's doctor recommended Pilates",
+        "What is Tom allergic to?|Tom is allergic to peanuts|Tom's son is allergic to milk",
+        "How much does Lars earn?|Lars earns 3000 euros|Lars now donates 50 euros",
+    ],
+    ids=["loose", "predicate", "possessive", "magnitude"],
+)
+def test_a_later_remark_on_the_same_topic_does_not_win(store, case):
+    question, fact, remark = case.split("|")
+    store.add(fact, remark)
+    assert store.find(question)[0] == fact
 
 
 def test_a_memory_that_is_not_valid_yet_follows_the_current_one(store):

@@ -344,9 +344,7 @@ La cena costa 70 euro | La camera ha uno sconto di 10 euro
 家賃はいくらですか？ | 家賃は8万円です
 家賃は9万円に上がりました | 来月から家賃が10万円になります
 駐車場は2万円です | 家賃は25日に払います
-"""
 
-_HELD_OUT: Final = """\
 How much does the tank hold? | The tank holds 500 litres
 The tank was enlarged to 800 litres | The tank takes 650 litres after the refit
 The tank leaked 400 litres | The barrel now holds 200 litres
@@ -410,6 +408,461 @@ Het boek kost nu 40 euro | De cursus telt nu 15 deelnemers
 会費はいくらですか？ | 会費は3000円です
 会費は3500円に変更されました | 会費を4000円に値上げしました
 送料は500円です | 会費は10日に集めます
+
+Where does Marek work? | Marek works at Nokia
+Marek accepted a position at Intel | Marek has been hired by Skoda \
+| Marek quit Nokia and is with Volvo now
+Marek bought a Sony camera | Marek had an interview at Intel | Marek's wife works at Tesco
+
+What is the retry limit? | The retry limit is 3
+Retries are now capped at 5 | I bumped the retry limit to 8 | We allow 6 retries since the incident
+The retry succeeded after 2 attempts | The memory limit is 512 \
+| The retry limit is set in config.yaml
+
+Which CI system do we use? | We use Jenkins as our CI system
+CI has been migrated to GitHub Actions | We replaced Jenkins with Buildkite for CI \
+| Our CI is now on CircleCI
+CI was red on Friday | We use Jira as our ticket system | The CI system is slow
+
+Who is responsible for payroll? | Gwen is responsible for payroll
+Payroll is handled by Idris now | Idris took on payroll after Gwen left \
+| Responsibility for payroll passed to Idris
+Idris complained about payroll | Idris is responsible for hiring | Payroll is due on Friday
+
+When is the dentist appointment? | The dentist appointment is on Monday at 3pm
+The dentist rescheduled to Wednesday at 11am | My dentist appointment got moved to Friday
+The dentist appointment costs 80 euros | The vet appointment is on Tuesday at 4pm
+
+What is the user's timezone? | The user's timezone is CET
+The user moved and is in the PST timezone now | User said their timezone is EST
+The server's timezone is UTC | The user asked about timezone support
+
+How many replicas does the cache have? | The cache has 3 replicas
+We scaled the cache to 5 replicas | The cache is running with 2 replicas now \
+| Replica count of the cache: 6
+The queue has 4 replicas | The cache has 16 shards | The cache lost 200 keys
+
+What is the discount for students? | Students get a 10% discount
+The student discount was increased to 15% | Students now get 20% off
+Seniors get a 25% discount | Students make up 40% of visitors
+
+Where is the printer? | The printer is in the hallway
+The printer was moved to the copy room | We put the printer next to the kitchen
+The printer is out of toner | The scanner is in the basement
+
+Which model does the chatbot use? | The chatbot uses Llama
+The chatbot is powered by Mistral now | We switched the chatbot over to Gemma \
+| The chatbot's model is Qwen since Tuesday
+The chatbot was tested by Olga | The chatbot now speaks French | The summariser uses Mistral
+
+Who is Lily's doctor? | Lily's doctor is Dr Patel
+Lily now sees Dr Kim | Lily changed doctors and goes to Dr Weiss
+Lily's teacher is Mr Ross | Lily's doctor recommended Pilates | Lily met Dr Kim at a party
+
+What is the delivery address? | The delivery address is 12 Oak Street
+Please deliver to 8 Pine Road from now on | The address for deliveries changed to 90 King Street
+The billing address is 5 Elm Street | The delivery weighed 12 kilos
+
+What version of Postgres runs in production? | Production runs Postgres 14
+Production was upgraded to Postgres 16 | We are on Postgres 15 in production as of today
+Staging runs Postgres 16 | Production runs Redis 7 | Postgres crashed 2 times in production
+
+How much does Ivo weigh? | Ivo weighs 82 kg
+Ivo is down to 78 kg | Ivo's weight is 80 kg | Ivo weighed in at 79 kg this morning
+Ivo lifts 100 kg | Ivo lost his 20 kg suitcase
+
+What is the office dress code? | The office dress code is formal
+The dress code in the office has been relaxed to casual \
+| Office dress code: smart casual, effective today
+The office door code is 1234 | Nobody likes the office dress code
+
+When does the flight depart? | The flight departs at 14:20
+The flight is delayed until 16:05 | New departure time of the flight: 15:10 \
+| The flight now leaves at 13:50
+The flight lands at 18:40 | The flight boards at gate 22 | The bus departs at 12:00
+
+Which gym does Rosa go to? | Rosa goes to FitZone gym
+Rosa cancelled FitZone and signed up at PureGym | Rosa's gym is Basic-Fit now
+Rosa goes to Lidl on Fridays | Rosa saw Max at the gym
+
+What is the interest rate on the loan? | The interest rate on the loan is 4.5%
+The bank lowered the loan's rate to 3.9% | We refinanced the loan at 3.2% interest
+The interest rate on savings is 2% | We have repaid 30% of the loan
+
+Who chairs the committee? | Alan chairs the committee
+Bea was elected chair of the committee | The committee is now headed by Bea \
+| Bea replaces Alan on the committee
+Bea joined the committee | The committee thanked Bea | Alan presented Bea to the committee
+
+Where are the logs shipped? | The logs are shipped to Splunk
+Logs go to Loki now | We started sending the logs to Datadog instead
+The metrics are shipped to Prometheus | The logs were checked by Nina
+
+What is Kofi's job title? | Kofi's job title is analyst
+Kofi was promoted to senior analyst | Kofi's title changed to team lead
+Kofi likes his job | Kofi's book title is Rivers
+
+How long is the trial? | The trial lasts 14 days
+We extended the trial to 30 days | Customers get a 7 day trial from now on
+The trial started 3 days ago | The trial has 120 users
+
+Is the bridge open? | The bridge is open
+The bridge is closed | The bridge has been shut for repairs
+The bridge is 200 metres long | The tunnel is closed
+
+What does Finn play? | Finn plays the violin
+Finn gave up the violin for the cello | Finn plays drums now
+Finn watched a play | Finn cleaned the violin
+
+What is the minimum order? | The minimum order is 100 units
+Suppliers now require orders of at least 250 units | The minimum order dropped to 50 units
+The last order was 300 units | The maximum order is 5000 units
+
+Who is the contact at Brightco? | Our contact at Brightco is Sue Lane
+Talk to Raj Mehta at Brightco from now on, Sue Lane has left \
+| Brightco assigned us Ed Fox as contact
+Our contact at Dimco is Al Wu | Brightco acquired Lumen
+
+Wann öffnet die Praxis? | Die Praxis öffnet um 8 Uhr
+Die Praxis macht künftig um 9 Uhr auf | Die Öffnung der Praxis wurde auf 7 Uhr vorverlegt
+Die Praxis schließt um 18 Uhr | Die Apotheke öffnet um 9 Uhr
+
+Wo wohnt Uwe? | Uwe wohnt in Kiel
+Uwe ist nach Bonn gezogen | Uwe lebt jetzt in Ulm
+Uwe war in Rom im Urlaub | Uwes Tochter wohnt in Trier
+
+¿Dónde está la oficina? | La oficina está en Madrid
+La oficina se trasladó a Getafe | Hemos mudado la oficina a Alcalá
+La oficina compró sillas en Ikea | El almacén está en Toledo
+
+Qui gère le budget ? | Luc gère le budget
+Anne reprend la gestion du budget | Le budget est désormais confié à Anne
+Anne a lu le budget | Anne gère le stock
+
+Quel est le tarif horaire ? | Le tarif horaire est de 60 euros
+Le tarif horaire passe à 70 euros | Nous facturons maintenant 75 euros de tarif
+Le tarif journalier est de 400 euros | Le tarif horaire figure à la page 3
+
+Onde mora o Tiago? | O Tiago mora em Braga
+O Tiago mudou-se para Faro | O Tiago agora vive em Évora
+O Tiago nasceu em Beja | A Rita mora em Faro
+
+Где живёт Антон? | Антон живёт в Туле
+Антон переехал в Пермь | Антон теперь обитает в Твери
+Антон родился в Уфе | Брат Антона живёт в Сочи
+
+Когда начинается урок? | Урок начинается в 9 часов
+Урок перенесли на 11 часов | Начало урока теперь в 10 часов
+Урок заканчивается в 12 часов | Обед начинается в 13 часов
+
+Kira ne kadar? | Kira 9000 lira
+Kira 12000 liraya çıktı | Artık kira için 11000 lira ödüyoruz
+Depozito 18000 lira | Kira ayın 5'inde ödenir
+
+李明在哪里工作？ | 李明在华为工作
+李明跳槽到了腾讯工作 | 李明现在在小米上班
+李明在北京旅游 | 王芳在腾讯工作
+
+Which theme does the user prefer? \
+| The user prefers the dark theme in the editor because of eye strain
+The user now prefers the light theme \
+| The user switched to a solarized theme after getting a new monitor \
+| These days the user prefers the high contrast theme
+The user reported a bug in the theme picker | The user prefers short answers without emoji
+
+Where does Hanna live? | Hanna lives in a small flat in Oslo with her two cats
+Hanna moved to Bergen last month to be closer to her parents \
+| Hanna lives in a house in Tromso with her partner | Hanna is now based in Lund
+Hanna spent the weekend in Bergen with friends | Hanna lives for her music \
+| Hanna now volunteers at the library
+
+What is the request timeout of the gateway? \
+| The request timeout of the gateway is set to 30 seconds in the production config
+After the incident we increased the gateway request timeout to 60 seconds \
+| The gateway now times out requests after 45 seconds \
+| The request timeout of the gateway is 10 seconds
+The gateway served 4000 requests yesterday | The request timeout of the worker is 90 seconds \
+| The gateway request timeout caused an alert
+
+Who is on call this week? | Dmitri is on call this week according to the rota
+Alice is on call this week because Dmitri is ill | Alice has taken over on call from Dmitri
+Alice had a call with Dmitri | Dmitri complained about being on call
+
+What is the marketing budget? | The marketing budget for the launch was approved at 50000 euros
+Finance cut the marketing budget to 35000 euros \
+| The marketing budget stands at 60000 euros after the review | Marketing gets 70000 euros now
+Marketing has spent 12000 euros so far | The travel budget is 20000 euros \
+| The marketing budget is managed by Paolo
+
+When is the release? | The release is planned for 12 June
+The release slipped to 26 June | We postponed the release until 3 July \
+| The new release date is 19 June
+The release contains 14 fixes | The release notes are written by Sam \
+| The release was discussed on 2 May
+
+What is Tom allergic to? | Tom is allergic to peanuts
+Tom is no longer allergic to peanuts | It turned out that Tom is allergic to shellfish, not peanuts
+Tom bought peanuts for the party | Tom's son is allergic to milk | Tom is married to Jill
+
+Which cloud provider hosts the website? | The website is hosted on AWS
+We moved the website from AWS to Hetzner | The website is hosted on Azure \
+| Hosting of the website is now with Netlify
+The website was redesigned by Pixelworks | The wiki is hosted on Azure \
+| The website now supports Spanish
+
+What is the status of ticket 4411? | Ticket 4411 is open and waiting for the customer
+Ticket 4411 is closed | Ticket 4411 has been resolved | The status of ticket 4411 changed to blocked
+Ticket 4412 is closed | Ticket 4411 was mentioned in the newsletter
+
+What is Mina's email address? | Mina's email address is mina@old.org
+Mina's new email is mina@fresh.com | Mina changed her email address to m.k@post.net
+Mina's home address is 4 Hill Road | Mina sent an email to the landlord
+
+How often does the job run? | The job runs every 15 minutes
+The job runs every 5 minutes | We changed the job to run hourly \
+| The job is now scheduled every 30 minutes
+The job failed 3 times | The job runs as root | The job needs 2 cores
+
+Who is the CEO of Verta? | The CEO of Verta is Jan Novak
+Verta appointed Lisa Ray as CEO | Lisa Ray succeeded Jan Novak at Verta \
+| Verta's new CEO is Omar Aziz
+The CFO of Verta is Lisa Ray | The CEO of Verta visited Japan | Verta opened an office in Riga
+
+What is the thermostat set to? | The thermostat is set to 21 degrees
+I turned the thermostat down to 19 degrees | Thermostat: 22 degrees
+The thermostat needs 2 batteries | The oven is set to 180 degrees
+
+Which package manager does the project use? | The project uses npm as its package manager
+The project switched from npm to pnpm | The project uses yarn as its package manager \
+| We replaced npm with bun in the project
+The project manager is on leave | The project uses jest for tests
+
+Where is the car parked? | The car is parked on level 2
+The car is parked on level 5 | I moved the car to level 3 | The car is now on level 4
+The car has 4 doors | The van is parked on level 1 | The car needs new tyres
+
+What does Priya eat? | Priya eats only vegetarian food
+Priya now eats fish as well | Priya has started eating meat again
+Priya cooked for her neighbours | Priya's dog eats kibble
+
+Is the API deprecated? | The API is not deprecated
+The API is deprecated | The API was deprecated in the last release
+The API is documented | The SDK is deprecated
+
+Who approves expenses? | Expenses are approved by Karen in the finance team
+Expenses are approved by Miguel | From March Miguel approves all expenses \
+| Approval of expenses has moved to Miguel
+Miguel submitted his expenses | Holidays are approved by Miguel
+
+How many seats does the hall have? | The hall has 200 seats
+After the renovation the hall seats 260 | The hall was expanded to 300 seats
+The hall has 4 exits | We sold 150 seats | The hall was built in 1970
+
+What is the wire fee? | Customers pay a wire fee of $25 per transfer
+The wire fee is $30 | We waived part of the wire fee, so it is $10 now \
+| The wire fee went down to $15
+The card fee is $3 | A customer disputed the wire fee
+
+Wo arbeitet Sabine? | Sabine arbeitet bei Bosch
+Sabine ist zu Siemens gewechselt | Sabine arbeitet seit Mai bei Zeiss \
+| Sabine ist jetzt bei Audi angestellt
+Sabine kauft bei Aldi ein | Sabines Mann arbeitet bei Audi | Sabine hat jetzt einen Hund
+
+Wie hoch ist die Miete? | Die Miete beträgt 800 Euro
+Die Miete steigt auf 850 Euro | Wir zahlen inzwischen 900 Euro Miete
+Die Kaution beträgt 1600 Euro | Die Miete ist am 3. fällig
+
+¿Quién dirige el museo? | Carmen dirige el museo
+Ahora el museo lo lleva Andrés | Andrés reemplazó a Carmen en el museo \
+| Andrés dirige el museo desde junio
+Andrés visitó el museo | Andrés dirige el teatro
+
+¿A qué hora cierra la tienda? | La tienda cierra a las 20
+La tienda ahora cierra a las 21 | El cierre de la tienda pasa a las 22
+La tienda abre a las 9 | La tienda tiene 5 empleados
+
+Où habite Claire ? | Claire habite à Lyon
+Claire a déménagé à Nantes | Claire vit maintenant à Lille | Claire a quitté Lyon pour Brest
+Claire est née à Dijon | Le frère de Claire habite à Metz | Claire aime Rome
+
+Dove lavora Paolo? | Paolo lavora a Torino
+Paolo adesso lavora a Milano | Paolo si è trasferito da Torino a Bari
+Paolo ha visitato Napoli | Giulia lavora a Roma
+
+Ile kosztuje bilet? | Bilet kosztuje 20 zł
+Bilet podrożał do 25 zł | Za bilet płacimy teraz 24 zł
+Obiad kosztuje 30 zł | Bilet jest ważny 90 minut
+
+Какой пароль от сети? | Пароль от сети alpha12
+Пароль от сети изменили на beta34 | Новый пароль сети gamma56
+Пароль от почты delta78 | Иван забыл пароль от сети
+
+Кто отвечает за склад? | За склад отвечает Олег
+За склад теперь отвечает Нина | Склад передали от Олега Нине
+Нина заходила на склад | За кассу отвечает Нина
+
+أين يسكن خالد؟ | يسكن خالد في جدة
+انتقل خالد إلى الرياض | يسكن خالد الآن في الدمام
+يحب خالد القهوة | يسكن عمر في الرياض
+
+服务器的端口是多少？ | 服务器的端口是8080
+服务器端口改成了9090 | 服务器现在使用7070端口
+数据库的端口是5432 | 服务器有16个核心
+
+会议几点开始？ | 会议9点开始
+会议推迟到10点 | 会议改到11点开始
+会议12点结束 | 会议有8个人参加
+
+小张的经理是谁？ | 小张的经理是老刘
+小张的经理现在是陈静 | 小张换了经理，新经理是赵强
+小张的经理出差了 | 小李的经理是陈静
+
+田中さんはどこに住んでいますか？ | 田中さんは大阪に住んでいます
+田中さんは今は京都に住んでいます | 田中さんは大阪から福岡に引っ越しました
+田中さんは寿司が好きです | 鈴木さんは京都に住んでいます
+
+会議は何時に始まりますか？ | 会議は9時に始まります
+会議は10時に変更になりました | 会議の開始は11時です
+会議には8人が参加します | 昼食は12時に始まります
+"""
+
+_HELD_OUT: Final = """\
+Where does Nadia work? | Nadia works at Spotify
+Nadia started a new job at Klarna last week | Nadia is now employed by Ericsson
+Nadia gave a talk at Google | Nadia listens to podcasts at work
+
+What is the session timeout? | The session timeout is 30 minutes
+Sessions now expire after 15 minutes | We shortened the session timeout to 10 minutes
+The session lasted 45 minutes | The connection timeout is 5 minutes
+
+Who is on call this sprint? | Dmitri is on call this sprint
+Aiko covers on call for this sprint instead | On call for the sprint has gone to Femi
+Aiko planned this sprint | Dmitri missed a call from Femi
+
+Which cloud provider hosts the website? | The website is hosted on AWS
+We moved the website to Azure | The website now runs on Hetzner
+The website was designed by Pentagram | The wiki is hosted on Azure
+
+When is the product launch? | The product launch is on 3 June
+The launch slipped to 17 June | We are launching the product on 1 July after all
+The product review is on 5 June | The product launch needs 3 more testers
+
+How many seats does the plan include? | The plan includes 25 seats
+The plan was upgraded to 40 seats | Our plan comes with 50 seats from this month
+The plan includes 3 projects | The bus has 52 seats
+
+What is Tom's email address? | Tom's email address is tom@acme.com
+Tom can now be reached at tom@globex.com | Tom changed his email to t.berg@acme.com
+Tom's home address is 4 Mill Lane | Tom sent an email to sales@acme.com
+
+Where is the team offsite? | The team offsite is in Valencia
+We rebooked the offsite for Palermo | The venue of the team offsite changed to Split
+The team offsite is in May | The team has a customer in Palermo
+
+What does Yara eat for breakfast? | Yara eats porridge for breakfast
+Yara has eggs for breakfast these days | Yara swapped her breakfast porridge for yoghurt
+Yara eats soup for lunch | Yara was late for breakfast
+
+Which branch do we deploy from? | We deploy from the master branch
+Deployments come from the main branch now | We switched to deploying from the release branch
+We deleted the hotfix branch | We deploy twice a day
+
+Who is the CEO of Veltra? | The CEO of Veltra is Ingrid Holm
+Veltra appointed Marc Duval as CEO | Marc Duval succeeds Ingrid Holm at Veltra
+The CFO of Veltra is Marc Duval | The CEO of Veltra visited Japan
+
+How much is the marketing budget? | The marketing budget is 80000 dollars
+Finance cut the marketing budget to 60000 dollars \
+| Marketing has 95000 dollars to spend after the revision
+The travel budget is 20000 dollars | Marketing spent 12000 dollars on the fair
+
+What language is the billing service written in? | The billing service is written in Ruby
+The billing service has been rewritten in Go | We ported the billing service to Kotlin
+The billing service is monitored in Grafana | The search service is written in Rust
+
+Where does Piet park? | Piet parks in garage B
+Piet's parking spot is in garage D from Monday | Piet now leaves his car in garage A
+Piet met Lou in garage C | Piet walks the dog in the park
+
+How often does the sync job run? | The sync job runs every 10 minutes
+The sync job is now scheduled every 5 minutes | We slowed the sync job down to once every 30 minutes
+The sync job failed after 12 minutes | The cleanup job runs every 60 minutes
+
+Who teaches the evening class? | Mrs Okafor teaches the evening class
+Mr Lund has taken over the evening class | The evening class is taught by Mr Lund this term
+Mr Lund attends the evening class | Mr Lund teaches the morning class
+
+What is the status of ticket 482? | Ticket 482 is open
+Ticket 482 has been resolved | We closed ticket 482 this morning
+Ticket 483 is closed | Ticket 482 was reported by Hana
+
+Which floor is the legal team on? | The legal team is on floor 3
+Legal has relocated to floor 6 | The legal team sits on the 5th floor since the renovation
+The sales team is on floor 2 | The legal team reviewed 4 contracts
+
+What medication does Mrs Diaz take? | Mrs Diaz takes ibuprofen
+Mrs Diaz was switched to naproxen | Mrs Diaz stopped ibuprofen and is on paracetamol
+Mrs Diaz takes the bus | Mrs Diaz was moved to ward 4
+
+When does the warranty end? | The warranty ends in March 2027
+The warranty has been prolonged to March 2029 | After the renewal the warranty runs until June 2028
+The warranty began in March 2025 | The lease ends in May 2028
+
+How does Sam prefer to be contacted? | Sam prefers to be contacted by phone
+Sam now prefers email | Sam would rather be contacted by text message
+Sam contacted the landlord | Sam prefers window seats
+
+What is the free shipping threshold? | The free shipping threshold is 50 euros
+Shipping is free from 35 euros now | The threshold for free shipping went up to 60 euros
+Express shipping costs 9 euros | The free shipping threshold confuses customers
+
+Wo arbeitet Heike? | Heike arbeitet bei Bayer
+Heike ist zu Merck gewechselt | Heike ist jetzt bei Henkel angestellt
+Heike kauft bei Aldi ein | Heike arbeitet gern früh
+
+Wie hoch ist die Miete? | Die Miete beträgt 800 Euro
+Die Miete steigt auf 860 Euro | Ab Mai zahlen wir 880 Euro Miete
+Die Kaution beträgt 2400 Euro | Die Miete wird am 3. überwiesen
+
+¿Cuándo es la reunión? | La reunión es a las 10
+La reunión se ha aplazado a las 12 | Al final haremos la reunión a las 16
+La comida es a las 14 | A la reunión vienen 8 personas
+
+¿Quién dirige el museo? | Elena dirige el museo
+El nuevo director del museo es Raúl | Raúl releva a Elena al frente del museo
+Raúl visitó el museo | Raúl dirige el teatro
+
+Où habite Chloé ? | Chloé habite à Nantes
+Chloé a déménagé à Lille | Chloé vit maintenant à Rennes
+Chloé est née à Brest | Le frère de Chloé habite à Nice
+
+Quanto dura il corso? | Il corso dura 6 settimane
+Il corso è stato esteso a 8 settimane | La durata del corso è di 10 settimane
+Il corso inizia tra 2 settimane | Il tirocinio dura 12 settimane
+
+Какая зарплата у Олега? | Зарплата Олега 90000 рублей
+Олегу подняли зарплату до 110000 рублей | Олег теперь получает 120000 рублей
+Зарплата Ивана 70000 рублей | Олег потратил 5000 рублей
+
+Где хранятся ключи? | Ключи хранятся в сейфе
+Ключи теперь лежат в тумбочке | Ключи перенесли из сейфа в шкаф
+Ключи заржавели | Документы хранятся в архиве
+
+Ile kosztuje bilet? | Bilet kosztuje 20 złotych
+Bilet podrożał do 25 złotych | Za bilet płacimy teraz 24 złote
+Parking kosztuje 10 złotych | Bilet jest ważny 90 minut
+
+أين يعمل خالد؟ | يعمل خالد في دبي
+انتقل خالد للعمل في الرياض | خالد يعمل الآن في الدوحة
+سافر خالد إلى لندن | يعمل سعيد في جدة
+
+会议几点开始？ | 会议9点开始
+会议推迟到10点开始 | 会议改到11点了
+午餐12点开始 | 会议有15人参加
+
+定員は何人ですか？ | 定員は20人です
+定員を30人に増やしました | 定員は25人に変更になりました
+参加者は12人です | 定員について3回話しました
 """
 """Only for measuring: do not tune a rule on these."""
 

@@ -14,6 +14,7 @@ from typing import Final
 from unittest.mock import patch
 
 from hive.search.embedders.static import StaticEmbedder
+from hive.search.statements import POINTS
 
 from .facts import Fact, facts
 from .question_answering import (
@@ -44,9 +45,10 @@ RULES: Final[dict[str, tuple[str, object]]] = {
     "rarity vector": ("retrieval.rarity_vector", lambda question, *_: question.vector),
     "newer first": ("recency.LEADER_COUNT", 0),
     "rewording": ("statements._is_reworded", lambda *_: False),
-    "similar words": ("statements._are_similar", lambda *_: False),
-    "revised quantity": ("statements._is_revised", lambda *_: False),
-    "shared root": ("statements._share_root", lambda *_: False),
+    **{f"rewording: {name}": ("statements.POINTS", POINTS | {name: 0}) for name in POINTS},
+    "loose texts": ("statements._is_loose", lambda *_: False),
+    "other predicate": ("statements._is_other_predicate", lambda *_: False),
+    "narrowed subject": ("statements._is_narrowed", lambda *_: False),
     "other subject": ("statements._has_other_subject", lambda *_: False),
     "statements first": ("recency.only_asks", lambda *_: False),
     "other kinds": ("retrieval.Retrieval._other_kinds", lambda *_: []),
@@ -89,7 +91,7 @@ class RulesReport:
         lines += ["Points that each rule gains"] if self.gains else []
         for rule, gains in self.gains.items():
             changed = [f"{name} {100 * gain:+.1f}" for name, gain in gains.items() if gain]
-            lines.append(f"  {rule:22}{', '.join(changed) or 'none'}")
+            lines.append(f"  {rule:30}{', '.join(changed) or 'none'}")
         return "\n".join(lines)
 
 
