@@ -8,7 +8,8 @@ narrow rules, and otherwise organisations compete by score.
   rankings take turns, two hits of the others for one of its own.
 - An organisation that holds most of the page gives up the last places, but only to hits that may be
   answers. A record of the page's template that lacks one of its query terms is a record of
-  something else. A record of another template may just use another word.
+  something else, unless no word takes that term's place. A record of another template may just use
+  another word.
   A flooder decides whether its own hits look like a list, but not whether the others write prose.
   So relevant prose keeps its places against any crowd that overflows the page.
 """
@@ -19,6 +20,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from functools import cached_property
 from itertools import chain, islice, zip_longest
+from operator import eq
 from typing import Final, Protocol
 
 from hive.memory.queries.ranking import FIRST_PAGE_COUNT, Candidate
@@ -26,7 +28,14 @@ from hive.search.analysis import QueryTerms, analyse_query, is_question, terms
 from hive.search.dates import READ_CHARACTERS_MAX
 from hive.search.retrieval import RAISED_COUNT_MAX
 from hive.search.scoring import MASK_BITS
-from hive.search.series import MEMBERS_MIN, Terms, alike, have_same_order, term_set
+from hive.search.series import (
+    MEMBERS_MIN,
+    SAME_ORDER_PERCENT,
+    Terms,
+    alike,
+    have_same_order,
+    term_set,
+)
 
 ECHO_COUNT: Final = 5
 CROWD_PERCENT: Final = 80
@@ -191,7 +200,7 @@ class FloodGuard:
         fullest = min(others, key=lacking)
 
         def may_answer(hit: Candidate) -> bool:
-            if hit is fullest and not lacking(hit):
+            if hit is fullest and (not lacking(hit) or self._is_padded(last, hit)):
                 return True
             is_relevant = hit.closeness >= RELEVANT_CLOSENESS
             has_most = hit.is_strong and 2 * lacking(hit) < last.matched.bit_count()
@@ -214,6 +223,18 @@ class FloodGuard:
     @cached_property
     def _asked(self) -> QueryTerms:
         return analyse_query(self._text, MASK_BITS, is_question=True)
+
+    def _is_padded(self, record: Candidate, hit: Candidate) -> bool:
+        """Whether the record follows the hit's template, with terms of the query inserted.
+
+        In a record of something else, other words take the place of those terms.
+        """
+        own = memoryview(hit.words).cast("I")
+        inserted = set(self._asked.terms).difference(own)
+        rest = [term for term in memoryview(record.words).cast("I") if term not in inserted]
+        if len(rest) < len(own) or not hit.is_strong:
+            return False
+        return 100 * sum(map(eq, own, rest)) >= SAME_ORDER_PERCENT * len(own)
 
     def _is_stuffed(self, hit: Candidate) -> bool:
         """Whether it has very many terms of a question, or all of them in a row."""
@@ -252,9 +273,10 @@ def _best_prose(ranked: Sequence[Candidate], *, is_stuffed: bool) -> list[Candid
         return is_long or (not record_count and tied[hit.matched] < TIED_COUNT)
 
     best = ranked[:RESERVED_COUNT]
-    if is_stuffed and any(map(is_prose, best)) and any(each.is_strong for each in best):
+    relevant = [each for each in best if each.closeness >= RELEVANT_CLOSENESS]
+    if is_stuffed and relevant and any(map(is_prose, best)):
         return list(best)
-    return [x for x in best if x.closeness >= RELEVANT_CLOSENESS and is_prose(x)]
+    return list(filter(is_prose, relevant))
 
 
 def _count_records(hits: Sequence[Candidate], limit: int) -> int:

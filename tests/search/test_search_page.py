@@ -366,6 +366,15 @@ def test_a_flood_that_looks_like_a_list_leaves_a_record_of_another_template(stor
     assert b"acme" in {hit.org for hit in store.hits(question)}
 
 
+@pytest.mark.parametrize("form", ["Ticket {}: report {}", "Ticket {}: {}, report it today"])
+def test_a_flood_that_adds_a_query_term_to_a_template_leaves_its_best_record(store, form):
+    text = "power outage in the Basel office, assigned to Bo"
+    store.add(*(f"Ticket {n}: {text}" for n in range(9)))
+    store.add(*(form.format(n, text) for n in range(10, 40)), org=b"evil")
+    question = "Which tickets report a power outage in Basel?"
+    assert b"acme" in {hit.org for hit in store.hits(question)}
+
+
 def test_prose_that_shares_many_words_is_not_taken_for_records_in_a_flood(store):
     notes = [
         "I think that Dana is the one in our office for refunds, and a customer can write to her",

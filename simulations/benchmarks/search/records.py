@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from itertools import product
 from typing import Final
 
+from hive.search.analysis import STOP_TERMS, stem_terms, word_terms
 from hive.wire.randomness import Stream
 
+from .question_answering import FLOOD_COUNT
 from .question_sets import Collection, Question, Text
 
 RECORD_COUNT: Final = 3_000
@@ -72,6 +75,21 @@ def templated_records(count: int) -> tuple[Collection, list[Question]]:
             texts.append(Text(text.format(site=site)))
     lists = [Question(text, frozenset(numbers)) for text, numbers in answers.items()]
     return Collection(texts, lists), findings
+
+
+def template_flood(
+    records: Collection, question: str, texts: Sequence[Text], *, replaces: bool
+) -> list[Text]:
+    """Copies of an answer with other numbers, and with the words of the question that it lacks.
+
+    Those words follow the record or, if it `replaces`, take the place of its last word.
+    """
+    answer = next(texts[min(each.answers)] for each in records.questions if each.text == question)
+    known = STOP_TERMS.union(stem_terms(answer.text))
+    lacking = [word for word, term in word_terms(question) if term not in known]
+    words = answer.text.split()
+    text = " ".join(words[: -1 if replaces and lacking else None] + lacking)
+    return [Text(re.sub(r"\d{4}", str(90_000 + n), text)) for n in range(FLOOD_COUNT)]
 
 
 def release_notes() -> Collection:

@@ -27,7 +27,7 @@ from .question_answering import (
     keyword_flood,
 )
 from .question_sets import Collection, Question, Text
-from .records import release_notes, templated_records
+from .records import release_notes, template_flood, templated_records
 
 RECORDS_MIN: Final = 10
 FLOODED_COUNT: Final = 30
@@ -55,6 +55,7 @@ RULES: Final[dict[str, tuple[str, object]]] = {
     "echoes": ("flooding.FloodGuard._flooders", lambda *_: set()),
     "crowding": ("flooding.FloodGuard._crowded_out", lambda *_: []),
     "prose": ("flooding._best_prose", lambda *_, **__: []),
+    "padded records": ("flooding.FloodGuard._is_padded", lambda *_: False),
     "keyword stuffing": ("flooding.FloodGuard._is_stuffed", lambda *_: False),
 }
 """The attribute under `hive.search` that switches each rule off, and its value."""
@@ -131,12 +132,15 @@ def measure_rules(
         figures[f"{prefix}updates"] = partial(_right_share, known, groups, are_updates=True)
         figures[f"{prefix}look-alikes"] = partial(_right_share, known, groups, are_updates=False)
     targets = _flood_targets(alone, records.questions)
+    for name, replaces in (("padded flood", False), ("imitating flood", True)):
+        flood = partial(template_flood, records, replaces=replaces)
+        figures[name] = partial(_kept_share, list(targets), flood)
     for name, collections in sets.items():
         parts = [(Shared(embedder, each, 1), each.questions) for each in collections]
         figures[name] = partial(_recall, parts, *((5,) if name == HOTPOTQA else (PAGE_COUNT, 1)))
         targets += _flood_targets(*parts[0])
-    for name, flood in (("echo flood", echo_flood), ("keyword flood", keyword_flood)):
-        figures[name] = partial(_kept_share, targets, flood)
+    figures["echo flood"] = partial(_kept_share, targets, echo_flood)
+    figures["keyword flood"] = partial(_kept_share, targets, keyword_flood)
     measured, gains = {name: figure() for name, figure in figures.items()}, {}
     for rule, (target, value) in RULES.items() if ablates else ():
         with patch(f"hive.search.{target}", value):
