@@ -252,6 +252,8 @@ def _evidence(new: Statement, old: Statement, question: Statement) -> dict[str, 
         return {}
     to, now = _revising_terms(new.language)
     is_target, is_now = _is_target(new, old, values), bool(now & new.terms - old.terms)
+    if not (before or is_target or _takes_place(new, old, added, lacking)):
+        return {}  # the query has all of `old`, so the lacking terms are its only value
     has_same_place = not new.before(values).isdisjoint(old.before(before))
     missing, offered = question.words(lacking), new.words(added)
     skeletons = [
@@ -282,6 +284,13 @@ def _evidence(new: Statement, old: Statement, question: Statement) -> dict[str, 
         and bool(new.before(values) & others - now),
         "other magnitude": is_quantity and _differ_widely(old.text, new.text),
     }
+
+
+def _takes_place(new: Statement, old: Statement, added: Terms, lacking: Terms) -> bool:
+    """Whether the added terms stand where the lacking ones stood: "is now shut" for "is open"."""
+    now = _revising_terms(new.language)[1]
+    is_short = len(added - now) <= len(lacking)
+    return is_short and not new.before(added | now).isdisjoint(old.before(lacking))
 
 
 def _differ_widely(earlier: str, later: str) -> bool:

@@ -238,6 +238,19 @@ def test_a_later_remark_on_the_same_topic_does_not_win(store, case):
     assert store.find(question)[0] == fact
 
 
+@pytest.mark.parametrize(
+    ("later", "is_update"),
+    [
+        ("The gate is now closed", True),
+        ("The gate now has a new lock", False),
+        ("The gate needs new paint every year", False),
+    ],
+)
+def test_a_match_without_further_words_yields_only_to_a_word_in_its_place(store, later, is_update):
+    store.add(fact := "The gate is open", later)
+    assert store.find("Is the gate open?")[0] == (later if is_update else fact)
+
+
 def test_a_memory_that_is_not_valid_yet_follows_the_current_one(store):
     store.add(current := "The code of the yard gate is 4711")
     store.add(upcoming := "The gate code is 9022", valid_from_ms=ms("2030-01-01"))
