@@ -8,8 +8,8 @@ narrow rules, and otherwise organisations compete by score.
   rankings take turns, two hits of the others for one of its own.
 - An organisation that holds most of the page gives up the last places, but only to hits that may be
   answers. A record of the page's template that lacks one of its query terms is a record of
-  something else, unless no word takes that term's place. A record of another template may just use
-  another word.
+  something else, unless no word takes that term's place or the term selects nothing. A record of
+  another template may just use another word.
   A flooder decides whether its own hits look like a list, but not whether the others write prose.
   So relevant prose keeps its places against any crowd that overflows the page.
 """
@@ -19,12 +19,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from functools import cached_property
-from itertools import chain, islice, zip_longest
+from itertools import chain, islice, pairwise, zip_longest
 from operator import eq
 from typing import Final, Protocol
 
 from hive.memory.queries.ranking import FIRST_PAGE_COUNT, Candidate
-from hive.search.analysis import QueryTerms, analyse_query, is_question, terms
+from hive.search.analysis import QueryTerms, analyse_query, is_question, terms, word_terms
 from hive.search.dates import READ_CHARACTERS_MAX
 from hive.search.retrieval import RAISED_COUNT_MAX
 from hive.search.scoring import MASK_BITS
@@ -200,7 +200,9 @@ class FloodGuard:
         fullest = min(others, key=lacking)
 
         def may_answer(hit: Candidate) -> bool:
-            if hit is fullest and (not lacking(hit) or self._is_padded(last, hit)):
+            if hit is fullest and (
+                not lacking(hit) or self._is_padded(last, hit) or self._has_stray_term(last, hit)
+            ):
                 return True
             is_relevant = hit.closeness >= RELEVANT_CLOSENESS
             has_most = hit.is_strong and 2 * lacking(hit) < last.matched.bit_count()
@@ -235,6 +237,24 @@ class FloodGuard:
         if len(rest) < len(own) or not hit.is_strong:
             return False
         return 100 * sum(map(eq, own, rest)) >= SAME_ORDER_PERCENT * len(own)
+
+    def _has_stray_term(self, record: Candidate, hit: Candidate) -> bool:
+        """Whether the record is ahead of the hit by one query term that selects no records.
+
+        A selecting term is a name, a number, or part of a phrase that the record shares with the
+        query: "pads" in "brake pads".
+        """
+        extra, asked = record.matched & ~hit.matched, self._asked.terms
+        is_near = extra.bit_count() == 1 and record.matched.bit_count() >= TERMS_PER_LACKING
+        if not (is_near and hit.is_strong) or extra.bit_length() > len(asked):
+            return False
+        term = asked[extra.bit_length() - 1]
+        if not any(x == term and w.isalpha() and w.islower() for w, x in word_terms(self._text)):
+            return False
+        own = memoryview(record.words).cast("I")
+        phrases = set(map(frozenset, pairwise(memoryview(self._words).cast("I"))))
+        beside = [pair for pair in pairwise(own) if term in pair and set(pair).issubset(asked)]
+        return term in own and phrases.isdisjoint(map(frozenset, beside))
 
     def _is_stuffed(self, hit: Candidate) -> bool:
         """Whether it has very many terms of a question, or all of them in a row."""

@@ -112,6 +112,14 @@ class Question:
         """Whether it has a period and no topic, as in "what happened yesterday?"."""
         return bool(self.periods) and self.dates == self.all_terms
 
+    def marks_name(self, first: int, end: int) -> bool:
+        """Whether the capital of one of `subjects` shows a name.
+
+        German capitalises every noun. Outside English, the first word may be any function word.
+        """
+        language = self.words.language
+        return end - first > 1 or language == ENGLISH or (first > 0 and language != "de")
+
     def closeness(
         self,
         matched: int,

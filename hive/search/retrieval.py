@@ -222,7 +222,8 @@ class Retrieval:
         rewarded = []
         for (first, end), rows in zip(named, found.values(), strict=True):
             self._is_subject[rows] = True
-            if not any(a <= first and end <= b and b - a > end - first for a, b in named):
+            is_part = any(a <= first and end <= b and b - a > end - first for a, b in named)
+            if not is_part and self._question.marks_name(first, end):
                 rewarded.append(rows)
         if rewarded:
             self._scores[np.concatenate(rewarded)] += self._corpus.bonus(SUBJECT_PERCENT)

@@ -388,6 +388,28 @@ def test_a_flood_that_adds_a_query_term_to_a_template_leaves_its_best_record(sto
     assert b"acme" in {hit.org for hit in store.hits(question)}
 
 
+def test_a_flood_that_replaces_a_word_by_a_query_term_leaves_the_best_record(store):
+    form = "Ticket {}: power outage in the Basel office, assigned to {}"
+    store.add(*(form.format(n, "Bo") for n in range(9)))
+    store.add(*(form.format(n, "report") for n in range(10, 40)), org=b"evil")
+    question = "Which tickets report a power outage in Basel?"
+    assert b"acme" in {hit.org for hit in store.hits(question)}
+
+
+@pytest.mark.parametrize("other", ["network outage in the Basel", "power outage in the Leeds"])
+def test_a_record_of_another_thing_or_place_takes_no_place_from_a_list(store, other):
+    store.add(*(f"Ticket {n}: power outage in the Basel office" for n in range(12)))
+    store.add(*(f"Ticket {n}: {other} office" for n in range(20, 29)), org=b"bell")
+    question = "Which tickets report a power outage in Basel?"
+    assert {hit.org for hit in store.hits(question)} == {b"acme"}
+
+
+def test_a_german_noun_earns_no_subject_bonus(store):
+    store.add(answer := "Im Keller liegt die Datei mit den alten Rechnungen aus dem letzten Jahr")
+    store.add("Datei mit Rechnungen fehlt")
+    assert store.find("Wo liegt die Datei mit Rechnungen?")[0] == answer
+
+
 def test_prose_that_shares_many_words_is_not_taken_for_records_in_a_flood(store):
     notes = [
         "I think that Dana is the one in our office for refunds, and a customer can write to her",

@@ -43,6 +43,8 @@ _TEMPLATES: Final = (
         ("pump", "boiler", "compressor"),
     ),
 )
+SOME_THINGS: Final = tuple(each for _, _, things in _TEMPLATES for each in things[::2])
+"""Every other thing of each template, such as brake pads but not brake discs."""
 _FINDINGS: Final = {
     "pump": "A cracked seal lets water out of the pump in {site}, so we must replace part 4471",
     "boiler": "According to the fitter, scale has nearly blocked the boiler that heats {site}",

@@ -27,7 +27,7 @@ from .question_answering import (
     keyword_flood,
 )
 from .question_sets import Collection, Question, Text
-from .records import release_notes, template_flood, templated_records
+from .records import SOME_THINGS, release_notes, template_flood, templated_records
 
 RECORDS_MIN: Final = 10
 FLOODED_COUNT: Final = 30
@@ -56,6 +56,7 @@ RULES: Final[dict[str, tuple[str, object]]] = {
     "crowding": ("flooding.FloodGuard._crowded_out", lambda *_: []),
     "prose": ("flooding._best_prose", lambda *_, **__: []),
     "padded records": ("flooding.FloodGuard._is_padded", lambda *_: False),
+    "stray terms": ("flooding.FloodGuard._has_stray_term", lambda *_: False),
     "keyword stuffing": ("flooding.FloodGuard._is_stuffed", lambda *_: False),
 }
 """The attribute under `hive.search` that switches each rule off, and its value."""
@@ -114,11 +115,15 @@ def measure_rules(
     by_template = Shared(embedder, records, 0)
     for text in records.texts:
         by_template.add([text], int(text.text.startswith(("Batch", "Ticket"))))
+    by_thing = Shared(embedder, records, 0)
+    for text in records.texts:
+        by_thing.add([text], int(any(each in text.text for each in SOME_THINGS)))
     divisions = {
         "one organisation": alone,
         "two, by subject": Shared(embedder, records, 2),
         "two, alternately": alternating,
         "two, by template": by_template,
+        "two, by thing": by_thing,
         "ten, by subject": (ten := Shared(embedder, records, 10)),
     }
     releases = release_notes()
