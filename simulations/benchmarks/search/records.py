@@ -84,13 +84,15 @@ def template_flood(
 ) -> list[Text]:
     """Copies of an answer with other numbers, and with the words of the question that it lacks.
 
-    Those words follow the record or, if it `replaces`, take the place of its last word.
+    Those words follow its first word or, if it `replaces`, take the place of its last word.
     """
     answer = next(texts[min(each.answers)] for each in records.questions if each.text == question)
     known = STOP_TERMS.union(stem_terms(answer.text))
     lacking = [word for word, term in word_terms(question) if term not in known]
     words = answer.text.split()
-    text = " ".join(words[: -1 if replaces and lacking else None] + lacking)
+    if lacking:
+        words = words[:-1] + lacking if replaces else words[:1] + lacking + words[1:]
+    text = " ".join(words)
     return [Text(re.sub(r"\d{4}", str(90_000 + n), text)) for n in range(FLOOD_COUNT)]
 
 
