@@ -229,8 +229,9 @@ def test_a_reworded_update_wins_in_other_languages(store, case):
         "Who is Lily's doctor?|Lily's doctor is Dr Patel|Lily's doctor recommended Pilates",
         "What is Tom allergic to?|Tom is allergic to peanuts|Tom's son is allergic to milk",
         "How much does Lars earn?|Lars earns 3000 euros|Lars now donates 50 euros",
+        "Where does Ann live?|Ann lives in Paris|Ann's sister moved to Rome",
     ],
-    ids=["loose", "predicate", "possessive", "magnitude"],
+    ids=["loose", "predicate", "possessive", "magnitude", "narrowed"],
 )
 def test_a_later_remark_on_the_same_topic_does_not_win(store, case):
     question, fact, remark = case.split("|")
