@@ -236,7 +236,8 @@ class FloodGuard:
         rest = [term for term in memoryview(record.words).cast("I") if term not in inserted]
         if len(rest) < len(own) or not hit.is_strong:
             return False
-        return 100 * sum(map(eq, own, rest)) >= SAME_ORDER_PERCENT * len(own)
+        same_count: int = sum(map(eq, own, rest))
+        return 100 * same_count >= SAME_ORDER_PERCENT * len(own)
 
     def _has_stray_term(self, record: Candidate, hit: Candidate) -> bool:
         """Whether the record is ahead of the hit by one query term that selects no records.
