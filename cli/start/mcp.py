@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 import re
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import click
@@ -80,19 +81,33 @@ def _serve(session: Session, profile: str, namespace: str, agent: str, url: str 
         return
     warn_ignored("here: stdout carries the MCP messages", "--json")
     url, namespace = _chosen_url(url), checked_prefix(namespace)
-    import pydantic
     import trio
 
-    # The SDK defines hundreds of models, and a session uses a few. Build each on its first use.
-    pydantic.BaseModel.model_config["defer_build"] = True
-    from ..mcp.bridge import serve
+    with _deferred_models():
+        from ..mcp.bridge import serve
 
-    if sys.stdin.isatty():
-        session.say("Waiting for an MCP host on stdin. To set one up, see `hive mcp config`.")
+        if sys.stdin.isatty():
+            session.say("Waiting for an MCP host on stdin. To set one up, see `hive mcp config`.")
+        try:
+            trio.run(serve, session, profile, agent, url, namespace)
+        except* KeyboardInterrupt:
+            session.say("Interrupted.")
+
+
+@contextmanager
+def _deferred_models() -> Iterator[None]:
+    """Builds each pydantic model on its first use: the SDK has hundreds, and a session needs few.
+
+    The default is global, so it is restored for a program that runs this command in its process.
+    """
+    import pydantic
+
+    defaults = pydantic.BaseModel.model_config
+    pydantic.BaseModel.model_config = defaults | {"defer_build": True}
     try:
-        trio.run(serve, session, profile, agent, url, namespace)
-    except* KeyboardInterrupt:
-        session.say("Interrupted.")
+        yield
+    finally:
+        pydantic.BaseModel.model_config = defaults
 
 
 @command("config", example="hive mcp config cursor --profile full")

@@ -6,4 +6,4 @@ from server_world import serving
 def served(tmp_path_factory):
     with serving(tmp_path_factory.mktemp("served") / "home", http_hosts=("hive.test",)) as found:
         yield found
-        assert not found.living.logged("request_failed")
+        assert [each["reason"] for each in found.living.logged("request_failed")] == []
