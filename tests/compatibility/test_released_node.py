@@ -5,6 +5,7 @@ import contextlib
 import pytest
 
 from hive import HiveError, StateError, connect
+from hive.testbed.loopback import free_addresses
 from simulations.benchmarks.fixtures.homes import found_homes
 from tests.cli.shell import done
 from tests.compatibility.release import (
@@ -169,7 +170,9 @@ def test_a_released_node_carries_keys_and_expires_memories_once_upgraded(
 
     # Without a log the root's holders sign the upgrade. Only bell knows its stopped, older node.
     nodes.hive("bell", "invite spare -o spare.invite")
-    release.hive("join spare.invite --home spare", cwd=nodes.folder)
+    release.hive(
+        f"join spare.invite --home spare --listen {free_addresses(1)[0]}", cwd=nodes.folder
+    )
     nodes.hive("bell", "invite late -o late.invite")
     with contextlib.chdir(nodes.folder):
         done("upgrade --dir acme-founder -o upgrade.charter --home acme")

@@ -50,7 +50,7 @@ def test_a_newcomer_starts_from_a_checkpoint_and_says_when_it_needs_an_archive(
         (entry,) = call("voter", "governance_log", count=1, before=checkpoint.index + 1)["entries"]
         assert entry["hash"] == checkpoint.hash.hex()
         (tmp_path / "invite").write_text(invite)
-        done("join invite --home newcomer --up")
+        done(f"join invite --home newcomer --listen {free_addresses(1)[0]} --up")
         eventually(lambda: call("newcomer", "governance_status")["available"])
         status = call("newcomer", "governance_status")
         assert (status["first"], status["archive"]) == (checkpoint.index, False)

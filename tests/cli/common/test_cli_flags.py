@@ -120,9 +120,9 @@ def test_bad_input_after_a_write_exits_1(written: str, code: int) -> None:
     assert (exit_code_of(caught.value), caught.value.hint) == (code, written)
 
 
-def test_mcp_leaves_the_defaults_of_pydantic_as_they_were(laptop):
+def test_mcp_leaves_the_defaults_of_pydantic_as_they_were(folder):
     """Deferred models make FastAPI warn on the first request, in every later server."""
     import pydantic
 
-    assert laptop.type("mcp", "--agent", "A/.").exit_code
+    assert Laptop(folder / "home").type("mcp", "--agent", "A/.").exit_code
     assert "defer_build" not in pydantic.BaseModel.model_config
