@@ -7,6 +7,7 @@ import pytest
 from hive import HiveError, NotFound, connect
 from tests.compatibility.release import PROTOCOL_6, PROTOCOL_7, since
 from tests.postgres.postgres_world import is_in_files, sql
+from tests.tiers import first_by_default
 
 pytestmark = pytest.mark.usefixtures("set_age")
 governed = pytest.mark.parametrize("commit", since(PROTOCOL_6))
@@ -40,7 +41,7 @@ def assert_whole_and_writable(hive, home, expected):
     assert {hit["id"] for hit in hits} >= {*pumps, written["id"]}
 
 
-@pytest.mark.parametrize("home", ["acme", "laptop"])
+@pytest.mark.parametrize("home", first_by_default(1, ["acme", "laptop"]))
 def test_home_opens_whole_and_keeps_its_identity(hive, in_place, expected, home):
     status = hive(f"status --home {home}")
     assert_includes(status, expected[home]["status"])
@@ -48,6 +49,7 @@ def test_home_opens_whole_and_keeps_its_identity(hive, in_place, expected, home)
     assert_whole_and_writable(hive, home, expected[home])
 
 
+@pytest.mark.integration
 def test_laptop_home_opens_after_all_its_records_expired(hive, in_place, expected, set_age):
     set_age(1_000)
     assert_whole_and_writable(hive, "laptop", expected["laptop"])
@@ -146,6 +148,7 @@ def test_stored_expiry_takes_effect(in_place, expected, set_age):
         client.get(memory["id"])
 
 
+@pytest.mark.integration
 @upgraded
 @pytest.mark.parametrize("home", ["upgraded", "pruned"])
 def test_checkpoint_and_paged_seal_load(hive, in_place, expected, home):
@@ -173,6 +176,7 @@ def test_moved_home_keeps_its_originals(hive, in_place):
     assert hive("verify new.bundle")["totals"] == {"valid": 1}
 
 
+@pytest.mark.integration
 @upgraded
 def test_encrypted_backup_restores_a_home(hive, expected):
     hive("restore encrypted.backup --home restored --backup-passphrase-fd")

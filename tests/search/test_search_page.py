@@ -208,9 +208,10 @@ def test_a_reworded_update_wins_but_a_question_or_another_fact_does_not(store, l
         "|Обед теперь длится 45 минут",
         "Wer leitet das Labor?|Petra leitet das Labor|Die Leitung des Labors liegt bei Sven"
         "|Sven putzt das Labor",
+        "王伟住在哪里？|王伟住在北京|王伟从北京搬到了上海|王伟喜欢喝茶",
         "会议室的租金是多少？|会议室的租金是500元|会议室租金涨到了600元|会议室的押金是800元",
     ],
-    ids=["to", "now", "root", "characters"],
+    ids=["to", "now", "root", "old value", "characters"],
 )
 def test_a_reworded_update_wins_in_other_languages(store, case):
     question, fact, update, *others = case.split("|")
@@ -218,6 +219,37 @@ def test_a_reworded_update_wins_in_other_languages(store, case):
     assert store.find(question)[0] == fact
     store.add(update, org=b"bell")
     assert store.find(question)[:2] == [update, fact]
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        "What kind of writing does Tim do?|Tim is writing a fantasy novel that brings him joy"
+        "|Tim loves writing and reading to stay motivated and push himself to improve",
+        "Who is Lily's doctor?|Lily's doctor is Dr Patel|Lily's doctor recommended Pilates",
+        "What is Tom allergic to?|Tom is allergic to peanuts|Tom's son is allergic to milk",
+        "How much does Lars earn?|Lars earns 3000 euros|Lars now donates 50 euros",
+        "Where does Ann live?|Ann lives in Paris|Ann's sister moved to Rome",
+    ],
+    ids=["loose", "predicate", "possessive", "magnitude", "narrowed"],
+)
+def test_a_later_remark_on_the_same_topic_does_not_win(store, case):
+    question, fact, remark = case.split("|")
+    store.add(fact, remark)
+    assert store.find(question)[0] == fact
+
+
+@pytest.mark.parametrize(
+    ("later", "is_update"),
+    [
+        ("The gate is now closed", True),
+        ("The gate now has a new lock", False),
+        ("The gate needs new paint every year", False),
+    ],
+)
+def test_a_match_without_further_words_yields_only_to_a_word_in_its_place(store, later, is_update):
+    store.add(fact := "The gate is open", later)
+    assert store.find("Is the gate open?")[0] == (later if is_update else fact)
 
 
 def test_a_memory_that_is_not_valid_yet_follows_the_current_one(store):
@@ -346,6 +378,37 @@ def test_a_flood_that_looks_like_a_list_leaves_a_record_of_another_template(stor
     store.add(*(f"Basel cheap outage power report tickets {n}" for n in range(30)), org=b"evil")
     question = "Which tickets report a power outage in Basel?"
     assert b"acme" in {hit.org for hit in store.hits(question)}
+
+
+@pytest.mark.parametrize("form", ["Ticket {}: report {}", "Ticket {}: {}, report it today"])
+def test_a_flood_that_adds_a_query_term_to_a_template_leaves_its_best_record(store, form):
+    text = "power outage in the Basel office, assigned to Bo"
+    store.add(*(f"Ticket {n}: {text}" for n in range(9)))
+    store.add(*(form.format(n, text) for n in range(10, 40)), org=b"evil")
+    question = "Which tickets report a power outage in Basel?"
+    assert b"acme" in {hit.org for hit in store.hits(question)}
+
+
+def test_a_flood_that_replaces_a_word_by_a_query_term_leaves_the_best_record(store):
+    form = "Ticket {}: power outage in the Basel office, assigned to {}"
+    store.add(*(form.format(n, "Bo") for n in range(9)))
+    store.add(*(form.format(n, "report") for n in range(10, 40)), org=b"evil")
+    question = "Which tickets report a power outage in Basel?"
+    assert b"acme" in {hit.org for hit in store.hits(question)}
+
+
+@pytest.mark.parametrize("other", ["network outage in the Basel", "power outage in the Leeds"])
+def test_a_record_of_another_thing_or_place_takes_no_place_from_a_list(store, other):
+    store.add(*(f"Ticket {n}: power outage in the Basel office" for n in range(12)))
+    store.add(*(f"Ticket {n}: {other} office" for n in range(20, 29)), org=b"bell")
+    question = "Which tickets report a power outage in Basel?"
+    assert {hit.org for hit in store.hits(question)} == {b"acme"}
+
+
+def test_a_german_noun_earns_no_subject_bonus(store):
+    store.add(answer := "Im Keller liegt die Datei mit den alten Rechnungen aus dem letzten Jahr")
+    store.add("Datei mit Rechnungen fehlt")
+    assert store.find("Wo liegt die Datei mit Rechnungen?")[0] == answer
 
 
 def test_prose_that_shares_many_words_is_not_taken_for_records_in_a_flood(store):

@@ -14,6 +14,7 @@ from typing import Final
 from unittest.mock import patch
 
 from hive.search.embedders.static import StaticEmbedder
+from hive.search.statements import POINTS
 
 from .facts import Fact, facts
 from .question_answering import (
@@ -26,7 +27,7 @@ from .question_answering import (
     keyword_flood,
 )
 from .question_sets import Collection, Question, Text
-from .records import release_notes, templated_records
+from .records import SOME_THINGS, release_notes, template_flood, templated_records
 
 RECORDS_MIN: Final = 10
 FLOODED_COUNT: Final = 30
@@ -44,15 +45,18 @@ RULES: Final[dict[str, tuple[str, object]]] = {
     "rarity vector": ("retrieval.rarity_vector", lambda question, *_: question.vector),
     "newer first": ("recency.LEADER_COUNT", 0),
     "rewording": ("statements._is_reworded", lambda *_: False),
-    "similar words": ("statements._are_similar", lambda *_: False),
-    "revised quantity": ("statements._is_revised", lambda *_: False),
-    "shared root": ("statements._share_root", lambda *_: False),
+    **{f"rewording: {name}": ("statements.POINTS", POINTS | {name: 0}) for name in POINTS},
+    "loose texts": ("statements._is_loose", lambda *_: False),
+    "other predicate": ("statements._is_other_predicate", lambda *_: False),
+    "narrowed subject": ("statements._is_narrowed", lambda *_: False),
     "other subject": ("statements._has_other_subject", lambda *_: False),
     "statements first": ("recency.only_asks", lambda *_: False),
     "other kinds": ("retrieval.Retrieval._other_kinds", lambda *_: []),
     "echoes": ("flooding.FloodGuard._flooders", lambda *_: set()),
     "crowding": ("flooding.FloodGuard._crowded_out", lambda *_: []),
     "prose": ("flooding._best_prose", lambda *_, **__: []),
+    "padded records": ("flooding.FloodGuard._is_padded", lambda *_: False),
+    "stray terms": ("flooding.FloodGuard._has_stray_term", lambda *_: False),
     "keyword stuffing": ("flooding.FloodGuard._is_stuffed", lambda *_: False),
 }
 """The attribute under `hive.search` that switches each rule off, and its value."""
@@ -89,7 +93,7 @@ class RulesReport:
         lines += ["Points that each rule gains"] if self.gains else []
         for rule, gains in self.gains.items():
             changed = [f"{name} {100 * gain:+.1f}" for name, gain in gains.items() if gain]
-            lines.append(f"  {rule:22}{', '.join(changed) or 'none'}")
+            lines.append(f"  {rule:30}{', '.join(changed) or 'none'}")
         return "\n".join(lines)
 
 
@@ -111,11 +115,15 @@ def measure_rules(
     by_template = Shared(embedder, records, 0)
     for text in records.texts:
         by_template.add([text], int(text.text.startswith(("Batch", "Ticket"))))
+    by_thing = Shared(embedder, records, 0)
+    for text in records.texts:
+        by_thing.add([text], int(any(each in text.text for each in SOME_THINGS)))
     divisions = {
         "one organisation": alone,
         "two, by subject": Shared(embedder, records, 2),
         "two, alternately": alternating,
         "two, by template": by_template,
+        "two, by thing": by_thing,
         "ten, by subject": (ten := Shared(embedder, records, 10)),
     }
     releases = release_notes()
@@ -129,12 +137,15 @@ def measure_rules(
         figures[f"{prefix}updates"] = partial(_right_share, known, groups, are_updates=True)
         figures[f"{prefix}look-alikes"] = partial(_right_share, known, groups, are_updates=False)
     targets = _flood_targets(alone, records.questions)
+    for name, replaces in (("padded flood", False), ("imitating flood", True)):
+        flood = partial(template_flood, records, replaces=replaces)
+        figures[name] = partial(_kept_share, list(targets), flood)
     for name, collections in sets.items():
         parts = [(Shared(embedder, each, 1), each.questions) for each in collections]
         figures[name] = partial(_recall, parts, *((5,) if name == HOTPOTQA else (PAGE_COUNT, 1)))
         targets += _flood_targets(*parts[0])
-    for name, flood in (("echo flood", echo_flood), ("keyword flood", keyword_flood)):
-        figures[name] = partial(_kept_share, targets, flood)
+    figures["echo flood"] = partial(_kept_share, targets, echo_flood)
+    figures["keyword flood"] = partial(_kept_share, targets, keyword_flood)
     measured, gains = {name: figure() for name, figure in figures.items()}, {}
     for rule, (target, value) in RULES.items() if ablates else ():
         with patch(f"hive.search.{target}", value):
