@@ -95,7 +95,8 @@ class Catalogue:
         """Adds the next slot. `target_slot` is that of `row.target`, if it has arrived."""
         slot = self._count
         if slot == self._table.shape[1]:
-            self._table = np.pad(self._table, ((0, 0), (0, 4 + slot // 4)))
+            room = np.zeros((_FIELD_COUNT, 4 + slot // 4), dtype=np.int64)
+            self._table = np.concatenate((self._table, room), axis=1)
         author = self._author_numbers.setdefault((row.org, row.author), len(self._authors))
         if author == len(self._authors):
             self._authors.append((row.org, row.author))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from contextlib import suppress
+from types import TracebackType
 
 import trio
 
@@ -62,7 +63,7 @@ class FrameStream:
         payloads = payload, *more
         if (size := max(map(len, payloads))) > self._config.frame_bytes_max:
             raise StateError(f"a frame of {size} bytes exceeds the cap; split it")
-        with self._ending("send"), trio.fail_after(seconds(self._config.frame_deadline_us)):
+        with _Attempt("send", trio.current_time() + seconds(self._config.frame_deadline_us)):
             if self._send_lock.locked():
                 await self._send_lock.acquire()
             else:
@@ -85,7 +86,7 @@ class FrameStream:
                 if self._reader.is_mid_frame
                 else self._config.idle_deadline_us
             )
-            with self._ending("receive"), trio.fail_at(began_at + seconds(limit_us)):
+            with _Attempt("receive", began_at + seconds(limit_us)):
                 untrusted = await self._stream.receive_some(self._config.chunk_bytes)
             if not untrusted and self._reader.is_mid_frame:
                 raise MalformedFrame("the stream ended inside a frame")
@@ -114,25 +115,29 @@ class FrameStream:
             raise ProtocolViolation("an anonymous stream exceeded its frame limit")
         self._frames_left -= 1
 
-    def _ending(self, verb: str) -> _Ending:
-        return _Ending(verb)
 
 
-class _Ending:
-    """Translates trio's stream errors into `TransportError`."""
+class _Attempt:
+    """Enforces a deadline, and translates trio's stream errors into `TransportError`."""
 
-    __slots__ = ("_verb",)
+    __slots__ = ("_scope", "_verb")
 
-    def __init__(self, verb: str) -> None:
-        self._verb = verb
+    def __init__(self, verb: str, deadline: float) -> None:
+        self._verb, self._scope = verb, trio.CancelScope(deadline=deadline)
 
     def __enter__(self) -> None:
-        return None
+        self._scope.__enter__()
 
-    def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        self._scope.__exit__(kind, error, trace)
+        if self._scope.cancelled_caught or isinstance(error, trio.TooSlowError):
+            raise TransportError(f"{self._verb}: the peer is too slow") from None
         match error:
-            case trio.TooSlowError():
-                raise TransportError(f"{self._verb}: the peer is too slow") from None
             case trio.BrokenResourceError() | trio.ClosedResourceError():
                 raise TransportError(f"{self._verb}: the stream is broken") from error
             case trio.BusyResourceError():

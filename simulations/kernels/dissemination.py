@@ -98,6 +98,7 @@ def settings_of(config: OverlayConfig) -> list[int]:
         config.loss_ppm,
         INGRESS_US,
         ORGS,
+        tree.graft_far_us,
         config.end_us,
     ]
 

@@ -88,8 +88,12 @@ def _ask_next(c: Tables, i: Any, d: Any) -> Any:
         return -1
     k = (runs[t.ANNOUNCERS] & 15) - 1
     runs[t.ANNOUNCERS] >>= 4
+    wait_us = max(c.s[t.S_GRAFT_NEXT], c.m[i, t.PATIENCE])
+    longest_us, asked = max(wait_us, c.s[t.S_GRAFT_FAR]), np.int64(runs[t.ASKED])
+    while asked:  # the wait doubles for each announcer that was asked before
+        wait_us, asked = min(2 * wait_us, longest_us), asked >> 4
     runs[t.ASKED] = t.appended(runs[t.ASKED], k)
-    c.due[i, d] = c.g[t.G_NOW] + c.s[t.S_GRAFT_NEXT]
+    c.due[i, d] = c.g[t.G_NOW] + wait_us
     return k
 
 
@@ -147,6 +151,7 @@ def grafted(c: Tables, i: Any, k: Any, count: Any) -> None:
     """A neighbour wants the edge, and what it lacks; one frame for all that came equally far."""
     ids, wanted = c.lists[t.OF_EVENT], c.lists[t.OF_MESSAGE]
     c.links[i, k, t.LAZY] = 0
+    c.m[i, t.EXPIRED_AT] = c.g[t.G_NOW]
     for first in range(count):
         hops, together = np.int64(0), 0
         for at in range(first, count):

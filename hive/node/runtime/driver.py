@@ -123,6 +123,7 @@ class Driver:
         self.inbox = Inbox(clocks.read, peer.core.budgets.org_of, origin, self._is_paused)
         self._checked_at_us = self._verifying_count = 0
         self._scheduler = Scheduler()
+        indexer.is_busy = lambda: self._scheduler.is_concurrent(clocks.read().monotonic_us)
         self._alarm = Alarm()
         self._pushes = PushBatcher(self._send_frame)
         self._commits = GroupCommit(store, self._committed)
@@ -331,7 +332,10 @@ class Driver:
             has_events = self.inbox.has_next(with_streams=self._accepts_frames(now))
             has_backlog = has_events or self._verifying_count > 0
         self._commit_at_us = self._commits.release_if_due(
-            now.monotonic_us, has_backlog=has_backlog, quiet_us=quiet_us
+            now.monotonic_us,
+            has_backlog=has_backlog,
+            quiet_us=quiet_us,
+            hold_us=self._scheduler.hold_us,
         )
 
     def _accepts_frames(self, now: Now) -> bool:

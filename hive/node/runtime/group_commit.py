@@ -72,14 +72,17 @@ class GroupCommit:
         if group.size >= GROUP_SIZE_MAX:
             self.release()
 
-    def release_if_due(self, now_us: int, *, has_backlog: bool, quiet_us: int) -> int | None:
+    def release_if_due(
+        self, now_us: int, *, has_backlog: bool, quiet_us: int, hold_us: int = HOLD_US_MAX
+    ) -> int | None:
         """Commits the open group, or returns the time at which to ask again.
 
-        Without a backlog of events, the group waits `quiet_us` for its next batch.
+        Without a backlog of events, the group waits `quiet_us` for its next batch. It never
+        waits longer than `hold_us` in all.
         """
         if (group := self._open) is None:
             return None
-        due_us = group.opened_at_us + HOLD_US_MAX
+        due_us = group.opened_at_us + hold_us
         if not has_backlog:
             due_us = min(due_us, group.grown_at_us + quiet_us)
         if due_us > now_us:

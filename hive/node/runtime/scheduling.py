@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import Final, TypeAlias
 
+from hive.node.runtime.group_commit import HOLD_US_MAX
 from hive.wire.clock import MILLISECOND_US
 
 Flow: TypeAlias = tuple[bytes, bytes]
@@ -38,7 +39,10 @@ LATELY_US: Final = 100 * MILLISECOND_US
 CONCURRENT_COUNT: Final = 4
 """With this many writes in progress, and for `LATELY_US` afterwards, writes wait for each other."""
 QUIET_US_MIN: Final = 2 * MILLISECOND_US
-QUIET_US_MAX: Final = 10 * MILLISECOND_US
+QUIET_US_MAX: Final = 40 * MILLISECOND_US
+QUIET_US_PER_WRITE: Final = 2 * MILLISECOND_US
+HOLD_US_PER_WRITE: Final = 10 * MILLISECOND_US
+HOLD_US_LONGEST: Final = 250 * MILLISECOND_US
 RECEIPTS_PER_WRITE: Final = 3
 RECEIPT_COUNT_MAX: Final = 256
 
@@ -70,12 +74,18 @@ class Scheduler:
         return self._write_count >= CONCURRENT_COUNT or now_us < self._concurrent_until_us
 
     def quiet_us(self, now_us: int) -> int:
-        """How long a commit waits for another client's write: 1 ms for each client that is about
-        to get its storage receipts, within bounds. A lone client does not wait."""
+        """How long a commit waits for another client's write. It grows with the number of clients
+        that are about to get their storage receipts. A lone client does not wait."""
         if not self.is_concurrent(now_us):
             return 0
         replicating_count = self._write_count - self._waiting_count
-        return min(max(QUIET_US_MIN, replicating_count * MILLISECOND_US), QUIET_US_MAX)
+        return min(max(QUIET_US_MIN, replicating_count * QUIET_US_PER_WRITE), QUIET_US_MAX)
+
+    @property
+    def hold_us(self) -> int:
+        """The longest that a commit waits while its group grows. It follows the number of writes in
+        progress, as does the time that each of them spends queueing anyway."""
+        return min(max(HOLD_US_MAX, self._write_count * HOLD_US_PER_WRITE), HOLD_US_LONGEST)
 
     def begin(self) -> None:
         """A local request has started."""

@@ -41,6 +41,8 @@ class UnanchoredLogs:
         """For each log that another node writes: its length when it was found unanchored (0 before
         the first check), and the time after which this node may anchor it instead."""
         self._backlog: list[Digest] = []
+        self._head_count = 0
+        """How many heads the last scan found before it ended or gave up."""
 
     def resume(self, mark: Mark) -> None:
         """Continues from an earlier run."""
@@ -131,13 +133,15 @@ class UnanchoredLogs:
         row, self._row = self._row, reader.last_row()
         count_max = (self._row - row) * HEADS_PER_ROW
         heads: list[Head] = []
-        for name in namespaces_under(reader, self.owned if count_max else ()):
-            heads += reader.heads(name, count_max - len(heads))
-            if len(heads) >= count_max:
-                break
-        if len(heads) < count_max and not row:
+        if count_max > self._head_count:
+            for name in namespaces_under(reader, self.owned):
+                heads += reader.heads(name, count_max - len(heads))
+                if len(heads) >= count_max:
+                    break
+            self._head_count = len(heads)
+        if self._head_count < count_max and not row:
             return sorted(heads, key=lambda head: head.hlc)
-        if len(heads) < count_max:
+        if self._head_count < count_max:
             return [
                 h for h in heads if max(reader.chain_rows(h.chain, h.sequence), default=0) > row
             ]

@@ -21,10 +21,10 @@ import socket
 import ssl
 from collections import Counter
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from enum import StrEnum
-from typing import Final, TypeAlias
+from typing import Final
 
 import trio
 
@@ -38,6 +38,7 @@ from hive.transport.stream_config import StreamConfig
 from hive.transport.tls.connection_limits import Turnstile
 from hive.transport.tls.contexts import ALPN_PREFIX, ALPN_TUNNEL, TlsContexts
 from hive.transport.tls.proxy import Proxy, ProxyError
+from hive.transport.tls.session import TlsSession
 from hive.transport.tls.tunnels import KEEPALIVE_S
 from hive.trust.identity.tls import read_leaf_untrusted, verify_leaf
 from hive.wire.clock import SECOND_US
@@ -47,7 +48,6 @@ from hive.wire.interning import interned
 SUBNET_COUNT_MAX: Final = 4_096
 """Subnets whose handshakes are counted, about 100 bytes each."""
 _ACCEPTED = b""
-_Tls: TypeAlias = trio.SSLStream[trio.SocketStream]
 
 
 class StreamEnd(StrEnum):
@@ -145,7 +145,7 @@ class TlsStreams:
 
     async def _connect(
         self, address: Address, context: Callable[[], ssl.SSLContext], source: str | None = None
-    ) -> _Tls:
+    ) -> TlsSession:
         """Calls `context` only once the address answers: creating one costs milliseconds."""
         place, transport = format_address(address), await self._open(address, source)
         try:
@@ -229,7 +229,7 @@ class TlsStreams:
 
     async def _greet(
         self, transport: trio.SocketStream, address: Address
-    ) -> tuple[_Tls, StreamPeer | None] | None:
+    ) -> tuple[TlsSession, StreamPeer | None] | None:
         """Runs the server handshake and identifies the peer. None on failure or at a limit."""
         greeting = self._turnstile.greeting
         with trio.CancelScope() as stay:
@@ -252,7 +252,7 @@ class TlsStreams:
     def _may_greet(self, address: Address) -> bool:
         return self._handshakes.take(subnet_of(address), int(trio.current_time() * SECOND_US))
 
-    async def _serve_anonymous(self, tls: _Tls, address: Address, handler: StreamHandler) -> None:
+    async def _serve_anonymous(self, tls: TlsSession, address: Address, handler: StreamHandler) -> None:
         stream = FrameStream(tls, self._config, address, None, is_bounded=True)
         with trio.move_on_after(seconds(self._config.anonymous_life_us)) as stay:
             if not self._turnstile.anonymous.take(address, stay):
@@ -277,19 +277,16 @@ class TlsStreams:
 
     async def _handshake(
         self, transport: trio.SocketStream, context: ssl.SSLContext, *, is_server: bool
-    ) -> _Tls:
+    ) -> TlsSession:
         self._set_ack_timeout(transport)
-        tls = trio.SSLStream(transport, context, server_side=is_server)
-        try:
-            with trio.fail_after(seconds(self._config.handshake_deadline_us)):
-                await tls.do_handshake()
-        finally:
-            _break_cycle(tls)
+        tls = TlsSession(transport, context, is_server=is_server)
+        with trio.fail_after(seconds(self._config.handshake_deadline_us)):
+            await tls.do_handshake()
         if not (tls.selected_alpn_protocol() or "").startswith((ALPN_PREFIX, ALPN_TUNNEL)):
             raise MalformedFrame("the peer has no protocol version in common with this node")
         return tls
 
-    def _tunnel_stream(self, tls: _Tls, address: Address) -> FrameStream:
+    def _tunnel_stream(self, tls: TlsSession, address: Address) -> FrameStream:
         """A stream whose frames are at most one datagram, and that ends after three keepalives
         were missed."""
         config = replace(
@@ -309,7 +306,7 @@ class TlsStreams:
                 socket.IPPROTO_TCP, option, self._config.frame_deadline_us // 1_000
             )
 
-    def _bind(self, tls: _Tls) -> StreamPeer | None:
+    def _bind(self, tls: TlsSession) -> StreamPeer | None:
         """The peer's identity, checked against its node record. None without a certificate."""
         der = tls.getpeercert(binary_form=True)
         if der is None:
@@ -319,14 +316,6 @@ class TlsStreams:
         if known is None or not verify_leaf(der, known.record, known.issuer_key):
             raise TransportError("no verified node record matches the certificate")
         return interned(StreamPeer(name.inception, name.org, name.node_record_id))
-
-
-def _break_cycle(tls: _Tls) -> None:
-    """Breaks the reference cycle between trio's stream and its handshake callback. Otherwise each
-    closed stream keeps about 50 kB until a full garbage collection, which an attacker could
-    exploit."""
-    with suppress(AttributeError):  # if trio's internals change, the collector frees it later
-        tls._handshook._afn = None  # type: ignore[assignment]
 
 
 @asynccontextmanager

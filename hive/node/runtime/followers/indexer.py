@@ -72,6 +72,7 @@ QUICK_US_MAX: Final = 50_000
 SLOW_PAUSE_MULTIPLE: Final = 40
 """After a recall took over `QUICK_US_MAX` of CPU on the event loop, recalls use threads for this
 multiple of its duration. One slow recall, such as the first, then does not delay thousands."""
+_NO_QUERY: Final = Query("", (), 1, False)
 
 Result = TypeVar("Result")
 
@@ -102,6 +103,8 @@ class Indexer(StoreFollower):
         self._org_of = lru_cache(maxsize=1_024)(partial(org_in, reader.record))
         self.correct: Callable[[RecallFilter, Sequence[str]], Awaitable[RecallFilter]] = _unchanged
         """Adds the life cycle's corrections for some namespaces to a filter."""
+        self.is_busy: Callable[[], bool] = lambda: False
+        """Whether writes are arriving in groups."""
         self._make = make
         self._log_failure = failed
         self._projection: SearchBackend | None = None
@@ -171,9 +174,18 @@ class Indexer(StoreFollower):
             raise StoreError(f"the recall index cannot be opened: {error}") from error
 
     async def _add(self, count: int = FEED_ROWS) -> None:
-        await self._in_thread(self._feed_some, count)
+        if count > FEW_ROWS or not await self._feed_on_event_loop():
+            await self._in_thread(self._feed_some, count)
         if self.projection.unsaved_count > SAVE_AFTER_ROWS:
             await self._save(self.projection)
+
+    async def _feed_on_event_loop(self) -> bool:
+        """Indexes a few short rows if several clients keep the event loop busy. A lone client
+        would notice the pause, so it does not get it."""
+        if not (self._turn and self.is_busy()):
+            return False
+        async with self._turn:
+            return self.projection.is_quick(_NO_QUERY) and self._feed_short_rows()
 
     async def _erase(self, rows: Sequence[int]) -> None:
         try:
@@ -418,11 +430,17 @@ class Indexer(StoreFollower):
     def _catch_up_quickly(self, last: int) -> bool:
         """Indexes a few short rows. It needs no lock: no erasure is applied while it runs."""
         if self.row < last <= self.row + FEW_ROWS:
-            held = self._reader.rows_after(Row(self.row), FEW_ROWS)
-            indexed = (each.delta for each in held if each.delta.header.kind != Kind.READS)
-            if held and sum(len(each.body) for each in indexed) <= QUICK_FEED_BYTES:
-                self._feed(held, FEW_ROWS)
+            self._feed_short_rows()
         return self.row >= last
+
+    def _feed_short_rows(self) -> bool:
+        """Indexes the next `FEW_ROWS` rows unless they are long. Returns whether it did."""
+        held = self._reader.rows_after(Row(self.row), FEW_ROWS)
+        indexed = (each.delta for each in held if each.delta.header.kind != Kind.READS)
+        if not held or sum(len(each.body) for each in indexed) > QUICK_FEED_BYTES:
+            return False
+        self._feed(held, FEW_ROWS)
+        return True
 
     def _on_event_loop(self, read: Callable[[SearchBackend], Result]) -> Result:
         """Runs a query on the event loop. If it is slow, later queries use threads for a while.
