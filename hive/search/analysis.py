@@ -30,21 +30,23 @@ from numpy.typing import NDArray
 from hive.lazy_dataclass import dataclass
 from hive.search.function_words import ENGLISH_WORDS, UNSPACED_WORDS
 from hive.search.languages import (
+    ARABIC,
     CODES,
     ENGLISH,
     JAPANESE,
-    LATIN_STEMMERS,
     PUNCTUATION,
     SCRIPT_STEMMERS,
     STEMMERS,
+    TRUNCATED,
     VIETNAMESE,
+    WITH_VARIANTS,
     detect,
     is_function_word,
     script_of,
     split_elisions,
 )
 
-ANALYSER_VERSION: Final = f"terms 7.3, {vars(tantivy)['__version__'].partition(',')[0]}"
+ANALYSER_VERSION: Final = f"terms 7.4, {vars(tantivy)['__version__'].partition(',')[0]}"
 """Saved with an index, which is rebuilt when it differs. tantivy supplies the stemmer."""
 SHORT_HASH_LENGTHS: Final = range(7, 13)
 """A long hexadecimal id is also found by its abbreviations of these lengths."""
@@ -52,6 +54,7 @@ CODE_LENGTH_MIN: Final = 5
 """A word this long that contains a digit counts as an identifier."""
 KEYWORD_COUNT_MAX: Final = 4
 TERM_BYTES_MAX: Final = 1_024
+TRUNCATED_LETTERS: Final = 5
 UNACCENTED_PERCENT: Final = 3
 """The weight of a Vietnamese syllable without its accents, which many other syllables share."""
 SYLLABLE_PAIR_PERCENT: Final = 25
@@ -73,6 +76,13 @@ _OPTIONAL_MARKS: Final = re.compile(
 )
 _TAMIL: Final = re.compile("[\u0b82-\u0bcd]+")
 _HINDI_ENDING: Final = re.compile("(?<=..)[\u0901\u0902\u0908\u090f\u0913\u093e-\u094c]{1,3}$")
+# The Arabic clitics "and", "the", "for" and "with". The stemmer removes only some combinations of
+# them. It cannot tell the last three from a word's own first letters, so those go too.
+_ARABIC_CLITICS: Final = re.compile(
+    "^\u0648?(?:[\u0628\u0643\u0641]?\u0627\u0644)?[\u0644\u0648\u0628]{0,3}(?=...)"
+)
+# Vietnamese has two conventions for the place of this tone mark: "hoà" and "hòa".
+_LATE_TONE: Final = re.compile("(?<=[ou])([aey])([\u0300\u0301\u0303\u0309\u0323])$")
 _QUANTITY: Final = re.compile(r"(\d(?<!\w\d)\d*+)( ?)([A-Za-z]{1,4})\b")
 # Normalising a run of combining marks takes quadratic time, so text is folded in chunks.
 _CHUNK: Final = re.compile(r".{1,128}\S{0,128}", re.DOTALL)
@@ -98,6 +108,11 @@ _stemmer: Final = (
     .filter(tantivy.Filter.stemmer("English"))
     .build()
 )
+_unstemmed: Final = (
+    tantivy.TextAnalyzerBuilder(tantivy.Tokenizer.simple())
+    .filter(tantivy.Filter.ascii_fold())
+    .build()
+)
 STOP_TERMS: Final = frozenset(zlib.crc32(stem.encode()) for stem in _stemmer.analyze(ENGLISH_WORDS))
 
 
@@ -121,15 +136,15 @@ class QueryTerms:
         """What the term at this index counts in BM25, given its inverse document frequency."""
         return max(1, rarity * self.percents[number] // 100 if self.percents else rarity)
 
-    def variants(self, codes: Iterable[str] = LATIN_STEMMERS) -> list[tuple[int, int]]:
+    def variants(self, codes: Iterable[str] = WITH_VARIANTS) -> list[tuple[int, int]]:
         """Other terms that count as one of `terms` in these languages, each after its index."""
-        if not self.inflected or not (codes or self.language in LATIN_STEMMERS):
+        if not self.inflected or not (codes or self.language in WITH_VARIANTS):
             return []
         numbers, found = {term: number for number, term in enumerate(self.terms)}, []
         for word, term in word_terms(_composed(self.inflected)):
             if term in numbers and word.isalpha():
                 own = [each for code in codes for each in _variants(word, code)]
-                if self.language in LATIN_STEMMERS:  # for texts too short to show their language
+                if self.language in WITH_VARIANTS:  # for texts too short to show their language
                     own += _hashes(_stems_in(word, self.language))
                 found += [(numbers[term], each) for each in own if each != term]
         return found
@@ -157,7 +172,7 @@ def variant_terms(text: str) -> list[int]:
         found.append(NOT_ENGLISH_TERM)
     for code in filter(LANGUAGE_TERMS.__contains__, language.candidates):
         found.append(LANGUAGE_TERMS[code])
-        if code in LATIN_STEMMERS:
+        if code in WITH_VARIANTS:
             found += _variants(_composed(text), code)
         elif code == VIETNAMESE:
             found += _hashes(chain(*_syllables(text)))
@@ -272,7 +287,9 @@ def _stems(folded: str) -> list[str]:
 
 
 def _stem_by_script(word: str) -> str:
-    if (code := script_of(word[0])) in SCRIPT_STEMMERS:
+    if (code := script_of(word[0])) == ARABIC:  # writers also swap the two forms of a final yeh
+        word = _ARABIC_CLITICS.sub("", word).replace("\u0649", "\u064a")
+    if code in SCRIPT_STEMMERS:
         return "".join(_stems_in(word, code)) or word
     return _HINDI_ENDING.sub("", word) if code == "hi" else word
 
@@ -284,11 +301,19 @@ def _variants(text: str, code: str) -> list[int]:
 
 def _syllables(text: str) -> tuple[list[str], list[str]]:
     """The accented syllables of a Vietnamese text, and all pairs: most words have two."""
-    found = ["" if is_function_word(x, VIETNAMESE) else x for x in _WORD.findall(_composed(text))]
+    words = _WORD.findall(_composed(text))
+    found = ["" if is_function_word(x, VIETNAMESE) else _with_early_tone(x) for x in words]
     return [*filterfalse(str.isascii, found)], [*map(" ".join, filter(all, pairwise(found)))]
 
 
+def _with_early_tone(syllable: str) -> str:
+    start, end = syllable[:-2], unicodedata.normalize("NFD", syllable[-2:])
+    return start + unicodedata.normalize("NFC", _LATE_TONE.sub(r"\2\1", end))
+
+
 def _stems_in(text: str, code: str) -> list[str]:
+    if code in TRUNCATED:
+        return _unstemmed.analyze(" ".join(x[:TRUNCATED_LETTERS] for x in _WORD.findall(text)))
     return _analyser(code).analyze(text)
 
 

@@ -21,6 +21,7 @@ from hive.search.function_words import ENGLISH_WORDS, LETTERS, LISTED, WORDS
 ENGLISH: Final = "en"
 VIETNAMESE: Final = "vi"
 JAPANESE: Final = "ja"
+ARABIC: Final = "ar"
 OTHER: Final = "other"
 LATIN_STEMMERS: Final = {
     "de": "German",
@@ -40,6 +41,9 @@ LATIN_STEMMERS: Final = {
 SCRIPT_STEMMERS: Final = {"ru": "Russian", "el": "Greek", "ar": "Arabic", "ta": "Tamil"}
 STEMMERS: Final = {ENGLISH: "English", **LATIN_STEMMERS, **SCRIPT_STEMMERS}
 """tantivy's names for the languages that it can stem."""
+TRUNCATED: Final = ("pl", "cs")
+"""Highly inflected languages that tantivy cannot stem. The start of a word is its stem."""
+WITH_VARIANTS: Final = (*LATIN_STEMMERS, *TRUNCATED)
 
 SAMPLE_CHARACTERS: Final = 400
 VOTES_MIN: Final = 2

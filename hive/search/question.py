@@ -47,8 +47,8 @@ PRIOR_LETTERS: Final = 18
 """Added to the length of the question: half of a short one matches by chance too often."""
 ENOUGH_PERCENT: Final = 33
 """The share of those letters that makes a match strong."""
-ENOUGH_BY_LANGUAGE: Final = {"ar": 31, "de": 29, "tr": 32, "zh": 30, "ja": 39, "th": 48, "vi": 55}
-"""Compounds and affixes make shared terms rarer; pairs of syllables make them more common."""
+ENOUGH_BY_LANGUAGE: Final = {"de": 29, "tr": 32, "zh": 30, "ja": 39, "th": 48, "vi": 50}
+"""Compounds and affixes make shared terms rarer; single syllables make them more common."""
 MISSING_NAMES_PERCENT: Final = 30
 """A text with the other words but not the names usually says the same of another subject."""
 PASSAGE_TERMS: Final = 400
@@ -171,19 +171,22 @@ class Question:
 
     def _letter_coverage(self, matched: int, wanted: int) -> int:
         """From 0 to 100, where 50 is what a strong match needs in any language."""
-        if matched == wanted:
-            return 100
         found, total = (
             sum(count for bit, count in enumerate(self._letter_counts) if mask >> bit & 1)
             for mask in (matched, wanted)
         )
+        if matched == wanted or found == total > 0:
+            return 100
         enough = ENOUGH_BY_LANGUAGE.get(self.words.language, ENOUGH_PERCENT)
         return min(90, 50 * 100 * found // (enough * (total + PRIOR_LETTERS)))
 
     @cached_property
     def _letter_counts(self) -> list[int]:
+        """A term of reduced weight repeats others. It would make its word count several times."""
+        words = self.words
         counts = {term: min(len(word), LETTERS_MAX) for word, term in self.word_terms}
-        counted = self.words.terms[: len(self.words.terms) - self.words.auxiliary_count]
+        counts |= {words.terms[at]: 0 for at, each in enumerate(words.percents) if each < 100}
+        counted = words.terms[: len(words.terms) - words.auxiliary_count]
         return [counts.get(term, PAIR_LETTERS) for term in counted]
 
     def _is_on_topic(self, similar: int, vector_of: Callable[[], NDArray[np.int8]]) -> bool:

@@ -28,7 +28,7 @@ from hive.search.analysis import LANGUAGE_TERMS, QueryTerms, terms, variant_term
 from hive.search.catalogue import FOREVER, Integers, Mask
 from hive.search.columns import Columns, inner_products
 from hive.search.folding import fingerprint
-from hive.search.languages import LATIN_STEMMERS
+from hive.search.languages import WITH_VARIANTS
 from hive.search.names import name_terms
 from hive.search.postings import run_bounds
 
@@ -390,7 +390,7 @@ class Corpus:
     @cached_property
     def _languages(self) -> list[str]:
         """The languages in which some row has variants."""
-        codes = list(LATIN_STEMMERS)
+        codes = list(WITH_VARIANTS)
         wanted = np.array([LANGUAGE_TERMS[code] for code in codes], dtype=np.uint32)
         return sorted({codes[n] for index in self._indexes for n, _, _ in index.lookup(wanted)})
 

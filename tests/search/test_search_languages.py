@@ -148,10 +148,25 @@ def test_late_vectors_join_the_graph(tmp_path):
         ("Кто директор завода Вымпел?", "Директор завода Заря уехал", False),
         ("Кто директор завода Вымпел?", "Директор Вымпела уехал", True),
         ("ماهو السعر؟", "السعر خمسون ريالا", True),
+        ("Ai là chủ tịch tập đoàn Norvik?", "Bà Lan là chủ tịch tập đoàn Verta", False),
+        ("Ai là chủ tịch tập đoàn Norvik?", "Bà Lan là chủ tịch của Norvik, một tập đoàn", True),
+        ("Giá vé là bao nhiêu?", "Vé có giá 20 nghìn đồng", True),
+        ("Khóa hỏng ở đâu?", "Khoá của kho đã hỏng", True),
+        ("Kto naprawił drukarkę?", "Naprawa drukarki jest zadaniem Ewy", True),
+        ("Kdo opravil tiskárnu?", "Oprava tiskárny je na Evě, která přijde", True),
     ],
 )
 def test_strength(question, text, is_strong):
     assert strong_matches(EMBEDDER, question, [text]) == [is_strong]
+
+
+@pytest.mark.parametrize(
+    "forms",
+    ["شبكة الشبكة لشبكة والشبكة للشبكة بالشبكة", "فريق الفريق والفريق", "الشعبي الشعبى"],
+    ids=["clitics", "article", "yeh"],
+)
+def test_the_forms_of_an_arabic_word_have_one_term(forms):
+    assert len(set(terms(forms).tolist())) == 1
 
 
 def test_a_long_text_needs_more_of_the_question():
