@@ -81,10 +81,10 @@ REVISING_WORDS: Final = {
     "pl": "do|teraz",
     "ru": "до|теперь",
     "ar": "إلى|الآن",
-    "zh": "到 为 成|现",
+    "zh": "到 为 成|现 搬 换",
     "ja": "に|今",
 }
-"""The "to" of "rose to 9", a bar, and words for "now"."""
+"""The "to" of "rose to 9", a bar, and words for "now". Chinese adds "move" and "replace"."""
 
 LETTERS: Final = {
     "de": "äöüß",

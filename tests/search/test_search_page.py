@@ -230,8 +230,11 @@ def test_a_reworded_update_wins_in_other_languages(store, case):
         "What is Tom allergic to?|Tom is allergic to peanuts|Tom's son is allergic to milk",
         "How much does Lars earn?|Lars earns 3000 euros|Lars now donates 50 euros",
         "Where does Ann live?|Ann lives in Paris|Ann's sister moved to Rome",
+        "Where does Gil live?|Gil lives in Cork|Gil flew from Cork to Oslo",
+        "Who edits the newsletter?|Farah edits the newsletter|Farah sent the newsletter to Colm",
+        "陈刚住在哪里？|陈刚住在南京|陈刚从南京飞到了成都",
     ],
-    ids=["loose", "predicate", "possessive", "magnitude", "narrowed"],
+    ids=["loose", "predicate", "possessive", "magnitude", "narrowed", "trip", "delivery", "zh"],
 )
 def test_a_later_remark_on_the_same_topic_does_not_win(store, case):
     question, fact, remark = case.split("|")
