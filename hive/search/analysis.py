@@ -76,11 +76,8 @@ _OPTIONAL_MARKS: Final = re.compile(
 )
 _TAMIL: Final = re.compile("[\u0b82-\u0bcd]+")
 _HINDI_ENDING: Final = re.compile("(?<=..)[\u0901\u0902\u0908\u090f\u0913\u093e-\u094c]{1,3}$")
-# The Arabic clitics "and", "the", "for" and "with". The stemmer removes only some combinations of
-# them. It cannot tell the last three from a word's own first letters, so those go too.
-_ARABIC_CLITICS: Final = re.compile(
-    "^\u0648?(?:[\u0628\u0643\u0641]?\u0627\u0644)?[\u0644\u0648\u0628]{0,3}(?=...)"
-)
+# Arabic "and", and a preposition before the article. The stemmer often leaves these on the word.
+_ARABIC_CLITICS: Final = re.compile("^\u0648?(?:[\u0628\u0643\u0641](?=\u0627\u0644...))?(?=...)")
 # Vietnamese has two conventions for the place of this tone mark: "hoà" and "hòa".
 _LATE_TONE: Final = re.compile("(?<=[ou])([aey])([\u0300\u0301\u0303\u0309\u0323])$")
 _QUANTITY: Final = re.compile(r"(\d(?<!\w\d)\d*+)( ?)([A-Za-z]{1,4})\b")

@@ -47,7 +47,7 @@ PRIOR_LETTERS: Final = 18
 """Added to the length of the question: half of a short one matches by chance too often."""
 ENOUGH_PERCENT: Final = 33
 """The share of those letters that makes a match strong."""
-ENOUGH_BY_LANGUAGE: Final = {"de": 29, "tr": 32, "zh": 30, "ja": 39, "th": 48, "vi": 50}
+ENOUGH_BY_LANGUAGE: Final = {"ar": 32, "de": 29, "tr": 32, "zh": 30, "ja": 39, "th": 48, "vi": 50}
 """Compounds and affixes make shared terms rarer; single syllables make them more common."""
 MISSING_NAMES_PERCENT: Final = 30
 """A text with the other words but not the names usually says the same of another subject."""

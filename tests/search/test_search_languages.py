@@ -162,8 +162,8 @@ def test_strength(question, text, is_strong):
 
 @pytest.mark.parametrize(
     "forms",
-    ["شبكة الشبكة لشبكة والشبكة للشبكة بالشبكة", "فريق الفريق والفريق", "الشعبي الشعبى"],
-    ids=["clitics", "article", "yeh"],
+    ["الشبكة والشبكة بالشبكة وبالشبكة", "انتهت وانتهت", "الشعبي الشعبى"],
+    ids=["noun", "verb", "yeh"],
 )
 def test_the_forms_of_an_arabic_word_have_one_term(forms):
     assert len(set(terms(forms).tolist())) == 1
