@@ -116,7 +116,6 @@ class FrameStream:
         self._frames_left -= 1
 
 
-
 class _Attempt:
     """Enforces a deadline, and translates trio's stream errors into `TransportError`."""
 

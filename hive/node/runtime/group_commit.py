@@ -17,6 +17,7 @@ from hive.store.memory_store import Done
 from hive.wire.clock import MILLISECOND_US
 
 HOLD_US_MAX: Final = 40 * MILLISECOND_US
+"""The longest wait of a group, unless many clients are writing."""
 GROUP_SIZE_MAX: Final = 64
 """A group is committed once it has this many deltas or batches."""
 

@@ -252,7 +252,9 @@ class TlsStreams:
     def _may_greet(self, address: Address) -> bool:
         return self._handshakes.take(subnet_of(address), int(trio.current_time() * SECOND_US))
 
-    async def _serve_anonymous(self, tls: TlsSession, address: Address, handler: StreamHandler) -> None:
+    async def _serve_anonymous(
+        self, tls: TlsSession, address: Address, handler: StreamHandler
+    ) -> None:
         stream = FrameStream(tls, self._config, address, None, is_bounded=True)
         with trio.move_on_after(seconds(self._config.anonymous_life_us)) as stay:
             if not self._turnstile.anonymous.take(address, stay):

@@ -11,7 +11,12 @@ import trio
 from hive.memory.proofs.storage_receipts import verify_acknowledgement
 from hive.node.network.links import Links
 from hive.node.runtime.group_commit import GROUP_SIZE_MAX, HOLD_US_MAX, GroupCommit
-from hive.node.runtime.scheduling import RECEIPTS_PER_WRITE, Scheduler
+from hive.node.runtime.scheduling import (
+    HOLD_US_LONGEST,
+    QUIET_US_MAX,
+    RECEIPTS_PER_WRITE,
+    Scheduler,
+)
 from hive.protocol.dissemination.messages import Push
 from hive.protocol.messages import Deltas
 from hive.store.lmdb.reader import Snapshot
@@ -141,3 +146,13 @@ def test_a_flood_of_receipts_is_paused_like_other_frames():
     assert not scheduler.take_receipt()
     scheduler.release()
     assert sum(scheduler.take_receipt() for _ in range(100)) == RECEIPTS_PER_WRITE
+
+
+def test_a_commit_waits_longer_for_more_writers_but_not_without_bound():
+    scheduler = Scheduler()
+    scheduler.count_writes(1, 0)
+    assert (scheduler.quiet_us(0), scheduler.hold_us) == (0, HOLD_US_MAX)
+    scheduler.count_writes(15, 0)
+    assert HOLD_US_MAX < scheduler.hold_us < HOLD_US_LONGEST
+    scheduler.count_writes(1_000, 0)
+    assert (scheduler.quiet_us(0), scheduler.hold_us) == (QUIET_US_MAX, HOLD_US_LONGEST)

@@ -3,10 +3,10 @@
 Indexing is off the ingest path. A search first catches up, so it finds acknowledged writes. The
 index is loaded on first use.
 
-Work on the index runs in a worker thread, except a recall that is known to be quick. A thread that
-runs beside a busy event loop passes the GIL back and forth many times, which costs more than such a
-recall. Each quick recall first yields to the event loop, so that a series of them cannot starve
-other tasks.
+Work on the index runs in a worker thread, except a recall that is known to be quick, and a few
+short rows while several clients write. A thread that runs beside a busy event loop passes the GIL
+back and forth many times, which costs more than such work. Each quick recall first yields to the
+event loop, so that a series of them cannot starve other tasks.
 """
 
 from __future__ import annotations
