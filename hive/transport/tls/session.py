@@ -43,7 +43,12 @@ class TlsSession(trio.abc.Stream):
 
     async def do_handshake(self) -> None:
         """Must finish before any other call."""
-        while self._attempt(lambda: self._tls.do_handshake() or True) is None:
+
+        def advance() -> bool:
+            self._tls.do_handshake()
+            return True
+
+        while not self._attempt(advance):
             await self._flush()
             await self._fill()
         if not self._tls.server_side:  # a server's session tickets leave with its first data
