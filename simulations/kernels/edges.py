@@ -41,7 +41,7 @@ def took(c: Tables, i: Any, k: Any, d: Any) -> None:
 def is_kept(c: Tables, i: Any, d: Any) -> Any:
     """Whether the payload is cached. Old ones are dropped at each store and each graft."""
     held = c.held[i, d]
-    return held[t.HOPS] > 0 and held[t.KEPT_AT] >= c.m[i, t.EXPIRED_AT] - c.s[t.S_CACHE]
+    return held[t.HOPS] > 0 and held[t.KEPT_AT] >= c.m[i, t.STORED_AT] - c.s[t.S_CACHE]
 
 
 @compiled

@@ -151,7 +151,7 @@ def grafted(c: Tables, i: Any, k: Any, count: Any) -> None:
     """A neighbour wants the edge, and what it lacks; one frame for all that came equally far."""
     ids, wanted = c.lists[t.OF_EVENT], c.lists[t.OF_MESSAGE]
     c.links[i, k, t.LAZY] = 0
-    c.m[i, t.EXPIRED_AT] = c.g[t.G_NOW]
+    c.m[i, t.STORED_AT] = c.g[t.G_NOW]
     for first in range(count):
         hops, together = np.int64(0), 0
         for at in range(first, count):

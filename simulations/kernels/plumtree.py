@@ -70,7 +70,7 @@ def stored(c: Tables, i: Any, k: Any, count: Any) -> None:
         raise Overflow("a delta's hop count is too large for the kernel's table")
     for at in range(count):
         trace_delivery(c, i, ids[at], k, hops[at])
-    c.m[i, t.EXPIRED_AT] = now
+    c.m[i, t.STORED_AT] = now
     for at in range(count):
         held = c.held[i, ids[at]]
         held[t.HOPS], held[t.SOURCE] = hops[at] + 1, k + 1

@@ -39,10 +39,11 @@ COUNTER_COUNT: Final = 10
 
 # A node.
 (
-    TRACE, POSTED, LATENCY, LUCK, BYTES, LINK_COUNT, TICK_AT, DIGESTS_AT, EXPIRED_AT,
+    TRACE, POSTED, LATENCY, LUCK, BYTES, LINK_COUNT, TICK_AT, DIGESTS_AT, STORED_AT,
     PATIENCE, LACK_COUNT, WAITING_COUNT,
 ) = range(12)  # fmt: skip
 NODE_COLUMNS: Final = 12
+# `STORED_AT` is the last store or graft, at which old payloads were dropped.
 
 # A link of a node: the neighbour, the slot that the node has there, and how the tree uses it.
 (
