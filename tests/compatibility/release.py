@@ -16,6 +16,7 @@ from pathlib import Path
 
 from hive.node.home import Home
 from hive.testbed.loopback import free_addresses
+from hive.transport.tls.contexts import TlsContexts
 from tests.forking import forking_hive
 
 PROTOCOL_4, PROTOCOL_5, PROTOCOL_6, PROTOCOL_7 = "13ec74d", "dfe5b32", "dcc2cc0", "7acadb5"
@@ -24,6 +25,8 @@ RELEASES = {PROTOCOL_4: 4, PROTOCOL_6: 6, PROTOCOL_7: 7}
 ROOT = Path(__file__).parents[2]
 FIXTURES = Path(__file__).parent / "fixtures"
 _REAL_TIME_NS = time.time_ns  # noqa: TID251 (the clock that is shifted)
+_MAKE_CONTEXT = TlsContexts._make
+_X509_V_FLAG_NO_CHECK_TIME = 0x200000
 
 
 @dataclass(frozen=True)
@@ -86,6 +89,17 @@ def shift_clock(patch, unix_s):
     """Lets this process's wall clock run from that time. `patch` works like `setattr`."""
     offset = int(unix_s * 1e9) - _REAL_TIME_NS()
     patch(time, "time_ns", lambda: _REAL_TIME_NS() + offset)
+    patch(TlsContexts, "_make", _context_for_shifted_clock)
+
+
+def _context_for_shifted_clock(*arguments):
+    """OpenSSL reads the real clock, by which the fixtures' certificates have expired.
+
+    `TlsStreams` still checks their dates, by the shifted clock.
+    """
+    context = _MAKE_CONTEXT(*arguments)
+    context.verify_flags |= _X509_V_FLAG_NO_CHECK_TIME
+    return context
 
 
 def keep_places(patch, expected):

@@ -214,7 +214,7 @@ def test_neighbours_that_withhold_an_issuers_statements_make_no_node_stale(
         monkeypatch.setattr(
             FreshnessGossip,
             "_expect",
-            lambda self, now, rest_us: setattr(self, "_late_at", now.monotonic_us + later),
+            lambda self, now: setattr(self, "_late_at", now.monotonic_us + later),
         )
     world, nodes = mesh(7, world=Censored())
     assert isinstance(world, Censored)
