@@ -28,7 +28,7 @@ import tantivy
 from numpy.typing import NDArray
 
 from hive.lazy_dataclass import dataclass
-from hive.search.function_words import ENGLISH_WORDS, UNSPACED_WORDS
+from hive.search.function_words import COMMON_WORDS, ENGLISH_WORDS, UNSPACED_WORDS, WORDS
 from hive.search.languages import (
     ARABIC,
     CODES,
@@ -227,6 +227,16 @@ def word_terms(text: str) -> list[tuple[str, int]]:
             return list(dict(zip(found, stems, strict=True)).items())
     words = dict.fromkeys(_WORD.findall(text))
     return [(word, term) for word in words for term in stem_terms(word)[:1]]
+
+
+@cache
+def common_terms(code: str) -> frozenset[int]:
+    """The terms of a language's `COMMON_WORDS`."""
+    words = COMMON_WORDS.get(code, "")
+    if code == ARABIC:  # a prefix hides a function word, and the article changes some stems
+        words += f" {WORDS[code]}"
+        words += "".join(f" \u0627\u0644{word} \u0641{word}" for word in words.split())
+    return frozenset([*stem_terms(words), *_hashes(_syllables(words)[0])])
 
 
 def without_plain_words(text: str) -> str:

@@ -14,6 +14,8 @@ from numpy.typing import NDArray
 from hive.search.analysis import (
     QueryTerms,
     analyse_query,
+    common_terms,
+    is_question,
     query_terms,
     stem_terms,
     terms,
@@ -43,13 +45,30 @@ TOPIC_PERCENT: Final = 15
 # Without a similarity, a term counts by its length, because long words are rarer.
 LETTERS_MAX: Final = 8
 PAIR_LETTERS: Final = 5
-PRIOR_LETTERS: Final = 18
+COMMON_LETTERS: Final = 1
+OPENING_TERMS: Final = 12
+SENTENCE_TERMS: Final = 32
+"""A longer memory may have every term of a question by chance."""
+WITHOUT_CAPITALS: Final = frozenset(["ar", "hi", "ja", "ko", "ta", "th", "zh"])
+"""No capital shows a memory's subject in these languages, so its opening terms count more."""
+PRIOR_LETTERS: Final = 21
 """Added to the length of the question: half of a short one matches by chance too often."""
 ENOUGH_PERCENT: Final = 33
-"""The share of those letters that makes a match strong."""
-ENOUGH_BY_LANGUAGE: Final = {"ar": 32, "de": 29, "tr": 32, "zh": 30, "ja": 39, "th": 48, "vi": 50}
-"""Compounds and affixes make shared terms rarer; single syllables make them more common."""
-MISSING_NAMES_PERCENT: Final = 30
+"""The share of those letters that makes a match strong. A prominent term counts half again."""
+ENOUGH_BY_LANGUAGE: Final = {
+    "ar": 39,
+    "de": 22,
+    "hi": 38,
+    "ja": 56,
+    "ko": 48,
+    "th": 62,
+    "tr": 31,
+    "vi": 46,
+    "zh": 41,
+}
+"""Compounds and affixes make shared terms rarer; syllables and overlapping pairs of characters
+make them more common."""
+MISSING_NAMES_PERCENT: Final = 40
 """A text with the other words but not the names usually says the same of another subject."""
 PASSAGE_TERMS: Final = 400
 """A longer text has more of any question's terms by chance, so it loses closeness."""
@@ -123,7 +142,7 @@ class Question:
     def closeness(
         self,
         matched: int,
-        term_count: int,
+        words: bytes,
         similarity: int,
         is_subject: bool,
         is_dated: bool,
@@ -132,7 +151,7 @@ class Question:
         """Per cent of the terms that a memory contains, plus its similarity in per cent.
 
         Names count extra. Nothing here depends on other memories, which a flood could change.
-        `term_count` is the memory's length, and `vector_of` gives its vector.
+        `words` are the memory's terms, four bytes each, and `vector_of` gives its vector.
         """
         wanted = self.all_terms & ~self.dates if is_dated else self.all_terms
         identifiers = wanted & ((1 << self.words.identifier_count) - 1)
@@ -144,19 +163,20 @@ class Question:
         matched &= wanted
         names = self.names & wanted
         if not similarity:
-            found = self._letter_coverage(matched, wanted) * STRONG_PERCENT // 50
-            if term_count > PASSAGE_TERMS:
+            found = self._letter_coverage(matched, wanted, words) * STRONG_PERCENT // 50
+            if (term_count := len(words) // 4) > PASSAGE_TERMS:
                 found -= min(LENGTH_POINTS_MAX, (term_count - PASSAGE_TERMS) // TERMS_PER_POINT)
         elif self.words.language != ENGLISH:
-            found = self._letter_coverage(matched, wanted) + similar
+            found = self._letter_coverage(matched, wanted, words) + similar
         else:
             found = 100 * matched.bit_count() // wanted.bit_count() + similar
         if similarity and self.crosses_languages:
             found, similar = found - MULTILINGUAL_PERCENT, similar - MULTILINGUAL_PERCENT
-        if names:
-            span = 2 * NAMES_PERCENT if similarity else MISSING_NAMES_PERCENT
-            found += span * (matched & names).bit_count() // names.bit_count()
-            found -= span - NAMES_PERCENT
+        if names and similarity:
+            found += 2 * NAMES_PERCENT * (matched & names).bit_count() // names.bit_count()
+            found -= NAMES_PERCENT
+        elif names:
+            found -= MISSING_NAMES_PERCENT * (names & ~matched).bit_count() // names.bit_count()
         found += SUBJECT_PERCENT * is_subject
         if similar >= SIMILAR_PERCENT:
             found = max(found, STRONG_PERCENT)
@@ -169,22 +189,62 @@ class Question:
             return STRONG_PERCENT - 1
         return found
 
-    def _letter_coverage(self, matched: int, wanted: int) -> int:
+    def _letter_coverage(self, matched: int, wanted: int, words: bytes) -> int:
         """From 0 to 100, where 50 is what a strong match needs in any language."""
-        found, total = (
-            sum(count for bit, count in enumerate(self._letter_counts) if mask >> bit & 1)
-            for mask in (matched, wanted)
-        )
-        if matched == wanted or found == total > 0:
+        found, total = self._letters(matched), self._letters(wanted)
+        has_all = matched == wanted or found == total > 0
+        if has_all and not (len(words) > 4 * SENTENCE_TERMS and self._is_sentence):
             return 100
+        near, opening = self._prominent(matched, words)
+        if has_all and 3 * self._letters(near | opening) >= 2 * total:
+            return 100
+        halves = 2 * found
+        if matched & self.names or not wanted & self.names:
+            halves += self._letters(near) + self._letters(opening)
         enough = ENOUGH_BY_LANGUAGE.get(self.words.language, ENOUGH_PERCENT)
-        return min(90, 50 * 100 * found // (enough * (total + PRIOR_LETTERS)))
+        return min(90, 25 * 100 * halves // (enough * (total + PRIOR_LETTERS)))
+
+    def _prominent(self, matched: int, words: bytes) -> tuple[int, int]:
+        """The masks of the terms that stand near another of the question, and that open a memory.
+
+        Terms that match by chance are scattered. One other term may stand between two near ones.
+        """
+        bits, near, opening = self._bits, 0, 0
+        has_opening = len(words) > 4 * SENTENCE_TERMS and self.words.language in WITHOUT_CAPITALS
+        for term, bit in bits.items():
+            at = words.find(term) if bit & matched else -1
+            if has_opening and 0 <= at < 4 * OPENING_TERMS:
+                opening |= bit
+            while at >= 0:
+                first, second = words[at + 4 : at + 8], words[at + 8 : at + 12]
+                following = bits.get(first, 0) | bits.get(second, 0)
+                if following & matched & ~bit:
+                    near |= bit | following & matched
+                at = words.find(term, at + 4)
+        return near, opening
+
+    @cached_property
+    def _is_sentence(self) -> bool:
+        """Whether it has function words and several terms. Otherwise it only looks words up."""
+        kept = self.words.inflected.split()
+        has_function_words = is_question(self.text) or (kept and kept != self.text.split())
+        return self.vector is not None and len(self.words.terms) > 1 and bool(has_function_words)
+
+    @cached_property
+    def _bits(self) -> dict[bytes, int]:
+        asked = np.array(self.words.terms[:MASK_BITS], dtype=np.uint32)
+        return {term.tobytes(): 1 << bit for bit, term in enumerate(asked)}
+
+    def _letters(self, mask: int) -> int:
+        return sum(count for bit, count in enumerate(self._letter_counts) if mask >> bit & 1)
 
     @cached_property
     def _letter_counts(self) -> list[int]:
         """A term of reduced weight repeats others. It would make its word count several times."""
         words = self.words
         counts = {term: min(len(word), LETTERS_MAX) for word, term in self.word_terms}
+        common = common_terms(words.language).intersection(words.terms)
+        counts |= dict.fromkeys(common, COMMON_LETTERS)
         counts |= {words.terms[at]: 0 for at, each in enumerate(words.percents) if each < 100}
         counted = words.terms[: len(words.terms) - words.auxiliary_count]
         return [counts.get(term, PAIR_LETTERS) for term in counted]
@@ -249,12 +309,12 @@ def strong_matches(
     subjects = {each | 1 for each in question.subjects}
     found = []
     for row, text in enumerate(texts):
-        indexed = terms(text).tolist()
-        own = {*indexed, *variant_terms(text)}
+        indexed = terms(text)
+        own = {*indexed.tolist(), *variant_terms(text)}
         own.update([words.terms[number] for number, term in variants if term in own])
         closeness = question.closeness(
             _mask(words, own),
-            len(indexed),
+            indexed.tobytes(),
             int(vectors[row].dot(vector.astype(np.int32))),
             not subjects.isdisjoint(name_terms(text)),
             is_dated=False,

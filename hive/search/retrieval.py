@@ -387,7 +387,7 @@ class Retrieval:
         for n, (org, hlc, stated, mask, is_ended, is_subject, is_dated) in enumerate(rows):
             vector_of = partial(corpus.vector, places[n])
             closeness = question.closeness(
-                mask, len(words[n]) // 4, similarities[n], is_subject, is_dated, vector_of
+                mask, words[n], similarities[n], is_subject, is_dated, vector_of
             )
             sponsor, gain = self._sponsors.get(places[n], (None, 0))
             own = corpus.org_ids[org]

@@ -171,8 +171,27 @@ def test_the_forms_of_an_arabic_word_have_one_term(forms):
 
 def test_a_long_text_needs_more_of_the_question():
     part, whole, padding = "新的水泵安装完毕。", "水泵安装在地下室。", "今天天气很好。" * 90
-    texts = [part, part + padding, whole + padding]
+    texts = [part, padding + part, padding + whole]
     assert strong_matches(EMBEDDER, "水泵安装在地下吗？", texts) == [True, False, True]
+
+
+def test_scattered_words_of_a_passage_answer_no_question_but_are_found_by_a_lookup():
+    padding = " الطقس جميل هذا الصباح" * 10
+    texts = [
+        f"{padding} عاصمة{padding} مصر",
+        f"{padding} عاصمة مصر القاهرة",
+        f"مصر بلد كبير، والقاهرة هي العاصمة{padding}",
+    ]
+    assert strong_matches(EMBEDDER, "ما هي عاصمة مصر؟", texts) == [False, True, True]
+    assert strong_matches(EMBEDDER, "عاصمة مصر", texts) == [True, True, True]
+
+
+def test_common_words_alone_make_no_strong_match():
+    texts = ["هذه أكبر مدينة في العالم", "الإسكندرية أكبر ميناء"]
+    assert strong_matches(EMBEDDER, "ما هي أكبر مدينة في العالم قرب الإسكندرية؟", texts[:1]) == [
+        False
+    ]
+    assert strong_matches(EMBEDDER, "ما هو اسم أكبر ميناء في الإسكندرية؟", texts) == [False, True]
 
 
 @pytest.mark.parametrize(
