@@ -72,6 +72,16 @@ _PAST_TENSE: Final = re.compile(r"\b(?:was|were|had|when did|ago|did\b.{1,60}\b(
 _Days = tuple[date, date]
 
 
+def is_calendar_name(word: str) -> bool:
+    """Whether a word in lower case names a month or a weekday."""
+    return word.removesuffix("s") in _WEEKDAYS or re.fullmatch(_MONTH, word) is not None
+
+
+def is_count_word(word: str) -> bool:
+    """Whether a word in lower case is a small number. "One" is too often a pronoun."""
+    return word != "one" and word in _COUNTS
+
+
 class Period(NamedTuple):
     """Words of a question, and the first and last millisecond that they stand for."""
 

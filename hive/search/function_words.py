@@ -91,21 +91,35 @@ UNSPACED_WORDS: Final = (
 """A pattern for the function words of Chinese, Japanese and Thai, and Korean endings."""
 
 REVISING_WORDS: Final = {
-    "en": "to|now instead",
-    "de": "auf|jetzt nun inzwischen",
-    "es": "a|ahora",
-    "fr": "à|maintenant désormais",
-    "pt": "para|agora",
-    "it": "a|ora adesso",
-    "nl": "naar|nu voortaan",
-    "sv": "till|nu",
-    "pl": "do|teraz",
-    "ru": "до|теперь",
-    "ar": "إلى|الآن",
-    "zh": "到 为 成|现 搬 换",
-    "ja": "に|今",
+    "en": "to|now instead|",
+    "de": "auf|jetzt nun inzwischen mittlerweile künftig seit statt|neu ände geänd wechs "
+    "gewechs erhöh senk gesenk steig stieg gestieg sink sank verschob verleg umgezog "
+    "gezog zieht übern ersetz umgestell verläng verkürz reduz angehob abgelös löst",
+    "es": "a al|ahora ya desde adelante|cambi mud traslad sub baj aument reduj reduc pas "
+    "sustitu reemplaz aplaz adelant ampli migr asum relev nuev",
+    "fr": "à au|maintenant désormais dorénavant depuis|chang déménag pass augment baiss rédui "
+    "remplac report décal déplac avanc repr migr prolong succ transf nouve",
+    "pt": "para|agora desde|mud troc pass aument sub baix reduz substitu adi antecip transf "
+    "assum migr novo nova",
+    "it": "a al|ora adesso|cambi trasfer spost pass aument sal sces ridott sostitu rinvi "
+    "anticip subentr nuov",
+    "nl": "naar|nu voortaan sinds vanaf|verhui verand gewijzig verhoog verlaag verplaats "
+    "vervang overge gestegen gedaald verzet nieuw",
+    "sv": "till|nu numera|flytt byt ändr höj sänk ersatt nya",
+    "pl": "do|teraz obecnie odtąd|zmien zmian przeni przeprow przesu wzros podni podroż obniż "
+    "spad zastąp przej przesz przełoż nowy nowa nowe",
+    "tr": "|artık şimdi itibaren|değiş taşın çık düş yüksel indir devral ertele geç alındı yeni",
+    "ru": "до|теперь отныне вместо|перее перен перев переш смен измен помен замен повы подн "
+    "сниз сокра увелич уменьш вырос продл назнач нов подорож подешев",
+    "ar": "إلى|الآن حاليا بدلا|انتقل نقل تغير غير ارتفع رفع انخفض خفض أصبح صار تأجل استبدل تولى "
+    "الجديد",
+    "zh": "到 为 成 至|现 起|搬 换 改 调 涨 降 迁 升 接 推 延 转 新",
+    "ja": "に へ|今|変 移 替 上 下 増 減 延 越 新",
+    "ko": "|이제 현재 지금은|변경 바뀌 바꿨 옮 이사 이전 인상 인하 교체 연기",
+    "hi": "|अब|बदल बढ़ घट नया नई नए",
 }
-"""The "to" of "rose to 9", a bar, and words for "now". Chinese adds "move" and "replace"."""
+"""Three lists between bars: the "to" of "rose to 9", words for "now", and the beginnings of words
+that report a change. For English, the default model recognises the last."""
 
 LETTERS: Final = {
     "de": "äöüß",

@@ -1,6 +1,6 @@
 """Puts a later statement of a fact before an earlier one, and any statement before a question.
 
-This module picks the hits to compare from their indexed terms. `statements` compares their texts.
+This module picks the hits to compare from their indexed terms. `restating` compares their texts.
 """
 
 from __future__ import annotations
@@ -10,22 +10,25 @@ from functools import cached_property
 from typing import Final
 
 from hive.memory.queries.ranking import Candidate
-from hive.search.analysis import STOP_TERMS, is_question
+from hive.search.analysis import STOP_TERMS, is_question, terms
 from hive.search.backend import Query
 from hive.search.dates import READ_CHARACTERS_MAX, Prefer, preference, read_dates
-from hive.search.languages import ENGLISH, detect
+from hive.search.languages import detect
 from hive.search.question import reference_ms
+from hive.search.restating import restates
 from hive.search.series import term_set
-from hive.search.statements import BY_CHARACTER, CHANGED_WORDS_MAX, Statement, only_asks, restates
+from hive.search.statements import BY_CHARACTER, Statement, only_asks
 
 COMPARED_COUNT: Final = 30
 LEADER_COUNT: Final = 3
 """The best hits, which a later statement may pass."""
 PASSING_COUNT_MAX: Final = 4
 """Statements that may pass one hit, so that it stays on the page."""
-SCORE_PERCENT_MIN: Final = 30
-"""Only in English. Elsewhere a score may come from words alone, and then says little."""
-LACKING_COUNT_MAX: Final = 2
+LACKING_COUNT_MAX: Final = 3
+CHANGED_WORDS_MAX: Final = 8
+"""Texts that differ in more content words must have at least as many in common."""
+LEADER_CLOSENESS_MIN: Final = 60
+"""A hit that matches worse is no answer, so nothing can replace it."""
 SENTENCE_BYTES_MAX: Final = 4 * 20
 """The terms of one sentence, four bytes each. Longer texts are not read as reworded or asking."""
 INDEXED_PER_WORD: Final = 3
@@ -39,15 +42,18 @@ class Recency:
         self._text, self._text_of = query.text[:READ_CHARACTERS_MAX], text_of
         self._statements: dict[bytes, Statement] = {}
         language = detect(self._text).code
-        self._is_english = language == ENGLISH
+        self._best: Candidate
         self._terms_per_word = INDEXED_PER_WORD if language in BY_CHARACTER else 1
         now_ms = reference_ms(query)
         self.names_past_period = any(x.until_ms < now_ms for x in read_dates(query.text, now_ms))
 
     def ordered(self, ranked: list[Candidate]) -> list[Candidate]:
         """Moves later statements in front of the best hits; earlier ones, if the question asks."""
+        if not ranked:
+            return ranked
+        self._best = ranked[0]
         ranked = self._statement_first(ranked)
-        if self.names_past_period or not ranked:
+        if self.names_past_period:
             return ranked
         prefers = preference(self._text)
         if prefers is Prefer.OLDER:
@@ -62,7 +68,7 @@ class Recency:
 
     def _statement_first(self, ranked: list[Candidate]) -> list[Candidate]:
         """If the best hits only ask the question too, moves the best statement before them."""
-        if not ranked or len(ranked[0].words) > SENTENCE_BYTES_MAX or not is_question(self._text):
+        if len(ranked[0].words) > SENTENCE_BYTES_MAX or not is_question(self._text):
             return ranked
         head = ranked[: PASSING_COUNT_MAX + 1]
         rivals = [
@@ -76,7 +82,7 @@ class Recency:
 
     def _has_topic(self, hit: Candidate, asking: Candidate) -> bool:
         """Whether it has the same terms of the question, except the "much" of "How much"."""
-        lacking = self._statement(asking).terms - self._statement(hit).terms - STOP_TERMS
+        lacking = self._statement(asking).content - self._statement(hit).content
         skipped = 2 if self._text.lower().startswith("how ") else 0
         is_omissible = skipped and lacking.isdisjoint(self._question.order[skipped:])
         return bool(is_omissible) or not asking.matched & ~hit.matched
@@ -87,19 +93,17 @@ class Recency:
     def _passing(
         self, leader: Candidate, others: Sequence[Candidate], prefers: Prefer
     ) -> list[Candidate]:
-        if leader.is_ended or not leader.is_strong:
+        if leader.is_ended or leader.closeness < LEADER_CLOSENESS_MIN:
             return []
         sentence_max = SENTENCE_BYTES_MAX * self._terms_per_word
         is_sentence = len(leader.words) <= sentence_max
         lacking_max = LACKING_COUNT_MAX * self._terms_per_word if is_sentence else 0
-        percent_min = SCORE_PERCENT_MIN if self._is_english else 0
         rivals = [
             each
             for each in others
             if each.matched
             and (leader.matched & ~each.matched).bit_count() <= lacking_max
             and ((each.stated - leader.stated) * prefers > 0 or leader.is_upcoming)
-            and 100 * each.score >= percent_min * leader.score
             and not (each.is_ended or each.is_upcoming)
         ]
         found: list[Candidate] = []
@@ -122,19 +126,26 @@ class Recency:
 
     @cached_property
     def _question(self) -> Statement:
-        return Statement(self._text)
+        """A short question may not show its language, so the best hit helps."""
+        return Statement(
+            self._text, detect(f"{self._text} {self._text_of(self._best.delta_id)}").code
+        )
+
+    @cached_property
+    def _indexed_terms(self) -> frozenset[int]:
+        return frozenset(terms(self._text).tolist())
 
     def _statement(self, hit: Candidate) -> Statement:
         if (id := hit.delta_id) not in self._statements:
-            self._statements[id] = Statement(self._text_of(id), self._question)
+            self._statements[id] = Statement(
+                self._text_of(id), self._question.language, self._question
+            )
         return self._statements[id]
 
     def _restates(self, later: Candidate, earlier: Candidate) -> bool:
         if self._is_next_record(later, earlier):
             return True
-        new, old = self._statement(later), self._statement(earlier)
-        lacks_terms = bool(earlier.matched & ~later.matched)
-        return restates(new, old, self._question, lacks_terms=lacks_terms)
+        return restates(self._statement(later), self._statement(earlier), self._question)
 
     def _is_next_record(self, later: Candidate, earlier: Candidate) -> bool:
         """A shortcut that needs no text: one template, which differs only in a few values."""
@@ -142,7 +153,7 @@ class Recency:
             return False
         new, old = (memoryview(each.words).cast("I") for each in (later, earlier))
         replaced = [one for one, other in zip(old, new, strict=True) if one != other]
-        is_same_topic = later.matched == earlier.matched and self._question.terms.isdisjoint(
+        is_same_topic = later.matched == earlier.matched and self._indexed_terms.isdisjoint(
             replaced
         )
         return is_same_topic and 0 < 3 * len(replaced) <= len(old)

@@ -1,0 +1,308 @@
+"""Compares two short texts: does the later one give a new value for the same fact?
+
+The question says which fact is meant. The words that the earlier text shares with it are the
+*topic*, and its other words hold the *value*: "Paris" in "Ann lives in Paris", for "Where does Ann
+live?". A later text needs the topic's names and numbers. Everything else is evidence, for or
+against, which `POINTS` weighs.
+
+Single words are compared with the default model on every node, so the result does not depend on a
+node's embedder. Whole texts are not: that model ignores word order.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from functools import cache, cached_property
+from itertools import compress, product
+from typing import Final
+
+import numpy as np
+
+from hive.search.dates import names_present
+from hive.search.embedders.static import StaticEmbedder
+from hive.search.function_words import REVISING_WORDS
+from hive.search.languages import ARABIC, ENGLISH, JAPANESE
+from hive.search.scoring import UNIT
+from hive.search.statements import BY_CHARACTER, Kind, Statement, share_root
+
+POINTS: Final = {
+    "same sentence": 3,
+    "same opening": 8,
+    "other predicate": -10,
+    "whole topic": 4,
+    "question terms": 1,
+    "more of the question": -4,
+    "no other word": 5,
+    "further word": -2,
+    "similar word": 9,
+    "other verb": 5,
+    "other subject": -5,
+    "swapped word": -11,
+    "swapped noun": -11,
+    "swapped name": -15,
+    "other type": -8,
+    "old value": 12,
+    "negation": 17,
+    "other state": 9,
+    "now": 14,
+    "verb of change": 4,
+    "changed value": 8,
+    "to": 8,
+    "perfect tense": 9,
+    "near number": 7,
+    "far number": -8,
+    "other unit": -8,
+}
+"""The points follow a logistic regression on the development facts of `hive bench quality`."""
+POINTS_MIN: Final = 7
+NEAR_FACTOR: Final = 2
+FAR_FACTOR: Final = 4
+UNCOUNTED_WORDS_MAX: Final = 5
+"""Each further word that only one of the texts has counts against a restatement."""
+# Cosine similarities of single words, in per cent.
+SYNONYM_PERCENT: Final = 30
+CHANGE_PERCENT: Final = 25
+
+_CHANGE_WORDS: Final = "moved changed switched migrated"
+_ARTICLES: Final = ("a", "an", "the")
+_COPULAS: Final = ("is", "are", "was", "has")
+_PERFECT: Final = re.compile(r"\bha(?:s|ve) (?:\w+ed\b|been (?!\w+ing\b))")
+_DIGITS: Final = re.compile(r"[0-9]{1,15}(?:[.,][0-9]{3}(?![0-9]))?")
+_MODEL: Final = StaticEmbedder()
+
+Evidence = Iterator[tuple[str, int]]
+
+
+def restates(new: Statement, old: Statement, question: Statement) -> bool:
+    """Whether `new` replaces the answer that `old` gives to the question."""
+    found = evidence(new, old, question)
+    return bool(found) and sum(POINTS[name] * count for name, count in found.items()) >= POINTS_MIN
+
+
+def evidence(new: Statement, old: Statement, question: Statement) -> dict[str, int]:
+    """How often each entry of `POINTS` applies. Empty if `new` is about another subject."""
+    topic = question.content & old.content
+    lacking = topic - new.content
+    if not (old.places and new.places) or (lacking and lacking == topic):
+        return {}
+    for at in question.find(lacking):
+        is_name = question.kinds[at] is Kind.NAME and at > 0 and question.language != "de"
+        if is_name or question.kinds[at] is Kind.NUMBER:  # German capitalises every noun
+            return {}
+    pair = _Pair(new, old, question)
+    if pair.is_narrowed() or (lacking and not pair.old_values and not pair.is_other_state):
+        return {}
+    return dict([*pair.wording(), *pair.subject(), *pair.value(), *pair.change()])
+
+
+class _Pair:
+    """Two texts. The lists hold positions: in `old` if it has the word, and otherwise in `new`."""
+
+    def __init__(self, new: Statement, old: Statement, question: Statement) -> None:
+        self.new, self.old, self.question = new, old, question
+        self.width = 2 if new.language in BY_CHARACTER else 1
+        """Terms per word."""
+        self.to, now, self.verbs = _revising_words(new.language)
+        self.says_now = not now.difference(old.words).isdisjoint(new.words)
+
+        self.topic = question.content & old.content
+        self.shared = self.topic & new.content
+        self.lacking = old.find(self.topic - new.content)
+        rest = old.find(old.content - question.content)
+        self.removed = [at for at in rest if old.order[at] not in new.content]
+        fresh = new.find(new.content - old.content - question.content)
+        self.added = [at for at in fresh if new.words[at] not in now]
+
+        kinds = [old.kinds[at] for at in rest]
+        self.kind = next((x for x in (Kind.NUMBER, Kind.DAY, Kind.NAME) if x in kinds), Kind.PLAIN)
+        """The type of the value."""
+        self.is_typed = self.kind is not Kind.PLAIN
+        self.old_values = [at for at in rest if old.kinds[at] is self.kind]
+        self.new_values = [at for at in self.added if new.kinds[at] is self.kind]
+        self.others = [at for at in self.added if not (self.is_typed and at in self.new_values)]
+        """The added words that are not known to be the value."""
+        ends_differ = self.lacking == old.places[-1:] and self.added == new.places[-1:]
+        self.is_other_state = ends_differ and not rest
+        """The question has every word of `old`: "is open" and "is shut" for "Is the gate open?"."""
+        self.start = _common_length(new.order, old.order)
+
+    def is_narrowed(self) -> bool:
+        """Whether `new` is about a part or a relative of the subject."""
+        new, old, start = self.new, self.old, self.start
+        # "Ann's sister" and "the cost of hosting", but not "Ann's new flat" or "Ann's home".
+        for at in self.others if new.language == ENGLISH else ():
+            is_joined = new.word(at - 1) in ("s", "of") and new.word(at - 1) not in old.words
+            if is_joined and new.term(at - 2) in self.shared and at not in self.changes:
+                is_verb = at + 1 in self.changes or new.term(at + 1) in self.shared
+                if is_verb and not any(_similar(self._missing(), [new.words[at]], SYNONYM_PERCENT)):
+                    return True
+                if new.word(at - 1) == "of" and self.lacking and self.is_typed:
+                    return True
+        # "The staging port" for "the port".
+        if not (0 < start <= old.places[0] and old.term(start) in self.shared):
+            return False
+        inserted = range(start, new.order.index(old.order[start]))
+        is_modifier = all(at in self.added and at not in self.changes for at in inserted)
+        return is_modifier and 0 < len(inserted) <= 2 and not names_present(new.text)
+
+    def wording(self) -> Evidence:
+        """How alike the two sentences are."""
+        new, old, start, asked = self.new, self.old, self.start, self.question.content
+        was, now = _skip_article(old, start), _skip_article(new, start)
+        is_replaced = was in self.removed and new.term(now) not in old.content and not self.lacking
+        is_same_slot = is_replaced and old.kinds[was] is new.kind(now)
+        end = _common_length(new.order[start:][::-1], old.order[start:][::-1])
+        is_one_gap = self.topic.isdisjoint(old.order[start : len(old.order) - end])
+        is_same_sentence = (
+            is_same_slot and is_one_gap and len(new.order) <= len(old.order) + self.width
+        )
+        has_same_opening = is_same_slot and start > 0 and old.kinds[was] is not Kind.PLAIN
+        has_same_subject = old.order[old.places[0]] == new.order[new.places[0]]
+        further = (len(self.removed) + len(self.added)) // self.width - UNCOUNTED_WORDS_MAX
+        yield "same sentence", is_same_sentence
+        yield "same opening", has_same_opening
+        yield "other predicate", has_same_subject and not (is_same_sentence or has_same_opening)
+        yield "whole topic", not self.lacking
+        yield "question terms", 4 * len(asked & new.content) // max(1, len(asked))
+        yield "more of the question", bool(asked & new.content - old.content) and not is_same_slot
+        yield "no other word", not self.others
+        yield "further word", 0 if self.kind is Kind.NUMBER else max(0, further)
+
+    def subject(self) -> Evidence:
+        """What became of the topic's words that `new` lacks."""
+        new, old, swaps = self.new, self.old, list(self._swaps())
+        is_new_subject = new.places[0] in self.added and new.places[0] not in self.changes
+        is_unexplained = bool(swaps) and not (self.says_now or self.changes or self.is_other_state)
+        added = [new.words[at] for at in self.added]
+        yield "similar word", any(_similar(self._missing(), added, SYNONYM_PERCENT))
+        yield "other verb", any(old.term(at - 1) in self.shared for at in self.lacking)
+        yield "other subject", old.places[0] in self.lacking and is_new_subject
+        yield (
+            "swapped word",
+            is_unexplained and len(self.others) <= len(self.lacking) + (not self.is_typed),
+        )
+        yield "swapped noun", any(_is_noun(old, at) for at, _ in swaps)
+        yield "swapped name", any(new.kinds[at] is Kind.NAME for _, at in swaps)
+
+    def value(self) -> Evidence:
+        """Whether `new` has a value that could replace the old one."""
+        new, old = self.new, self.old
+        repeated = [old.order[at] in new.content for at in self.old_values]
+        has_both = bool(self.new_values) and any(repeated) and (self.is_typed or all(repeated))
+        # "From Cork to Oslo" fits any journey, so there the verb must show a change.
+        is_route = self._follows_to() and ("from" in new.words or new.language != ENGLISH)
+        is_negated = _is_negated(new) != _is_negated(old)
+        yield "other type", self.is_typed and not self._has_typed_value()
+        yield "old value", has_both and (bool(self.changes) or not is_route)
+        yield "negation", is_negated and not (self.lacking or self.removed)
+        yield "other state", self.is_other_state
+        if self.kind is Kind.NUMBER and (pairs := list(product(self.old_values, self.new_values))):
+            factors = [_factor(old.words[was], new.words[now]) for was, now in pairs]
+            least = min(filter(None, factors), default=0)
+            yield "near number", 0 < least <= NEAR_FACTOR
+            yield "far number", least > FAR_FACTOR
+            yield "other unit", not any(self._has_same_unit(was, now) for was, now in pairs)
+
+    def change(self) -> Evidence:
+        """Whether `new` says that something changed."""
+        new, follows_to = self.new, self._follows_to()
+        yield "now", self.says_now
+        yield "verb of change", bool(self.changes)
+        yield "changed value", bool(self.changes) and self._has_typed_value()
+        yield "to", follows_to and (self.is_typed or bool(self.changes))
+        yield "perfect tense", new.language == ENGLISH and bool(_PERFECT.search(new.text))
+
+    @cached_property
+    def changes(self) -> list[int]:
+        """The words that report a change."""
+        new = self.new
+        fresh = new.find(new.content - self.old.content)
+        if new.language != ENGLISH:
+            skips = (0, 1) if new.language == ARABIC else (0,)  # a prefix marks the person
+            return [
+                at for at in fresh if any(new.words[at].startswith(self.verbs, x) for x in skips)
+            ]
+        plain = [at for at in fresh if new.kinds[at] is Kind.PLAIN]
+        marks = _similar([_CHANGE_WORDS], [new.words[at] for at in plain], CHANGE_PERCENT)
+        return list(compress(plain, marks))
+
+    def _missing(self) -> list[str]:
+        question = self.question
+        return [question.words[at] for at in question.find(question.content - self.new.content)]
+
+    def _has_typed_value(self) -> bool:
+        kinds = {self.old.kinds[at] for at in (*self.removed, *self.old_values)} - {Kind.PLAIN}
+        return any(self.new.kinds[at] in kinds for at in self.added)
+
+    def _swaps(self) -> Iterator[tuple[int, int]]:
+        """Each lacking word of the topic with an added word that has the same neighbours."""
+        new, old, steps = self.new, self.old, range(1, 2 * self.width + 1)
+        for was in self.lacking:
+            before = next((old.term(was - x) for x in steps if was - x not in self.lacking), 0)
+            after = next((was + x for x in steps if was + x not in self.lacking), was)
+            for at in (at for at in self.added if new.term(at - 1) == before):
+                values = self.new_values if after in self.old_values else ()
+                if any(new.term(at + x) == old.term(after) or at + x in values for x in steps):
+                    yield was, at
+
+    def _has_same_unit(self, was: int, now: int) -> bool:
+        """Whether two numbers have the same symbols or the same next word, or the new has none."""
+        new, old = self.new, self.old
+        if new.kind(now + 1) in (None, Kind.FUNCTION) or old.term(was + 1) == new.term(now + 1):
+            return True
+        if old.kind(was + 1) is None and new.term(now - 1) in self.topic:  # "on port 6432 since"
+            return True
+        symbols = re.sub(r"[\d.,]", "", old.words[was]), re.sub(r"[\d.,]", "", new.words[now])
+        if symbols[0] == symbols[1] != "" or share_root(old.word(was + 1), new.word(now + 1)):
+            return True
+        return old.kind(was + 1) is new.kind(now + 1) is not Kind.PLAIN  # "3. Mai", "9. Juni"
+
+    def _follows_to(self) -> bool:
+        """Whether a value follows a new "to". If the old text has that word, it may mean "at"."""
+        new, to = self.new, self.to.difference(self.old.words)
+        steps = (1, 2) if new.language == JAPANESE else (-1,) if self.width > 1 else (-1, -2)
+        return any(new.word(at + step) in to for at in self.new_values for step in steps)
+
+
+@cache
+def _revising_words(language: str) -> tuple[frozenset[str], frozenset[str], tuple[str, ...]]:
+    to, now, verbs = (each.split() for each in REVISING_WORDS.get(language, "||").split("|"))
+    return frozenset(to), frozenset(now), tuple(verbs)
+
+
+def _similar(some: Sequence[str], words: Sequence[str], percent: int) -> list[bool]:
+    """Whether each word is similar to one of `some`. Empty outside the script of the model."""
+    if not (some and words and "".join([*some, *words]).isascii()):
+        return []
+    vectors = _MODEL.embed([*some, *words]).astype(np.int32)
+    best = (vectors[: len(some)] @ vectors[len(some) :].T).max(axis=0)
+    return [100 * each >= percent * UNIT for each in best.tolist()]
+
+
+def _factor(one: str, other: str) -> int:
+    """By how many times two numbers differ, rounded up. 0 if one is not written in digits."""
+    found = [_DIGITS.search(each) for each in (one, other)]
+    numbers = sorted(max(1, int(re.sub("[.,]", "", each[0]))) for each in found if each)
+    return -(-numbers[1] // numbers[0]) if len(numbers) == len(found) else 0
+
+
+def _is_noun(text: Statement, at: int) -> bool:
+    """A guess from the English function words around it."""
+    return text.word(at + 1) in _COPULAS or text.word(at - 1) in (*_ARTICLES, "s", "of")
+
+
+def _is_negated(text: Statement) -> bool:
+    return any(word in ("no", "not", "t") for word in text.words)
+
+
+def _skip_article(text: Statement, at: int) -> int:
+    """Outside English, any function word may be one."""
+    is_article = text.kind(at) is Kind.FUNCTION and text.language != ENGLISH
+    return at + (is_article or text.word(at) in _ARTICLES)
+
+
+def _common_length(one: Sequence[int], other: Sequence[int]) -> int:
+    """The length of the common prefix."""
+    differing = (at for at, (a, b) in enumerate(zip(one, other, strict=False)) if a != b)
+    return next(differing, min(len(one), len(other)))
