@@ -10,14 +10,14 @@ from functools import cached_property
 from typing import Final
 
 from hive.memory.queries.ranking import Candidate
-from hive.search.analysis import STOP_TERMS, is_question, terms
+from hive.search.analysis import STOP_TERMS, is_question, stem_terms, terms
 from hive.search.backend import Query
 from hive.search.dates import READ_CHARACTERS_MAX, Prefer, preference, read_dates
-from hive.search.languages import detect
+from hive.search.languages import ENGLISH, detect
 from hive.search.question import reference_ms
 from hive.search.restating import restates
 from hive.search.series import term_set
-from hive.search.statements import BY_CHARACTER, Statement, only_asks
+from hive.search.statements import BY_CHARACTER, Statement, may_ask, only_asks
 
 COMPARED_COUNT: Final = 30
 LEADER_COUNT: Final = 3
@@ -25,8 +25,8 @@ LEADER_COUNT: Final = 3
 PASSING_COUNT_MAX: Final = 4
 """Statements that may pass one hit, so that it stays on the page."""
 LACKING_COUNT_MAX: Final = 3
-CHANGED_WORDS_MAX: Final = 8
-"""Texts that differ in more content words must have at least as many in common."""
+CHANGED_WORDS_MAX: Final = 12
+"""Two texts may differ in this many content words, and in one more for each that they share."""
 LEADER_CLOSENESS_MIN: Final = 60
 """A hit that matches worse is no answer, so nothing can replace it."""
 SENTENCE_BYTES_MAX: Final = 4 * 20
@@ -40,8 +40,10 @@ class Recency:
 
     def __init__(self, query: Query, text_of: Callable[[bytes], str]) -> None:
         self._text, self._text_of = query.text[:READ_CHARACTERS_MAX], text_of
+        self._texts: dict[bytes, str] = {}
         self._statements: dict[bytes, Statement] = {}
         language = detect(self._text).code
+        self._is_english = language == ENGLISH
         self._best: Candidate
         self._terms_per_word = INDEXED_PER_WORD if language in BY_CHARACTER else 1
         now_ms = reference_ms(query)
@@ -59,9 +61,13 @@ class Recency:
         if prefers is Prefer.OLDER:
             prefers = preference(self._text, self._statement(ranked[0]).text)
         head, placed = ranked[:COMPARED_COUNT], ranked[:0]
+        term_count = next((x.matched.bit_count() for x in ranked if not x.is_ended), 0)
         while prefers and head and sum(not each.is_ended for each in placed) < LEADER_COUNT:
             leader = head.pop(0)
-            if passing := self._passing(leader, head, prefers):
+            is_answer = leader.closeness >= LEADER_CLOSENESS_MIN
+            if placed:  # a further answer is as good as the first
+                is_answer = leader.is_strong and leader.matched.bit_count() >= term_count
+            if passing := self._passing(leader, head, prefers) if is_answer else []:
                 head = [each for each in head if each not in passing]
             placed += [*(_as_strong_as(each, leader) for each in passing), leader]
         return [*placed, *head, *ranked[COMPARED_COUNT:]]
@@ -88,12 +94,12 @@ class Recency:
         return bool(is_omissible) or not asking.matched & ~hit.matched
 
     def _only_asks(self, hit: Candidate) -> bool:
-        return only_asks(self._statement(hit), self._question)
+        return may_ask(self._read(hit)) and only_asks(self._statement(hit), self._question)
 
     def _passing(
         self, leader: Candidate, others: Sequence[Candidate], prefers: Prefer
     ) -> list[Candidate]:
-        if leader.is_ended or leader.closeness < LEADER_CLOSENESS_MIN:
+        if leader.is_ended:
             return []
         sentence_max = SENTENCE_BYTES_MAX * self._terms_per_word
         is_sentence = len(leader.words) <= sentence_max
@@ -101,7 +107,7 @@ class Recency:
         rivals = [
             each
             for each in others
-            if each.matched
+            if leader.matched & each.matched
             and (leader.matched & ~each.matched).bit_count() <= lacking_max
             and ((each.stated - leader.stated) * prefers > 0 or leader.is_upcoming)
             and not (each.is_ended or each.is_upcoming)
@@ -114,7 +120,7 @@ class Recency:
             # A first test on the index's terms, which include tags, saves reading most texts.
             other = term_set(each.words) - STOP_TERMS
             changed_max = CHANGED_WORDS_MAX * self._terms_per_word + len(own & other)
-            if max(len(own - other), len(other - own)) > changed_max:
+            if len(own ^ other) > changed_max or not (own & self._names) <= other:
                 continue
             is_reversed = prefers is Prefer.OLDER and each.matched == leader.matched
             later, earlier = (leader, each) if is_reversed else (each, leader)
@@ -127,18 +133,27 @@ class Recency:
     @cached_property
     def _question(self) -> Statement:
         """A short question may not show its language, so the best hit helps."""
-        return Statement(
-            self._text, detect(f"{self._text} {self._text_of(self._best.delta_id)}").code
-        )
+        return Statement(self._text, detect(f"{self._text} {self._read(self._best)}").code)
+
+    @cached_property
+    def _names(self) -> frozenset[int]:
+        """The names in an English question. In other languages their terms vary with the case."""
+        names = [x for x in self._text.split()[1:] if x[0].isupper()] if self._is_english else []
+        return frozenset(stem_terms(" ".join(names)))
 
     @cached_property
     def _indexed_terms(self) -> frozenset[int]:
         return frozenset(terms(self._text).tolist())
 
+    def _read(self, hit: Candidate) -> str:
+        if (id := hit.delta_id) not in self._texts:
+            self._texts[id] = self._text_of(id)[:READ_CHARACTERS_MAX]
+        return self._texts[id]
+
     def _statement(self, hit: Candidate) -> Statement:
         if (id := hit.delta_id) not in self._statements:
             self._statements[id] = Statement(
-                self._text_of(id), self._question.language, self._question
+                self._read(hit), self._question.language, self._question
             )
         return self._statements[id]
 

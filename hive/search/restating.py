@@ -13,11 +13,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from functools import cache, cached_property
-from itertools import compress, product
+from functools import cache, cached_property, lru_cache
+from itertools import product
 from typing import Final
 
 import numpy as np
+from numpy.typing import NDArray
 
 from hive.search.dates import names_present
 from hive.search.embedders.static import StaticEmbedder
@@ -27,35 +28,34 @@ from hive.search.scoring import UNIT
 from hive.search.statements import BY_CHARACTER, Kind, Statement, share_root
 
 POINTS: Final = {
-    "same sentence": 3,
-    "same opening": 8,
-    "other predicate": -10,
-    "whole topic": 4,
-    "question terms": 1,
-    "more of the question": -4,
-    "no other word": 5,
+    "same opening": 9,  # up to a number or a name
+    "other predicate": -10,  # "Ann took the minutes"
+    "whole topic": 6,
+    "no other word": 6,  # it adds only a value
     "further word": -2,
-    "similar word": 9,
-    "other verb": 5,
-    "other subject": -5,
-    "swapped word": -11,
-    "swapped noun": -11,
-    "swapped name": -15,
-    "other type": -8,
-    "old value": 12,
-    "negation": 17,
-    "other state": 9,
+    "similar word": 8,  # "price" for "cost"
+    "other verb": 5,  # the lacking word followed the subject
+    "other subject": -6,  # "The ticket costs" for "The plan costs"
+    "swapped word": -11,  # "closes at 6" for "opens at 8"
+    "swapped noun": -12,  # "The idle timeout" for "The initial timeout"
+    "swapped name": -16,
+    "other type": -9,  # no number, day or name for the old one
+    "old value": 11,  # "left Acme for Globex"
+    "negation": 16,  # "Ann no longer lives in Paris"
+    "other state": 11,  # "is shut" for "is open"
     "now": 14,
     "verb of change": 4,
-    "changed value": 8,
-    "to": 8,
-    "perfect tense": 9,
-    "near number": 7,
-    "far number": -8,
-    "other unit": -8,
+    "changed value": 8,  # a verb of change, and a value of the same type
+    "to": 7,  # "moved to Berlin"
+    "to a quantity": 5,  # "rose to 35 euros"
+    "perfect tense": 9,  # "has been diverted"
+    "near number": 6,
+    "far number": -9,  # "50 euros" for "3000 euros"
+    "other unit": -9,  # "12 seats" for "200 dollars"
 }
 """The points follow a logistic regression on the development facts of `hive bench quality`."""
-POINTS_MIN: Final = 7
+POINTS_MIN: Final = 5
+NUMBERS_MAX: Final = 8
 NEAR_FACTOR: Final = 2
 FAR_FACTOR: Final = 4
 UNCOUNTED_WORDS_MAX: Final = 5
@@ -63,6 +63,7 @@ UNCOUNTED_WORDS_MAX: Final = 5
 # Cosine similarities of single words, in per cent.
 SYNONYM_PERCENT: Final = 30
 CHANGE_PERCENT: Final = 25
+WORDS_CACHED_MAX: Final = 1_024
 
 _CHANGE_WORDS: Final = "moved changed switched migrated"
 _ARTICLES: Final = ("a", "an", "the")
@@ -135,7 +136,7 @@ class _Pair:
             is_joined = new.word(at - 1) in ("s", "of") and new.word(at - 1) not in old.words
             if is_joined and new.term(at - 2) in self.shared and at not in self.changes:
                 is_verb = at + 1 in self.changes or new.term(at + 1) in self.shared
-                if is_verb and not any(_similar(self._missing(), [new.words[at]], SYNONYM_PERCENT)):
+                if is_verb and not _are_similar(self._missing(), [new.words[at]]):
                     return True
                 if new.word(at - 1) == "of" and self.lacking and self.is_typed:
                     return True
@@ -148,7 +149,7 @@ class _Pair:
 
     def wording(self) -> Evidence:
         """How alike the two sentences are."""
-        new, old, start, asked = self.new, self.old, self.start, self.question.content
+        new, old, start = self.new, self.old, self.start
         was, now = _skip_article(old, start), _skip_article(new, start)
         is_replaced = was in self.removed and new.term(now) not in old.content and not self.lacking
         is_same_slot = is_replaced and old.kinds[was] is new.kind(now)
@@ -160,12 +161,9 @@ class _Pair:
         has_same_opening = is_same_slot and start > 0 and old.kinds[was] is not Kind.PLAIN
         has_same_subject = old.order[old.places[0]] == new.order[new.places[0]]
         further = (len(self.removed) + len(self.added)) // self.width - UNCOUNTED_WORDS_MAX
-        yield "same sentence", is_same_sentence
         yield "same opening", has_same_opening
         yield "other predicate", has_same_subject and not (is_same_sentence or has_same_opening)
         yield "whole topic", not self.lacking
-        yield "question terms", 4 * len(asked & new.content) // max(1, len(asked))
-        yield "more of the question", bool(asked & new.content - old.content) and not is_same_slot
         yield "no other word", not self.others
         yield "further word", 0 if self.kind is Kind.NUMBER else max(0, further)
 
@@ -173,9 +171,11 @@ class _Pair:
         """What became of the topic's words that `new` lacks."""
         new, old, swaps = self.new, self.old, list(self._swaps())
         is_new_subject = new.places[0] in self.added and new.places[0] not in self.changes
-        is_unexplained = bool(swaps) and not (self.says_now or self.changes or self.is_other_state)
+        is_unexplained = bool(swaps) and not (
+            self.says_now or self.changes or self.is_other_state or self._has_both_values()
+        )
         added = [new.words[at] for at in self.added]
-        yield "similar word", any(_similar(self._missing(), added, SYNONYM_PERCENT))
+        yield "similar word", _are_similar(self._missing(), added)
         yield "other verb", any(old.term(at - 1) in self.shared for at in self.lacking)
         yield "other subject", old.places[0] in self.lacking and is_new_subject
         yield (
@@ -188,16 +188,17 @@ class _Pair:
     def value(self) -> Evidence:
         """Whether `new` has a value that could replace the old one."""
         new, old = self.new, self.old
-        repeated = [old.order[at] in new.content for at in self.old_values]
-        has_both = bool(self.new_values) and any(repeated) and (self.is_typed or all(repeated))
-        # "From Cork to Oslo" fits any journey, so there the verb must show a change.
-        is_route = self._follows_to() and ("from" in new.words or new.language != ENGLISH)
-        is_negated = _is_negated(new) != _is_negated(old)
-        yield "other type", self.is_typed and not self._has_typed_value()
-        yield "old value", has_both and (bool(self.changes) or not is_route)
-        yield "negation", is_negated and not (self.lacking or self.removed)
+        is_negated = _is_negated(new) != _is_negated(old) and not (self.lacking or self.removed)
+        yield "other type", self.is_typed and not (self._has_typed_value() or is_negated)
+        # "From Cork to Oslo" fits any journey or delivery, so there the verb must show a change.
+        yield (
+            "old value",
+            self._has_both_values() and (bool(self.changes) or not self._follows_to()),
+        )
+        yield "negation", is_negated
         yield "other state", self.is_other_state
-        if self.kind is Kind.NUMBER and (pairs := list(product(self.old_values, self.new_values))):
+        pairs = list(product(self.old_values[:NUMBERS_MAX], self.new_values[:NUMBERS_MAX]))
+        if self.kind is Kind.NUMBER and pairs:
             factors = [_factor(old.words[was], new.words[now]) for was, now in pairs]
             least = min(filter(None, factors), default=0)
             yield "near number", 0 < least <= NEAR_FACTOR
@@ -211,6 +212,7 @@ class _Pair:
         yield "verb of change", bool(self.changes)
         yield "changed value", bool(self.changes) and self._has_typed_value()
         yield "to", follows_to and (self.is_typed or bool(self.changes))
+        yield "to a quantity", follows_to and self.kind in (Kind.NUMBER, Kind.DAY)
         yield "perfect tense", new.language == ENGLISH and bool(_PERFECT.search(new.text))
 
     @cached_property
@@ -224,12 +226,15 @@ class _Pair:
                 at for at in fresh if any(new.words[at].startswith(self.verbs, x) for x in skips)
             ]
         plain = [at for at in fresh if new.kinds[at] is Kind.PLAIN]
-        marks = _similar([_CHANGE_WORDS], [new.words[at] for at in plain], CHANGE_PERCENT)
-        return list(compress(plain, marks))
+        return [at for at in plain if _reports_change(new.words[at])]
 
     def _missing(self) -> list[str]:
         question = self.question
         return [question.words[at] for at in question.find(question.content - self.new.content)]
+
+    def _has_both_values(self) -> bool:
+        repeated = [self.old.order[at] in self.new.content for at in self.old_values]
+        return bool(self.new_values) and any(repeated) and (self.is_typed or all(repeated))
 
     def _has_typed_value(self) -> bool:
         kinds = {self.old.kinds[at] for at in (*self.removed, *self.old_values)} - {Kind.PLAIN}
@@ -271,13 +276,23 @@ def _revising_words(language: str) -> tuple[frozenset[str], frozenset[str], tupl
     return frozenset(to), frozenset(now), tuple(verbs)
 
 
-def _similar(some: Sequence[str], words: Sequence[str], percent: int) -> list[bool]:
-    """Whether each word is similar to one of `some`. Empty outside the script of the model."""
-    if not (some and words and "".join([*some, *words]).isascii()):
-        return []
-    vectors = _MODEL.embed([*some, *words]).astype(np.int32)
-    best = (vectors[: len(some)] @ vectors[len(some) :].T).max(axis=0)
-    return [100 * each >= percent * UNIT for each in best.tolist()]
+def _are_similar(some: Sequence[str], others: Sequence[str]) -> bool:
+    """Whether any pair is. The model finds all words of another script similar, so they are not."""
+    one, other = ([_vector(x) for x in each if x.isascii()] for each in (some, others))
+    return any(100 * int(x.dot(y)) >= SYNONYM_PERCENT * UNIT for x, y in product(one, other))
+
+
+@lru_cache(maxsize=4 * WORDS_CACHED_MAX)
+def _reports_change(word: str) -> bool:
+    similarity = int(_vector(word).dot(_vector(_CHANGE_WORDS)))
+    return word.isascii() and 100 * similarity >= CHANGE_PERCENT * UNIT
+
+
+@lru_cache(maxsize=WORDS_CACHED_MAX)
+def _vector(word: str) -> NDArray[np.float32]:
+    """Floats multiply faster, and are exact for these small integers."""
+    vector: NDArray[np.float32] = _MODEL.embed([word])[0].astype(np.float32)
+    return vector
 
 
 def _factor(one: str, other: str) -> int:

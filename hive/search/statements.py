@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 import zlib
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from enum import Enum, auto
 from functools import cache
 from typing import Final
 
-from hive.search.analysis import QUESTION_WORDS, STOP_WORDS, stem_terms
+from hive.search.analysis import QUESTION_WORDS, STOP_WORDS, TERM_BYTES_MAX, stem_terms
 from hive.search.dates import READ_CHARACTERS_MAX, is_calendar_name, is_count_word
 from hive.search.function_words import UNSPACED_WORDS
 from hive.search.languages import ENGLISH, JAPANESE, is_function_word
@@ -26,6 +26,7 @@ _ADDRESS_OR_NUMBER: Final = r"[\w.]{1,64}@[\w.]+\w|[$€£#]?\d+(?:[.,:]\d+)*[a-
 _ASCII_WORD: Final = re.compile(rf"{_ADDRESS_OR_NUMBER}|[^\W_]+")
 _DIRECT_QUESTION: Final = re.compile(r"(?:[^.!?;\n\u3002]|\.(?=\w))*[?\uff1f\u061f]\s*")
 _ASKING_WORDS: Final = QUESTION_WORDS | {"if", "whether"}
+_ASKING_HINT: Final = re.compile(r"[?\uff1f\u061f]|(?<![a-z])(?:wh|how|if)", re.IGNORECASE)
 _CLAUSE_BREAK: Final = re.compile(r"[,.:;!?]\s+\S")
 
 
@@ -101,6 +102,11 @@ def share_root(one: str, other: str) -> bool:
     return shorter >= length and one[:length] == other[:length] and (one + other).isalpha()
 
 
+def may_ask(text: str) -> bool:
+    """A quick test that is true whenever `only_asks` is."""
+    return _ASKING_HINT.search(text) is not None
+
+
 def only_asks(text: Statement, question: Statement) -> bool:
     """Whether the text is one question, or has the whole topic inside an indirect one."""
     if _DIRECT_QUESTION.fullmatch(text.text):
@@ -140,9 +146,8 @@ def _kind(word: str, language: str) -> Kind:
 
 def _terms(words: list[str]) -> list[int]:
     """One term for each word: that of its stem, or else a hash of the whole word."""
-    plain = [word for word in words if word.isascii() and word.isalpha()]
-    stems: Iterable[int] = stem_terms(" ".join(plain))
-    known = dict(zip(plain, stems, strict=False)) if max(map(len, plain), default=0) < 99 else {}
+    plain = [x for x in words if x.isascii() and x.isalpha() and len(x) <= TERM_BYTES_MAX]
+    known = dict(zip(plain, stem_terms(" ".join(plain)), strict=True))
     return [known.get(word) or _term(word) for word in words]
 
 

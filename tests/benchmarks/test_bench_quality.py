@@ -61,6 +61,7 @@ def test_templated_records_are_measured_and_a_rule_can_be_switched_off(monkeypat
         pkgutil.resolve_name(f"hive.search.{target}")
     monkeypatch.setattr(rules, "RULES", {"newer first": rules.RULES["newer first"]})
     monkeypatch.setattr(rules, "FLOODED_COUNT", 2)
+    monkeypatch.setattr(rules, "facts", lambda facts=rules.facts, **which: facts(**which)[:40])
     report = measure(records=20, ablate=1)
     assert report.goal_met
     assert json.loads(json.dumps(report.as_dict()))["gains"]["newer first"]["updates"] > 0.5

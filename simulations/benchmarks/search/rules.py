@@ -14,7 +14,7 @@ from typing import Final
 from unittest.mock import patch
 
 from hive.search.embedders.static import StaticEmbedder
-from hive.search.statements import POINTS
+from hive.search.restating import POINTS
 
 from .facts import Fact, facts
 from .question_answering import (
@@ -44,12 +44,8 @@ RULES: Final[dict[str, tuple[str, object]]] = {
     "short turns": ("scoring.Corpus._brevity", property(lambda _: 0)),
     "rarity vector": ("retrieval.rarity_vector", lambda question, *_: question.vector),
     "newer first": ("recency.LEADER_COUNT", 0),
-    "rewording": ("statements._is_reworded", lambda *_: False),
-    **{f"rewording: {name}": ("statements.POINTS", POINTS | {name: 0}) for name in POINTS},
-    "loose texts": ("statements._is_loose", lambda *_: False),
-    "other predicate": ("statements._is_other_predicate", lambda *_: False),
-    "narrowed subject": ("statements._is_narrowed", lambda *_: False),
-    "other subject": ("statements._has_other_subject", lambda *_: False),
+    **{f"restating: {name}": ("restating.POINTS", POINTS | {name: 0}) for name in POINTS},
+    "narrowed subject": ("restating._Pair.is_narrowed", lambda _: False),
     "statements first": ("recency.only_asks", lambda *_: False),
     "other kinds": ("retrieval.Retrieval._other_kinds", lambda *_: []),
     "echoes": ("flooding.FloodGuard._flooders", lambda *_: set()),
@@ -104,7 +100,7 @@ def _rows(figures: Mapping[str, float]) -> list[str]:
 def measure_rules(
     record_count: int, sets: Mapping[str, Sequence[Collection]], *, ablates: bool
 ) -> RulesReport:
-    """`sets` add a figure each. If it `ablates`, all figures are measured again for each rule."""
+    """`sets` add a figure each. If it `ablates`, the figures are measured again for each rule."""
     embedder, (records, findings) = (
         StaticEmbedder(),
         templated_records(max(record_count, RECORDS_MIN)),
@@ -148,8 +144,10 @@ def measure_rules(
     figures["keyword flood"] = partial(_kept_share, targets, keyword_flood)
     measured, gains = {name: figure() for name, figure in figures.items()}, {}
     for rule, (target, value) in RULES.items() if ablates else ():
+        # Floods take the longest, and no single piece of evidence for a restatement is about them.
+        names = [x for x in figures if not (x.endswith("flood") and rule.startswith("restating"))]
         with patch(f"hive.search.{target}", value):
-            gains[rule] = {name: measured[name] - figure() for name, figure in figures.items()}
+            gains[rule] = {name: measured[name] - figures[name]() for name in names}
     return RulesReport(
         fmean(_share(each, alone.bm25(each.text), PAGE_COUNT) for each in records.questions),
         {name: _recall([(each, records.questions)]) for name, each in divisions.items()},

@@ -1,0 +1,68 @@
+"""Whether a later text replaces an earlier answer, without an index."""
+
+from statistics import fmean
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from hive.search.languages import detect
+from hive.search.restating import POINTS, evidence, restates
+from hive.search.statements import Statement, may_ask, only_asks
+from simulations.benchmarks.search.facts import facts
+
+
+def read(question, old, new):
+    language = detect(f"{question} {old}").code
+    asked = Statement(question, language)
+    return Statement(new, language, asked), Statement(old, language, asked), asked
+
+
+def replaces(question, old, new):
+    later, earlier, asked = read(question, old, new)
+    return restates(later, earlier, asked) and not only_asks(later, asked)
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        "Which bank does the club use?|The club uses Barclays|The club left Barclays for Monzo"
+        "|The club's treasurer uses Monzo",
+        "Who is the CEO of Verta?|The CEO of Verta is Jan Novak|Verta's new CEO is Omar Aziz"
+        "|The CEO of Verta visited Japan",
+        "What is the port?|The port is 5432|The new port is 6432|The staging port is 5433",
+        "When is the launch?|The launch is on 30 June|The launch was postponed to 2 July"
+        "|The launch costs 40 euros",
+        "Wo arbeitet Heike?|Heike arbeitet bei Bayer|Heike ist zu Merck gewechselt"
+        "|Heike kauft bei Aldi",
+        "Où habite Chloé ?|Chloé habite à Nantes|Chloé a déménagé à Lille|Chloé a visité Nice",
+        "Где живёт Антон?|Антон живёт в Туле|Антон переехал в Пермь|Антон съездил в Сочи",
+        "ห้องประชุมมีกี่ที่นั่ง|ห้องประชุมมี 20 ที่นั่ง|ห้องประชุมมี 30 ที่นั่ง|ห้องประชุมอยู่ชั้น 3",
+        "राम कहाँ रहता है?|राम दिल्ली में रहता है|राम अब मुंबई में रहता है|राम चाय पीता है",
+        "회의는 언제입니까?|회의는 3시입니다|회의가 4시로 변경되었습니다|회의는 길었습니다",
+    ],
+    ids=["old value", "new", "modifier", "date", "de", "fr", "ru", "th", "hi", "ko"],
+)
+def test_a_rewording_replaces_the_answer_and_a_look_alike_does_not(case):
+    question, old, update, other = case.split("|")
+    assert replaces(question, old, update)
+    assert not replaces(question, old, other)
+
+
+def test_most_held_out_updates_are_recognised_and_few_look_alikes():
+    groups = facts(is_held_out=True)
+    updates = [replaces(x.question, x.answer, text) for x in groups for text in x.updates]
+    others = [replaces(x.question, x.answer, text) for x in groups for text in x.others]
+    assert fmean(updates) > 0.6
+    assert fmean(others) < 0.07
+
+
+WORDS = "the The a Ann 's of is to now not if who 3 May $5 5% port Порт 港 น้ำ ? \ud800"
+TEXTS = st.text(st.characters()) | st.lists(st.sampled_from(WORDS.split())).map(" ".join)
+
+
+@given(TEXTS, TEXTS, TEXTS)
+def test_any_three_texts_give_known_evidence(question, old, new):
+    later, earlier, asked = read(question, old, new)
+    assert evidence(later, earlier, asked).keys() <= POINTS.keys()
+    assert may_ask(new) or not only_asks(later, asked)
