@@ -28,33 +28,36 @@ from hive.search.scoring import UNIT
 from hive.search.statements import BY_CHARACTER, Kind, Statement, share_root
 
 POINTS: Final = {
-    "same opening": 9,  # up to a number or a name
-    "other predicate": -10,  # "Ann took the minutes"
-    "whole topic": 6,
-    "no other word": 6,  # it adds only a value
-    "further word": -2,
-    "similar word": 8,  # "price" for "cost"
-    "other verb": 5,  # the lacking word followed the subject
+    "same sentence": 5,  # only the value differs
+    "same opening": 8,  # up to a number or a name
+    "other predicate": -8,  # "Ann took the minutes"
+    "whole topic": 5,
+    "no other word": 4,  # it adds only a value
+    "further word": -3,
+    "similar word": 9,  # "price" for "cost"
+    "shared root": 5,  # "supplier" for "supplies"
+    "other verb": 4,  # the lacking word followed the subject
     "other subject": -6,  # "The ticket costs" for "The plan costs"
     "swapped word": -11,  # "closes at 6" for "opens at 8"
     "swapped noun": -12,  # "The idle timeout" for "The initial timeout"
     "swapped name": -16,
-    "other type": -9,  # no number, day or name for the old one
-    "old value": 11,  # "left Acme for Globex"
+    "other type": -10,  # no number, day or name for the old one
+    "old value": 13,  # "left Acme for Globex"
     "negation": 16,  # "Ann no longer lives in Paris"
     "other state": 11,  # "is shut" for "is open"
-    "now": 14,
+    "now": 16,
     "verb of change": 4,
-    "changed value": 8,  # a verb of change, and a value of the same type
-    "to": 7,  # "moved to Berlin"
-    "to a quantity": 5,  # "rose to 35 euros"
+    "changed value": 10,  # a verb of change, and a value of the same type
+    "to": 6,  # "moved to Berlin"
+    "to a quantity": 7,  # "rose to 35 euros"
     "perfect tense": 9,  # "has been diverted"
     "near number": 6,
-    "far number": -9,  # "50 euros" for "3000 euros"
+    "far number": -11,  # "50 euros" for "3000 euros"
     "other unit": -9,  # "12 seats" for "200 dollars"
 }
-"""The points follow a logistic regression on the development facts of `hive bench quality`."""
-POINTS_MIN: Final = 5
+"""Fitted to the development facts of `hive bench quality`. A wrong promotion counted twice as much
+as a missed one."""
+POINTS_MIN: Final = 7
 NUMBERS_MAX: Final = 8
 NEAR_FACTOR: Final = 2
 FAR_FACTOR: Final = 4
@@ -161,6 +164,7 @@ class _Pair:
         has_same_opening = is_same_slot and start > 0 and old.kinds[was] is not Kind.PLAIN
         has_same_subject = old.order[old.places[0]] == new.order[new.places[0]]
         further = (len(self.removed) + len(self.added)) // self.width - UNCOUNTED_WORDS_MAX
+        yield "same sentence", is_same_sentence
         yield "same opening", has_same_opening
         yield "other predicate", has_same_subject and not (is_same_sentence or has_same_opening)
         yield "whole topic", not self.lacking
@@ -176,6 +180,7 @@ class _Pair:
         )
         added = [new.words[at] for at in self.added]
         yield "similar word", _are_similar(self._missing(), added)
+        yield "shared root", self._has_derived_word()
         yield "other verb", any(old.term(at - 1) in self.shared for at in self.lacking)
         yield "other subject", old.places[0] in self.lacking and is_new_subject
         yield (
@@ -231,6 +236,12 @@ class _Pair:
     def _missing(self) -> list[str]:
         question = self.question
         return [question.words[at] for at in question.find(question.content - self.new.content)]
+
+    def _has_derived_word(self) -> bool:
+        """Whether a word of the topic has another ending, not only another last letter."""
+        forms = {self.old.order[at]: self.old.words[at] for at in self.old.find(self.shared)}
+        pairs = ((self.new.words[at], forms[self.new.order[at]]) for at in self.new.find(forms))
+        return not self.lacking and any(x[:-1] not in y and y not in x for x, y in pairs)
 
     def _has_both_values(self) -> bool:
         repeated = [self.old.order[at] in self.new.content for at in self.old_values]
