@@ -18,8 +18,8 @@ from hive.search.backend import Entry, split_source
 from hive.search.catalogue import GENERIC_SOURCES
 from hive.search.languages import SAMPLE_CHARACTERS, detect, is_function_word
 
-_OWNER: Final = re.compile(r"^(?:commons/)?[^/]*")
-"""The start of a namespace, which says who shares it. The rest may name a user: `acme/ann`."""
+_OWNER: Final = re.compile("^[^/]*")
+"""The start of a namespace, which says who shares it. The rest may name a user or a topic."""
 _QUOTES: Final = str.maketrans("\u2018\u2019\u201c\u201d\u00a0", "''\"\" ")
 _EXTRA_SPACES: Final = re.compile(r" (?<=\S ) +")  # indentation has a meaning, so it stays
 _SENTENCE_START: Final = re.compile(r"(?:\n|[.!?] )([^\W\d_]++)(?=(?:,? |')\w)")

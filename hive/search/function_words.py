@@ -121,6 +121,8 @@ REVISING_WORDS: Final = {
 """Three lists between bars: the "to" of "rose to 9", words for "now", and the beginnings of words
 that report a change. For English, the default model recognises the last."""
 
+OF_WORDS: Final = frozenset(["of", "von", "vom", "de", "del", "du", "di", "do", "da", "van", "av"])
+
 LETTERS: Final = {
     "de": "äöüß",
     "es": "áéíóúñ",

@@ -22,7 +22,7 @@ from numpy.typing import NDArray
 
 from hive.search.dates import names_present
 from hive.search.embedders.static import StaticEmbedder
-from hive.search.function_words import REVISING_WORDS
+from hive.search.function_words import OF_WORDS, REVISING_WORDS
 from hive.search.languages import ARABIC, ENGLISH, JAPANESE
 from hive.search.scoring import UNIT
 from hive.search.statements import BY_CHARACTER, Kind, Statement, share_root
@@ -143,12 +143,31 @@ class _Pair:
                     return True
                 if new.word(at - 1) == "of" and self.lacking and self.is_typed:
                     return True
+        if self._has_new_owner():
+            return True
         # "The staging port" for "the port".
         if not (0 < start <= old.places[0] and old.term(start) in self.shared):
             return False
         inserted = range(start, new.order.index(old.order[start]))
         is_modifier = all(at in self.added and at not in self.changes for at in inserted)
         return is_modifier and 0 < len(inserted) <= 2 and not names_present(new.text)
+
+    def _has_new_owner(self) -> bool:
+        """Whether the old subject only qualifies the new one: "the sister of Jonas lives"."""
+        new, old, first = self.new, self.old, self.old.places[0]
+        if self.says_now or self.changes or old.order[first] not in self.shared:
+            return False
+        at = new.find([old.order[first]])[0]
+        before = new.places[: new.places.index(at)]
+        if (
+            len(before) != 1
+            or before[0] not in self.added
+            or new.term(at + 1) != old.term(first + 1)
+        ):
+            return False
+        if self.width > 1 or not OF_WORDS.isdisjoint(new.words[before[0] + 1 : at]):
+            return not _are_similar(self._missing(), [new.words[before[0]]])
+        return before[0] == at - 1 and new.words[at] != old.words[first]  # a genitive
 
     def wording(self) -> Evidence:
         """How alike the two sentences are."""

@@ -10,6 +10,7 @@ import pytest
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.queries.where import flatten
 from hive.search.backend import Attributes, Entry, Query, Role
+from hive.search.folding import subject_of
 from hive.search.index import SearchIndex
 from hive.search.merging import merge
 from hive.search.page import rank_page
@@ -96,6 +97,14 @@ def test_the_same_text_about_another_subject_is_another_fact(store):
     store.add(fact, source="north.md:9", org=b"bell")
     counts = [hit.copy_count for hit in store.hits(fact) if store.texts[hit.delta_id] == fact]
     assert sorted(counts) == [0] * 7 + [1]
+
+
+def test_the_topic_of_a_commons_namespace_is_a_subject():
+    def subject(namespace):
+        return subject_of(Entry(1, bytes(32), namespace, "Has no wheelchair ramp"))
+
+    assert subject("commons/north-hall") != subject("commons/south-hall")
+    assert subject("acme/notes") == subject("bell/notes")
 
 
 def test_the_latest_of_very_many_copies_is_listed(store):

@@ -49,6 +49,22 @@ def test_a_rewording_replaces_the_answer_and_a_look_alike_does_not(case):
     assert not replaces(question, old, other)
 
 
+@pytest.mark.parametrize(
+    "case",
+    [
+        "Where does Jonas live?|Jonas lives in Kassel|The sister of Jonas lives in Ulm",
+        "Wo wohnt Jonas?|Jonas wohnt in Kassel|Die Schwester von Jonas wohnt in Ulm",
+        "Где живёт Ольга?|Ольга живёт в Казани|Сестра Ольги живёт в Перми",
+        "Où habite Marie ?|Marie habite à Lyon|La sœur de Marie habite à Nantes",
+        "¿Dónde vive Carlos?|Carlos vive en Sevilla|La hermana de Carlos vive en Bilbao",
+        "大门的密码是多少？|大门的密码是4711|后大门的密码是1180",
+    ],
+    ids=["en", "de", "ru", "fr", "es", "zh"],
+)
+def test_the_same_statement_about_a_relative_or_a_part_replaces_nothing(case):
+    assert not replaces(*case.split("|"))
+
+
 def test_most_held_out_updates_are_recognised_and_few_look_alikes():
     groups = facts(is_held_out=True)
     updates = [replaces(x.question, x.answer, text) for x in groups for text in x.updates]

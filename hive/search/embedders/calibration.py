@@ -44,7 +44,10 @@ class Calibration:
         questions, answers, rest = np.split(unit(probes), [len(PAIRS), 2 * len(PAIRS)])
         self._question_mean, self._text_mean = questions.mean(axis=0), answers.mean(axis=0)
         if (typical := _agreement(questions, answers)) < ANSWER_SIMILARITY_MIN:
-            raise ModelUnavailable("the model does not tell related texts from unrelated ones")
+            raise ModelUnavailable(
+                "the model does not tell related texts from unrelated ones",
+                hint="choose a model for sentence embeddings that knows English, and restart",
+            )
         self._gain = min(GAIN_MAX, ANSWER_SIMILARITY / typical)
         originals = answers[:TRANSLATED_COUNT]
         self._offsets = {
