@@ -152,6 +152,8 @@ def test_late_vectors_join_the_graph(tmp_path):
         ("Ai là chủ tịch tập đoàn Norvik?", "Bà Lan là chủ tịch của Norvik, một tập đoàn", True),
         ("Giá vé là bao nhiêu?", "Vé có giá 20 nghìn đồng", True),
         ("Khóa hỏng ở đâu?", "Khoá của kho đã hỏng", True),
+        ("창원 공장의 공장장은 누구인가요?", "창원 공장은 크고, 공장장은 박준호이다", True),
+        ("대구 극장은 언제 설립되었나요?", "창원 공장은 1998년에 설립되었다", False),
         ("Kto naprawił drukarkę?", "Naprawa drukarki jest zadaniem Ewy", True),
         ("Kdo opravil tiskárnu?", "Oprava tiskárny je na Evě, která přijde", True),
     ],
