@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
+from functools import lru_cache
 from typing import TypeVar
 
 import numpy as np
@@ -325,10 +326,16 @@ class EncodedColumns:
 def _read_header(content: bytes | memoryview, dimensions: int) -> tuple[int, int, int]:
     """The header's length, and the counts of rows and terms."""
     end = 4 + int.from_bytes(content[:4], "little")
-    saved_dimensions, count, term_count = json.loads(bytes(content[4:end]))
+    saved_dimensions, count, term_count = _parse_header(bytes(content[4:end]))
     if saved_dimensions != dimensions:
         raise SnapshotBroken("the snapshot's vectors have a different dimension")
     return end, count, term_count
+
+
+@lru_cache(maxsize=1_024)
+def _parse_header(header: bytes) -> tuple[int, ...]:
+    """Cached, because most small namespaces have one of a few headers."""
+    return tuple(json.loads(header))
 
 
 @dataclass(frozen=True, slots=True)
@@ -379,10 +386,13 @@ class Places:
         places = cls()
         if not columns:
             return places
-        rows = np.concatenate([each.rows for each in columns])
+        joined = bytearray()  # a list of the arrays would take ten times as much
+        for each in columns:
+            joined += each.rows.data
+        rows, counts = np.frombuffer(joined, np.int64), [each.count for each in columns]
         order = np.argsort(rows, kind="stable")
-        numbers = np.repeat(np.arange(len(columns)), [each.count for each in columns])
-        slots = np.concatenate([np.arange(each.count) for each in columns])
+        numbers = np.repeat(np.arange(len(columns)), counts)
+        slots = np.arange(len(rows)) - (np.cumsum(counts) - counts)[numbers]
         places.count = len(rows)
         places._rows = np.concatenate([rows[order], np.zeros(CAPACITY_MIN, dtype=np.int64)])
         places._numbers = _grown(numbers[order].astype(np.int32), len(places._rows))

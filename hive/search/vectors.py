@@ -9,6 +9,9 @@ because creating and syncing a file costs far more than their few rows. When one
 changes, all of them are saved again, so that the old pack and its forgotten rows can be deleted. A
 packed namespace stays encoded in memory until its next use, and a small one that has been idle is
 encoded again.
+
+The manifest is written and parsed a few entries at a time. The allocator would not return the
+memory of a temporary object for each namespace.
 """
 
 from __future__ import annotations
@@ -17,14 +20,13 @@ import hashlib
 import heapq
 import json
 import os
-import sys
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import cache, partial
+from functools import partial
 from itertools import islice
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
@@ -83,10 +85,21 @@ class _RecentUses:
 class _Namespace:
     """Columns, perhaps a graph over them, and the name of their saved files."""
 
-    __slots__ = ("_uses", "graph", "graphed_count", "number", "pack", "saved", "stored")
+    __slots__ = (
+        "_uses",
+        "end",
+        "graph",
+        "graphed_count",
+        "name",
+        "number",
+        "pack",
+        "saved",
+        "start",
+        "stored",
+    )
 
-    def __init__(self, stored: Columns | EncodedColumns, uses: _RecentUses) -> None:
-        self._uses = uses
+    def __init__(self, name: str, stored: Columns | EncodedColumns, uses: _RecentUses) -> None:
+        self.name, self._uses = name, uses
         if isinstance(stored, Columns):
             uses.note(self)
         self.stored = stored
@@ -97,6 +110,16 @@ class _Namespace:
         self.saved: _Saved | None = None
         self.pack = ""
         """The pack that has the last saved state, even if that is out of date."""
+        self.start = self.end = 0
+        """Its range of bytes in that pack."""
+
+    def place_in(self, pack: _Saved, start: int, end: int) -> None:
+        self.saved, self.pack, self.start, self.end = pack, pack.columns_file, start, end
+
+    @property
+    def manifest_entry(self) -> tuple[object, ...]:
+        assert self.saved is not None
+        return self.name, *self.saved, *((self.start, self.end) if self.pack else (0, None))
 
     @property
     def columns(self) -> Columns:
@@ -121,13 +144,31 @@ class _Namespace:
 
 
 class _Saved(NamedTuple):
+    """The namespaces of a pack share one."""
+
     columns_file: str
     columns_digest: str
-    graph_file: str
-    graph_digest: str
-    start: int = 0
-    end: int | None = None
-    """The range of bytes in a pack."""
+    graph_file: str = ""
+    graph_digest: str = ""
+
+
+class _PackReader:
+    """Reads each pack once, and keeps it only until all of its bytes have been taken."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self._open: dict[str, tuple[_Saved, memoryview, int]] = {}
+
+    def take(self, file: str, digest: str, start: int, end: int) -> tuple[_Saved, bytes]:
+        """Returns a copy, because a view of the pack would keep forgotten rows in memory."""
+        if file in self._open:
+            saved, content, left = self._open.pop(file)
+        else:
+            saved, content = _Saved(file, digest), read_checked(self._directory / file, digest)
+            left = len(content)
+        if left > end - start:
+            self._open[file] = saved, content, left - (end - start)
+        return saved, bytes(content[start:end])
 
 
 class VectorIndex:
@@ -137,7 +178,7 @@ class VectorIndex:
         self._dimensions = dimensions
         self._config = config
         self._namespaces: dict[str, _Namespace] = {}
-        self._numbered: list[tuple[str, _Namespace]] = []
+        self._numbered: list[_Namespace] = []
         self._places = Places()
         self._ungraphed: dict[str, None] = {}
         self._uses = _RecentUses()
@@ -196,7 +237,7 @@ class VectorIndex:
         """Adds a row newer than `last_row`; `grow_graphs` then brings it into the graph."""
         held = self._namespaces.get(namespace)
         if held is None:
-            held = self._admit(namespace, _Namespace(Columns(self._dimensions), self._uses))
+            held = self._admit(namespace, Columns(self._dimensions))
         self._uses.note(held)
         slot = held.columns.append(row_id, delta_id, vector, terms, attributes)
         self._places.append(row_id, held.number, slot)
@@ -223,7 +264,7 @@ class VectorIndex:
         if place is None:
             return False
         number, slot = place
-        held = self._numbered[number][1]
+        held = self._numbered[number]
         if not held.columns.live[slot]:
             return False
         had_vector = held.columns.vectors[slot].any()
@@ -238,7 +279,7 @@ class VectorIndex:
         for row, number, slot in self._places.above(after_row):
             if row > last_row:
                 return
-            columns = self._numbered[number][1].columns
+            columns = self._numbered[number].columns
             if columns.live[slot] and not columns.vectors[slot].any():
                 yield row, columns.delta_id(slot)
 
@@ -246,7 +287,7 @@ class VectorIndex:
         """Gives a row its vector, unless it has been forgotten."""
         if (place := self._places.find(row_id)) is None:
             return
-        held, slot = self._numbered[place[0]][1], place[1]
+        held, slot = self._numbered[place[0]], place[1]
         if held.columns.live[slot]:
             held.columns.vectors[slot], held.saved = vector, None
             if held.graph is not None and slot < held.graphed_count:
@@ -255,20 +296,20 @@ class VectorIndex:
     def is_live(self, row_id: int) -> bool:
         """Whether a row is held and not forgotten."""
         place = self._places.find(row_id)
-        return place is not None and bool(self._numbered[place[0]][1].columns.live[place[1]])
+        return place is not None and bool(self._numbered[place[0]].columns.live[place[1]])
 
     def find(self, row_id: int) -> Near | None:
         """A live row by its id, with score 0."""
         place = self._places.find(row_id)
         if place is None:
             return None
-        name, held = self._numbered[place[0]]
-        return _near(name, held.columns, place[1], 0) if held.columns.live[place[1]] else None
+        held, slot = self._numbered[place[0]], place[1]
+        return _near(held.name, held.columns, slot, 0) if held.columns.live[slot] else None
 
     def locate(self, row_id: int) -> tuple[Columns, int] | None:
         """The columns and slot of a row, forgotten or not."""
         place = self._places.find(row_id)
-        return None if place is None else (self._numbered[place[0]][1].columns, place[1])
+        return None if place is None else (self._numbered[place[0]].columns, place[1])
 
     def shortlist(
         self, namespace: str, vector: NDArray[np.int8], count: int
@@ -284,14 +325,14 @@ class VectorIndex:
     def delta_in(self, row_id: int) -> bytes | None:
         """The delta of a row, forgotten or not; None where the row is not held."""
         place = self._places.find(row_id)
-        return None if place is None else self._numbered[place[0]][1].columns.delta_id(place[1])
+        return None if place is None else self._numbered[place[0]].columns.delta_id(place[1])
 
     def live_above(self, row_id: int) -> Iterator[tuple[int, str, list[int]]]:
         """(row id, namespace, terms) of every live row above `row_id`, ascending."""
         for row, number, slot in self._places.above(row_id):
-            name, held = self._numbered[number]
+            held = self._numbered[number]
             if held.columns.live[slot]:
-                yield row, name, held.columns.terms_of(slot)
+                yield row, held.name, held.columns.terms_of(slot)
 
     def nearest(
         self, vector: NDArray[np.int8], namespaces: Sequence[str], count: int
@@ -312,48 +353,55 @@ class VectorIndex:
         self._drop_forgotten()
         self._save_changed(directory)
         sync_directory(directory)
-        entries = [
-            [name, *held.saved] for name, held in self._namespaces.items() if held.saved is not None
-        ]
-        manifest = json.dumps([FORMAT, stamp, self.last_row, entries]).encode()
-        write_checked(directory / MANIFEST, [manifest])
-        kept = {MANIFEST, *(entry[1] for entry in entries), *(entry[3] for entry in entries)}
+        write_checked(directory / MANIFEST, self._manifest(stamp))
+        files = {held.saved for held in self._numbered if held.saved is not None}
+        kept = {MANIFEST, *(x.columns_file for x in files), *(x.graph_file for x in files)}
         for name in sorted(set(os.listdir(directory)) - kept):
             (directory / name).unlink()
+
+    def _manifest(self, stamp: str) -> Iterator[bytes]:
+        """The JSON of `[format, stamp, last row, entries]`, in pieces."""
+        yield json.dumps([FORMAT, stamp, self.last_row, []]).encode()[:-2]
+        for at in range(0, len(self._numbered), PACK_COUNT_MAX):
+            entries = [held.manifest_entry for held in self._numbered[at : at + PACK_COUNT_MAX]]
+            yield (b", " if at else b"") + json.dumps(entries).encode()[1:-1]
+        yield b"]]"
 
     def _save_changed(self, directory: Path) -> None:
         outdated = {held.pack for held in self._namespaces.values() if held.saved is None} - {""}
         for held in self._namespaces.values():
             if held.pack in outdated:
                 held.saved, held.pack = None, ""
-        changed = [each for each in self._namespaces.items() if each[1].saved is None]
-        small = [each for each in changed if each[1].is_small]
+        changed = [held for held in self._numbered if held.saved is None]
+        small = [held for held in changed if held.is_small]
         if len(small) >= PACK_COUNT_MIN:
             # In this thread only: packing needs the GIL, and more threads would starve the others.
             for at in range(0, len(small), PACK_COUNT_MAX):
                 self._save_pack(directory, small[at : at + PACK_COUNT_MAX])
-        alone = [each for each in changed if each[1].saved is None]
-        write_side_by_side([partial(self._save, directory, *each) for each in alone])
+        alone = [held for held in changed if held.saved is None]
+        write_side_by_side([partial(self._save, directory, held) for held in alone])
 
     def drop_empty(self) -> None:
         """Removes the namespaces without a live row, so that snapshots lack their names."""
         before = self._numbered
-        if all(held.stored.live_count for _, held in before):
+        if all(held.stored.live_count for held in before):
             return
-        outdated = {held.pack for _, held in before if not held.stored.live_count} - {""}
+        outdated = {held.pack for held in before if not held.stored.live_count} - {""}
         self._namespaces, self._numbered = {}, []
-        for name, held in before:
+        for held in before:
             if held.stored.live_count:
-                self._admit(name, held)
+                self._add(held)
             if held.pack in outdated:
                 held.saved = None
         self._reindex()
 
     def _reindex(self) -> None:
         """Finds the place of every row again, and the namespaces that lack a graph."""
-        self._places = Places.of([held.stored for _, held in self._numbered])
+        self._places = Places.of([held.stored for held in self._numbered])
         count_max = self._config.exact_items_max
-        self._ungraphed = {x: None for x, held in self._numbered if held.lacks_graph(count_max)}
+        self._ungraphed = {
+            held.name: None for held in self._numbered if held.lacks_graph(count_max)
+        }
 
     def _drop_forgotten(self) -> None:
         """Compacts the namespaces that have more forgotten rows than live ones."""
@@ -384,34 +432,33 @@ class VectorIndex:
         return index
 
     def _read(self, directory: Path, stamp: str, notice: Notice) -> None:
-        saved_format, saved_stamp, last_row, entries = json.loads(
-            bytes(read_checked(directory / MANIFEST))
-        )
+        values = _manifest_values(str(read_checked(directory / MANIFEST), "utf-8"))
+        saved_format, saved_stamp, last_row = islice(values, 3)
         if saved_format not in FORMATS_READ:
             raise SnapshotBroken(f"unsupported format {saved_format}")
         if saved_stamp != stamp:
             raise SnapshotBroken(f"made by {saved_stamp}, not {stamp}")
-        read_pack = cache(lambda file, digest: read_checked(directory / file, digest))
-        for name, file, digest, *rest in entries:
-            saved = _Saved(sys.intern(file), sys.intern(digest), *rest)  # a pack's are shared
-            if saved.end is None:
-                content = read_checked(directory / saved.columns_file, saved.columns_digest)
-                held = _Namespace(Columns.from_bytes(content, self._dimensions), self._uses)
-            else:
-                # A copy: a view of the pack would keep forgotten rows in memory.
-                part = read_pack(saved.columns_file, saved.columns_digest)[saved.start : saved.end]
-                held = _Namespace(EncodedColumns(bytes(part), self._dimensions), self._uses)
-                held.pack = saved.columns_file
-            self._admit(name, held).saved = saved
-            if saved.graph_file:
+        packs = _PackReader(directory)
+        for name, file, digest, graph_file, graph_digest, *span in values:
+            if span and span[1] is not None:
+                saved, part = packs.take(file, digest, *span)
+                self._admit(name, EncodedColumns(part, self._dimensions)).place_in(saved, *span)
+                continue
+            content = read_checked(directory / file, digest)
+            held = self._admit(name, Columns.from_bytes(content, self._dimensions))
+            held.saved = saved = _Saved(file, digest, graph_file, graph_digest)
+            if graph_file:
                 self._load_graph(directory, held, saved, notice)
         self._reindex()
         self.last_row = last_row
 
-    def _admit(self, name: str, held: _Namespace) -> _Namespace:
+    def _admit(self, name: str, stored: Columns | EncodedColumns) -> _Namespace:
+        return self._add(_Namespace(name, stored, self._uses))
+
+    def _add(self, held: _Namespace) -> _Namespace:
         held.number = len(self._numbered)
-        self._numbered.append((name, held))
-        self._namespaces[name] = held
+        self._numbered.append(held)
+        self._namespaces[held.name] = held
         return held
 
     def _load_graph(self, directory: Path, held: _Namespace, saved: _Saved, notice: Notice) -> None:
@@ -440,27 +487,26 @@ class VectorIndex:
                 path.unlink()
             raise
 
-    def _save_pack(self, directory: Path, members: Sequence[tuple[str, _Namespace]]) -> None:
-        parts = [b"".join(held.stored.chunks()) for _, held in members]
-        with self._new_stem(directory, members[0][0]) as stem:
+    def _save_pack(self, directory: Path, members: Sequence[_Namespace]) -> None:
+        parts = [b"".join(held.stored.chunks()) for held in members]
+        with self._new_stem(directory, members[0].name) as stem:
             pack = f"{stem}.columns"
             digest = write_checked(directory / pack, [b"".join(parts)], syncs_name=False)
-        start = 0
-        for (_, held), part in zip(members, parts, strict=True):
-            held.saved, held.pack = _Saved(pack, digest, "", "", start, start + len(part)), pack
-            held.stored = EncodedColumns(part, self._dimensions)
-            start += len(part)
+        saved, start = _Saved(pack, digest), 0
+        for held, part in zip(members, parts, strict=True):
+            held.place_in(saved, start, start + len(part))
+            held.stored, start = EncodedColumns(part, self._dimensions), held.end
 
-    def _save(self, directory: Path, name: str, held: _Namespace) -> None:
+    def _save(self, directory: Path, held: _Namespace) -> None:
         graph_file = graph_digest = ""
-        with self._new_stem(directory, name) as stem:
+        with self._new_stem(directory, held.name) as stem:
             if held.graph is not None:
                 graph_file = f"{stem}.graph"
                 held.graph.save(directory / graph_file)
                 graph_digest = file_digest(directory / graph_file)
             chunks = held.stored.chunks()
             digest = write_checked(directory / f"{stem}.columns", chunks, syncs_name=False)
-        held.saved = _Saved(f"{stem}.columns", digest, graph_file, graph_digest)
+        held.saved, held.pack = _Saved(f"{stem}.columns", digest, graph_file, graph_digest), ""
 
     def _extend(self, held: _Namespace, count_max: int) -> int:
         if held.graph is None:
@@ -494,6 +540,22 @@ class VectorIndex:
             scores = columns.dots(vector, first)
             near += best(name, Candidates(columns, scanned), scores, count, score_min=None)
         return near
+
+
+def _manifest_values(text: str) -> Iterator[Any]:
+    """The format, the stamp and the last row of a manifest, and then each entry."""
+    decode, at = json.JSONDecoder().raw_decode, len("[")
+    for _ in range(3):
+        value, end = decode(text, at)
+        yield value
+        at = end + len(", ")
+    at += len("[")
+    while text.startswith("[", at):
+        entry, end = decode(text, at)
+        yield entry
+        at = end + len(", ")
+    if text[at:] not in ("", "]]"):
+        raise SnapshotBroken("the manifest has an unexpected layout")
 
 
 def best(

@@ -1,8 +1,10 @@
 from __future__ import annotations
 
+import json
 import os
 import resource
 import threading
+import tracemalloc
 from pathlib import Path
 
 import numpy as np
@@ -472,6 +474,39 @@ def test_a_packed_namespace_is_decoded_only_when_it_is_used(tmp_path: Path) -> N
     assert not any(isinstance(each, Columns) for each in loaded.stored())
     for each in (index, loaded, load(tmp_path, SCANNED)[0]):
         assert rows(each, vectors(1)[0], names, 120) == [row for row in answer if row != 1]
+
+
+def test_an_idle_namespace_takes_little_memory_also_while_it_is_saved_and_loaded(
+    tmp_path: Path,
+) -> None:
+    count = 3_000
+    index_of(SCANNED, [f"users/{number}" for number in range(count)], count).snapshot(tmp_path, "s")
+    saved_bytes = sum(path.stat().st_size for path in tmp_path.glob("*.columns"))
+    tracemalloc.start()
+    try:
+        loaded, _ = load(tmp_path, SCANNED)
+        kept, loading_peak = tracemalloc.get_traced_memory()
+        tracemalloc.reset_peak()
+        loaded.snapshot(tmp_path, "s")
+        _, saving_peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert loaded.last_row == count
+    assert kept - saved_bytes < 480 * count
+    assert loading_peak - kept < 300 * count
+    assert saving_peak - kept < 150 * count
+
+
+@pytest.mark.parametrize("count", [0, 1, 600])
+def test_the_manifest_is_the_json_that_released_versions_write(tmp_path: Path, count: int) -> None:
+    names, stamp = [f'"], [é{number}' for number in range(count)], 'a "stamp", [1]'
+    index_of(SCANNED, names, count).snapshot(tmp_path, stamp)
+    text = bytes(read_checked(tmp_path / MANIFEST)).decode()
+    entries = json.loads(text)[3]
+    assert text == json.dumps([4, stamp, count, entries])
+    assert all(len(entry) == 7 for entry in entries)
+    loaded, notices = load(tmp_path, SCANNED, stamp)
+    assert (sorted(loaded.namespaces), notices) == (sorted(names), [])
 
 
 def test_a_packed_namespace_gets_a_graph_when_a_lower_limit_makes_one_due(tmp_path: Path) -> None:
