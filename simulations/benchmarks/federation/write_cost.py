@@ -74,18 +74,10 @@ class _Pair:
 
     def __init__(self, stack: ExitStack, program: Sequence[str], write_count: int) -> None:
         folder = Path(stack.enter_context(TemporaryDirectory(prefix="hive-bench-")))
-        federation = self._federation = Federation(folder, orgs=ORGS[:1])
-        stack.callback(federation.stop)
-        federation.found()
-        for enrol in (federation.enrol_first_nodes, federation.enrol_second_nodes):
-            (member,) = enrol()
-            load.serve_http(member)
-            member.start(program)
-            member.await_ready(load.PATIENCE_S)
-        federation.wait(_is_ready, federation.members, "to connect", load.PATIENCE_S, 0.5)
-        enable_governance(federation, load.PATIENCE_S)
-        writer = federation.members[0]
-        writer.call("upgrade")
+        self._federation = Federation(folder, orgs=ORGS[:1])
+        stack.callback(self._federation.stop)
+        start_pair(self._federation, program)
+        writer = self._federation.members[0]
         self._known, *self._new = load.issue(writer, 1 + write_count)
         for act in (partial(load.remember, durability="quorum:2"), load.recall):
             load.for_each([self._known] * WARM_UP_COUNT, act, "warm-up", Counter(), 1)
@@ -99,6 +91,19 @@ class _Pair:
         """The totals since the start."""
         members = self._federation.members
         return Cost(1_000 * sum(cpu_s(x.pid) for x in members), sum(map(_commit_count, members)))
+
+
+def start_pair(federation: Federation, program: Sequence[str]) -> None:
+    """Founds one organisation, and starts its writer and a second holder with governance on."""
+    federation.found()
+    for enrol in (federation.enrol_first_nodes, federation.enrol_second_nodes):
+        (member,) = enrol()
+        load.serve_http(member)
+        member.start(program)
+        member.await_ready(load.PATIENCE_S)
+    federation.wait(_is_ready, federation.members, "to connect", load.PATIENCE_S, 0.5)
+    enable_governance(federation, load.PATIENCE_S)
+    federation.members[0].call("upgrade")
 
 
 def _is_ready(member: Member) -> bool:
