@@ -12,6 +12,9 @@ allowance of the same size, so an organisation at its quota can still forget.
 
 from __future__ import annotations
 
+from collections.abc import Collection
+from itertools import groupby
+from operator import itemgetter
 from typing import Any, Final, Protocol, TypeAlias
 
 from hive.errors import ConfigError, MalformedFrame
@@ -267,8 +270,10 @@ class StorageQuotas:
         """Loads the checkpoint and counts the later rows. Also used after a failed write."""
         self._counts, self._totals, self._removed = {}, {}, {}
         row, counts = _parse_kept(reader.meta(META))
-        for org, namespace, *numbers in counts:
-            self._add(Inception(org), namespace, Count(*numbers), 1)
+        for org, kept in groupby(counts, key=itemgetter(0)):
+            spaces = self._counts.setdefault(Inception(org), {})
+            spaces.update((each[1], Count(*each[2:])) for each in kept)
+        self._totals = {org: _sum(spaces.values()) for org, spaces in self._counts.items()}
         self._checkpoint_row = row
         for org, namespace, *numbers in _parse_kept(reader.meta(GIVEN_META))[1]:
             self._add(Inception(org), namespace, Count(*numbers), -1)
@@ -323,6 +328,15 @@ def _parse_kept(kept: bytes | None) -> tuple[int, tuple[tuple[Any, ...], ...]]:
     except MalformedFrame:
         return 0, ()
     return int(row), counts
+
+
+def _sum(counts: Collection[Count]) -> Count:
+    return Count(
+        sum(each.bytes_count for each in counts),
+        sum(each.forget_bytes for each in counts),
+        sum(each.logs for each in counts),
+        sum(each.entities for each in counts),
+    )
 
 
 def _counted(delta: Delta, bytes_count: int, *, is_whole: bool) -> Count:
