@@ -33,8 +33,9 @@ NOTHING_COUNTED: Final = (PutMeta(META, b""), PutMeta(GIVEN_META, b""))
 ROW_BYTES: Final = 200
 """An estimate of the bytes per entry in indexes and proofs, besides header and body."""
 FULL: Final = 1_000
-_COUNTS_PER_DELTA: Final = 8
-"""A checkpoint writes every count, so it becomes rarer as namespaces grow in number."""
+_COUNTS_PER_DELTA: Final = 32
+"""A checkpoint writes every count, so it becomes rarer as namespaces grow in number. Writing a
+count takes about a hundredth of the time that a start needs to recount one later delta."""
 _PAGE: Final = 256
 _NUMBER: Final = Integer(0, 2**63)
 _KEPT: Final = Fields(
@@ -316,7 +317,7 @@ class StorageQuotas:
                 count.entities,
             )
             for org, spaces in sorted(noted.items())
-            for namespace, count in sorted(spaces.items())
+            for namespace, count in spaces.items()
         )
         return PutMeta(name, encode((self._checkpoint_row, counts)))
 
