@@ -360,6 +360,7 @@ class Node:
                     self.storage.eraser.check_edits, *ask
                 ),
                 wake_reviewer=lambda: self.held_review.wake(),
+                is_index_awaited=lambda: self.indexer.waiting_count > 0,
             ),
             seed=clocks.entropy(SEED_BYTES),
         )

@@ -288,6 +288,7 @@ class Assembly:
             expired_in=self.write_queue.expiry.ended_of,
             notices=self.legacy_forgets.notices,
             record_frames=self.record_sync.author_frames,
+            gives_way=ports.is_index_awaited,
         )
 
     def _build_services(self, config: PeerConfig, ports: PeerPorts) -> None:

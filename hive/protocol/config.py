@@ -91,3 +91,5 @@ class PeerPorts:
     """Asks whether the edits that repeat an erased text are gone. `EditsChecked` must follow."""
     wake_reviewer: Callable[[], None] | None = None
     """Called while writes are held, if the host checks them before they are carried out."""
+    is_index_awaited: Callable[[], bool] = lambda: False
+    """Whether a query waits for the search index to load or catch up. Long scans then slow down."""

@@ -106,6 +106,7 @@ class Replication(Component):
         expired_in: Callable[[Run], Sequence[Delta]],
         notices: Callable[[PeerId, Sequence[Delta]], list[bytes]],
         record_frames: RecordFrames = lambda peer, records: (),
+        gives_way: Callable[[], bool] = lambda: False,
     ) -> None:
         super().__init__(core)
         own = core.own
@@ -152,6 +153,7 @@ class Replication(Component):
             owner_of=self._owner_of,
             notices=notices,
             view_key=self._view_key,
+            gives_way=gives_way,
         )
         self._publish_interest()
 

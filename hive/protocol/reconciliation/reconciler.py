@@ -103,6 +103,7 @@ class Reconciler:
         owner_of: Callable[[Header], bytes] = lambda header: header.author,
         notices: Callable[[PeerId, Sequence[Delta]], list[bytes]] = lambda peer, served: [],
         view_key: ViewKey = lambda peer: None,
+        gives_way: Callable[[], bool] = lambda: False,
     ) -> None:
         self._config = config
         self._charge = charge
@@ -112,7 +113,7 @@ class Reconciler:
         """Returns extra frames to send to a peer along with the forgotten deltas served to it."""
         self._stream = stream
         self._digests = Digests(reader, config.namespaces_cached_max, config.leaves_cached_max)
-        self._jobs = Jobs(self._digests.slice, config.slice_lines, config.slice_pause_us)
+        self._jobs = Jobs(self._digests.slice, config.slice_lines, config.slice_pause_us, gives_way)
         self._replica = Replica(
             reader, admissible, self._digests, is_standing, prefixes_for, view_key
         )

@@ -7,14 +7,16 @@ fits in one slice finishes immediately.
 
 from __future__ import annotations
 
-from collections.abc import Generator
-from typing import TypeVar
+from collections.abc import Callable, Generator
+from typing import Final, TypeVar
 
 from hive.wire.clock import MonotonicUs
 
 T = TypeVar("T")
 Work = Generator[None, None, T]
 """Work that yields at the end of each slice and returns a result."""
+GIVE_WAY_MULTIPLE: Final = 16
+"""The pause between slices is this many times longer while the host has more urgent work."""
 
 
 class Slice:
@@ -42,8 +44,10 @@ class Slice:
 class Jobs:
     """A round-robin queue of jobs, which runs one slice per call."""
 
-    def __init__(self, slice: Slice, lines: int, pause_us: int) -> None:
-        self._slice = slice
+    def __init__(
+        self, slice: Slice, lines: int, pause_us: int, gives_way: Callable[[], bool] = lambda: False
+    ) -> None:
+        self._slice, self._gives_way = slice, gives_way
         self._lines = lines
         self._pause_us = pause_us
         self._jobs: list[Work[None]] = []
@@ -73,7 +77,8 @@ class Jobs:
                 continue
             self._jobs.append(job)
         if self._slice.is_spent:
-            self._next_at = MonotonicUs(now_us + self._pause_us)
+            multiple = GIVE_WAY_MULTIPLE if self._gives_way() else 1
+            self._next_at = MonotonicUs(now_us + multiple * self._pause_us)
 
 
 def finish(work: Work[T], slice: Slice, lines: int = 1 << 30) -> T:

@@ -22,7 +22,8 @@ from hive.protocol.reconciliation.messages import (
     WantIds,
     parse_untrusted,
 )
-from hive.wire.clock import HOUR_US, SECOND_US
+from hive.protocol.reconciliation.slices import GIVE_WAY_MULTIPLE, Jobs, Slice, Work
+from hive.wire.clock import HOUR_US, SECOND_US, MonotonicUs
 
 NOTES, SECRET = "acme/notes", "acme/secret"
 SMALL = ReconciliationConfig(slots_from_heads=2, heads_listed_max=1, slice_lines=64)
@@ -54,6 +55,23 @@ def test_the_first_scan_of_a_replica_is_split_into_slices() -> None:
     assert lines_read(replica) - before >= 1_200
     assert most <= PAGE + SMALL.slice_lines
     assert parse_untrusted(world.sent[0][1].payload)
+
+
+@pytest.mark.parametrize(("gives_way", "pause_us"), [(False, 10), (True, 10 * GIVE_WAY_MULTIPLE)])
+def test_a_long_job_slows_down_for_the_host_but_still_ends(gives_way: bool, pause_us: int) -> None:
+    slice, times = Slice(), [MonotonicUs(0)]
+    jobs = Jobs(slice, 1, 10, lambda: gives_way)
+
+    def job() -> Work[None]:
+        for _ in range(2):
+            slice.spend(1)
+            yield
+
+    jobs.add(job())
+    while jobs:
+        jobs.run(times[-1])
+        times += filter(None, [jobs.deadline])
+    assert times == [0, pause_us, 2 * pause_us]
 
 
 def test_events_between_slices_trigger_no_extra_work() -> None:

@@ -115,6 +115,8 @@ class Indexer(StoreFollower):
         then only decode each stored batch many times over."""
         self.is_behind = False
         """True if the last background step left more than `BEHIND_COUNT` rows to index."""
+        self.waiting_count = 0
+        """The queries that wait for the index to open, or to work off a long backlog."""
         self.reopen_count = 0
         self._save_at_us = 0
         self._graphed_count = 0
@@ -176,7 +178,9 @@ class Indexer(StoreFollower):
     async def _add(self, count: int = FEED_ROWS) -> None:
         if count > FEW_ROWS or not await self._feed_on_event_loop():
             await self._in_thread(self._feed_some, count)
-        if self.projection.unsaved_count > SAVE_AFTER_ROWS:
+        # A waiting query that has nearly caught up goes first. The background pass then saves.
+        is_deferred = self.waiting_count and self._reader.last_row() - self.row <= SAVE_AFTER_ROWS
+        if self.projection.unsaved_count > SAVE_AFTER_ROWS and not is_deferred:
             await self._save(self.projection)
 
     async def _feed_on_event_loop(self) -> bool:
@@ -414,7 +418,7 @@ class Indexer(StoreFollower):
 
         try:
             while not self.is_open or last - self.row > FEED_ROWS:
-                await self._step(self._add)
+                await self._add_for_query()
             if query and self._turn and clocks.read().monotonic_us >= self._quick_from_us:
                 async with self._turn:
                     if self.projection.is_quick(query) and self._catch_up_quickly(last):
@@ -426,6 +430,13 @@ class Indexer(StoreFollower):
             return await self._in_thread(read, self.projection)
         except OSError as error:
             raise _unwritable(error) from error
+
+    async def _add_for_query(self) -> None:
+        self.waiting_count += 1
+        try:
+            await self._step(self._add)
+        finally:
+            self.waiting_count -= 1
 
     def _catch_up_quickly(self, last: int) -> bool:
         """Indexes a few short rows. It needs no lock: no erasure is applied while it runs."""

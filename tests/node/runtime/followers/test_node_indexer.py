@@ -76,6 +76,22 @@ def test_snapshots_during_a_long_backlog_take_at_most_a_fiftieth_of_the_time(
     assert SearchIndex(tmp_path, StaticEmbedder()).last_row == COUNT
 
 
+def test_a_query_behind_a_backlog_is_counted_as_waiting_and_goes_before_a_snapshot(
+    tmp_path: Path, monkeypatch: Any
+) -> None:
+    monkeypatch.setattr(indexer, "SAVE_AFTER_ROWS", FEED_ROWS + 1)
+    store, projection, counts = MemoryStore(), Watched(tmp_path), []
+    store.apply(put(chain_of(2 * FEED_ROWS + 8)))
+
+    def make() -> SearchIndex:
+        counts.append(following.waiting_count)
+        return projection
+
+    following = Indexer(store, make)
+    assert trio.run(following.read, lambda index: index.last_row) == store.last_row()
+    assert (counts, following.waiting_count, projection.saves) == ([1], 0, [])
+
+
 class Counted(SearchIndex):
     """Records the size of each batch."""
 
@@ -205,7 +221,7 @@ def test_recall_answers_while_the_disk_has_no_room_for_a_snapshot(
     tmp_path: Path, monkeypatch: Any
 ) -> None:
     """A snapshot needs as much disk space as the whole index, whereas a write needs very little."""
-    monkeypatch.setattr(indexer, "SAVE_AFTER_ROWS", COUNT // 2)
+    monkeypatch.setattr(indexer, "SAVE_AFTER_ROWS", COUNT // 3)
     store, failures = MemoryStore(), list[str]()
     deltas = chain_of(COUNT)
     store.apply(put(deltas))
