@@ -54,6 +54,14 @@ def fsync(descriptor: int) -> None:
     os.fsync(descriptor)
 
 
+def release_free_heap() -> None:
+    """Returns free pages to the system. By itself, glibc keeps all those below a page in use."""
+    import ctypes
+
+    if trim := getattr(ctypes.CDLL(None), "malloc_trim", None):
+        trim(ctypes.c_size_t(0))
+
+
 def peak_resident_bytes() -> int:
     """The most memory that this process has held."""
     unit = 1 if sys.platform == "darwin" else 1_024

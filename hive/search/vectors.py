@@ -31,6 +31,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
+from hive import system
 from hive.lazy_dataclass import dataclass
 from hive.search.backend import NO_ATTRIBUTES, Attributes
 from hive.search.columns import Candidates, Columns, EncodedColumns, Places
@@ -54,8 +55,9 @@ PACKED_ROWS_MAX = 64
 PACK_COUNT_MIN = 16
 PACK_COUNT_MAX = 256
 """Namespaces of at most `PACKED_ROWS_MAX` rows in one pack."""
-IDLE_USE_COUNT = 4_096
-"""A small namespace is idle after this many queries and new rows that concern only others."""
+IDLE_USE_COUNT = 1_024
+"""A small namespace is idle after this many queries and new rows that concern only others. Until
+then it is decoded, which takes about 4 kB."""
 ENCODED_PER_USE = 4
 Notice = Callable[[str], None]
 
@@ -358,6 +360,12 @@ class VectorIndex:
         kept = {MANIFEST, *(x.columns_file for x in files), *(x.graph_file for x in files)}
         for name in sorted(set(os.listdir(directory)) - kept):
             (directory / name).unlink()
+        self._release_heap()
+
+    def _release_heap(self) -> None:
+        """Encoding or loading many namespaces leaves free memory between the buffers that stay."""
+        if len(self._numbered) > PACK_COUNT_MAX:
+            system.release_free_heap()
 
     def _manifest(self, stamp: str) -> Iterator[bytes]:
         """The JSON of `[format, stamp, last row, entries]`, in pieces."""
@@ -429,6 +437,7 @@ class VectorIndex:
         except (SnapshotBroken, ValueError, KeyError, TypeError) as error:
             notice(f"vectors discarded, to be rebuilt from the store: {error}")
             return cls(dimensions, config)
+        index._release_heap()
         return index
 
     def _read(self, directory: Path, stamp: str, notice: Notice) -> None:

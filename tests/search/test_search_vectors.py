@@ -6,11 +6,13 @@ import resource
 import threading
 import tracemalloc
 from pathlib import Path
+from unittest.mock import Mock
 
 import numpy as np
 import pytest
 from numpy.typing import NDArray
 
+from hive import system
 from hive.search import vectors as vectors_module
 from hive.search.columns import Columns
 from hive.search.hnsw import VectorsConfig
@@ -495,6 +497,17 @@ def test_an_idle_namespace_takes_little_memory_also_while_it_is_saved_and_loaded
     assert kept - saved_bytes < 480 * count
     assert loading_peak - kept < 300 * count
     assert saving_peak - kept < 150 * count
+
+
+@pytest.mark.parametrize(("count", "release_count"), [(40, 0), (300, 2)])
+def test_free_heap_is_released_after_many_namespaces_are_saved_or_loaded(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, count: int, release_count: int
+) -> None:
+    release = Mock(wraps=system.release_free_heap)
+    monkeypatch.setattr(system, "release_free_heap", release)
+    index_of(SCANNED, [f"users/{number}" for number in range(count)], count).snapshot(tmp_path, "s")
+    load(tmp_path, SCANNED)
+    assert release.call_count == release_count
 
 
 @pytest.mark.parametrize("count", [0, 1, 600])

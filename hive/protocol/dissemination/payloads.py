@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from dataclasses import field, replace
+from functools import lru_cache
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.dissemination.config import TreeConfig
+from hive.protocol.limits.bounded import BoundedMap
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 
@@ -52,12 +54,18 @@ ANNOUNCED = Origin(0, True, b"", None)
 """A placeholder origin for a peer that only announced the id."""
 
 
+@lru_cache(maxsize=256)
+def _shared(origin: Origin) -> Origin:
+    """One object for equal origins. Most ids arrive by a few routes."""
+    return origin
+
+
 class Payloads:
     """A cache of payloads, bounded by age and bytes, and of ids, bounded by count."""
 
     def __init__(self, config: TreeConfig) -> None:
         self._config = config
-        self._seen: OrderedDict[bytes, tuple[str, Origin]] = OrderedDict()
+        self._seen: BoundedMap[bytes, tuple[str, Origin]] = BoundedMap(config.seen_max)
         self._kept: OrderedDict[bytes, Payload] = OrderedDict()
         self._ids_of: dict[bytes, OrderedDict[bytes, None]] = {}
         self._bytes_of: dict[bytes, int] = {}
@@ -78,9 +86,7 @@ class Payloads:
         """Caches a payload. A full cache evicts from the organisation that uses the most bytes."""
         if payload.id in self._seen:
             return
-        if len(self._seen) >= self._config.seen_max:
-            self._seen.popitem(last=False)
-        self._seen[payload.id] = (payload.namespace, payload.origin)
+        self._seen.put(payload.id, (payload.namespace, _shared(payload.origin)))
         if payload.id in self._kept:  # an id can be evicted before its payload
             self._drop(payload.id)
         self._kept[payload.id] = payload
@@ -94,7 +100,7 @@ class Payloads:
         """Replaces a payload's origin with a better route."""
         known = self._seen.get(id)
         if known is not None:
-            self._seen[id] = (known[0], origin)
+            self._seen.put(id, (known[0], _shared(origin)))
         kept = self._kept.get(id)
         if kept is not None:
             self._kept[id] = replace(kept, origin=origin)

@@ -151,7 +151,7 @@ class TrustState:
         self._org_of_node: dict[bytes, bytes] = {}
         self._freshness: dict[bytes, Signed[FreshnessRecord]] = {}
         self._chains: OrderedDict[bytes, Chain] = OrderedDict()
-        self._sound_keys: OrderedDict[PublicKey, bool] = OrderedDict()
+        self._sound_keys: dict[PublicKey, bool] = {}
         self._org_record_count = 0
         self._orgs: dict[bytes, None] = {}
         self.org_history = OrgHistory()
@@ -244,9 +244,9 @@ class TrustState:
         """The cached result of `keys.is_sound`."""
         known = self._sound_keys.get(key)
         if known is None:
+            if len(self._sound_keys) >= self._config.key_cache_count:
+                self._sound_keys.clear()  # an `OrderedDict` for eviction would double the size
             known = self._sound_keys[key] = is_sound(key)
-            if len(self._sound_keys) > self._config.key_cache_count:
-                self._sound_keys.popitem(last=False)
         return known
 
     @property
