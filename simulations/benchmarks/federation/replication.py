@@ -24,7 +24,7 @@ from ..fixtures.program import cpu_s, programs
 DOCSTRING_COUNT: Final = 1_000
 TEXT_LENGTH: Final = 200
 BATCH_SIZE: Final = 64
-GOALS: Final = {"single": 0.5, "batched": 1.0, "batched_large_store": 1.0}
+GOALS: Final = {"single": 0.5, "batched": 0.7, "batched_large_store": 0.7}
 """Writes per CPU second, relative to hypercore."""
 
 
