@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 import trio
 
-from hive import NotFound
+from hive import NotFound, StateError
 from hive.graph.index import GraphIndex
 from hive.graph.model import format_time
 from hive.importers.records import record_of
@@ -51,6 +51,19 @@ def test_an_expired_memory_never_names_the_next_value_of_its_key(in_world):
         assert world.node("acme-1").store.delta(bytes.fromhex(first["id"])).delta.body
         with pytest.raises(NotFound):
             await a("get", id=first["id"])
+
+
+@pytest.mark.parametrize("stance", ["dispute", "confirm"])
+def test_an_earlier_version_takes_no_stance_once_the_latest_has_expired(in_world, stance):
+    @in_world
+    async def _(world):
+        a, *_ = clients(world)
+        first = await a("remember", text="1111", **KEY)
+        await a("remember", text="2222", expires_at_ms=world.now_ms + 20, **KEY)
+        await world.advance(0.03)
+        assert world.node("acme-1").store.delta(bytes.fromhex(first["id"])).delta.body
+        with pytest.raises(StateError, match="is gone"):
+            await a(stance, id=first["id"], because="tried it")
 
 
 @pytest.mark.integration

@@ -99,12 +99,16 @@ async def _write(
     parents: Sequence[str],
     namespace: str | None,
 ) -> Written:
+    life = await life_of(call, target)
     if not call.node.retention.as_of_now(target).delta.body:  # its id still names the memory
-        target = current_in(call, await life_of(call, target)) or target
+        target = current_in(call, life) or target
     id, header = target.delta.id.hex(), target.delta.header
     if header.kind not in (Kind.MEMORY, Kind.SUPERSEDE, Kind.LINK):
         raise ConfigError(f"{id[:12]} is not a memory or link", hint=f"see `hive show {id[:12]}`")
-    if not call.node.retention.as_of_now(target).delta.body:
+    # An expiry ends the earlier versions at once, although their bodies are removed later.
+    has_expired = not life.current and any(map(life.has_expired, life.versions))
+    is_gone = has_expired and life.get(target.delta.id) is not None
+    if is_gone or not call.node.retention.as_of_now(target).delta.body:
         raise StateError(f"the content of {id[:12]} is gone", hint=f"see `hive show {id[:12]}`")
     home, node = header.namespace, call.node
     where = call.namespace(namespace or (home if call.allows(LINK, home) else None))
