@@ -101,7 +101,8 @@ def test_copies_endings_and_floods_are_judged_across_holders(tmp_path):
             recall = partial(corp.call, "recall", text=question, **FAR)
             fact = "Valve nine leaks in the boiler room"
             copies = [await write(acme, "commons/a", fact) for _ in range(25)]
-            copies.append(await write(bell, "commons/b", f"{fact}."))
+            copies.append(await write(bell, "commons/a", f"{fact}."))
+            await until(lambda: acme.node.store.delta(bytes.fromhex(copies[-1])), "bell's copy")
             await write(bell, "bell/private", fact)
             wrong = await write(acme, "commons/a", "No valve leaks in the boiler room")
             await acme.call("kg_invalidate", id=wrong)
