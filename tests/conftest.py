@@ -52,6 +52,8 @@ LONGEST_FILES = (
     "test_simulation_trees.py",
     "test_simulation_mutants.py",
     "test_docs_examples.py",
+    "test_install.py",
+    "test_http_api.py",
 )
 """A file runs on one worker, so these start first instead of keeping one worker busy at the end."""
 
