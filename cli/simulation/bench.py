@@ -111,7 +111,7 @@ _QUESTION_SETS: Final = [
     for name, text in (
         ("--hotpotqa", "Multi-hop questions: JSON lines with `question` and `paragraphs`."),
         ("--locomo", "Conversations: the file locomo10.json."),
-        ("--languages", "Parallel texts: the XQuAD directory, or /usr/share/locale."),
+        ("--languages", "NAME.LANGUAGE.json files like XQuAD's, or /usr/share/locale."),
     )
 ]
 _KEEP: Final = click.Option(

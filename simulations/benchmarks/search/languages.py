@@ -54,6 +54,7 @@ class Row:
     strong_unanswerable: float
     across: float | None
     across_vectors: float | None
+    set_name: str = ""
 
     @property
     def goal_met(self) -> bool:
@@ -67,10 +68,10 @@ class Row:
 
     def line(self) -> str:
         """A row of the table."""
-        _, _, count, *figures = asdict(self).values()
+        _, _, count, *figures, _ = asdict(self).values()
         cells = "".join(f"{'-':>9}" if each is None else f"{each:9.3f}" for each in figures)
         verdict = "met" if self.goal_met else "missed"
-        return f"{self.model:13}{self.language:3}{count:9}{cells}  {verdict}"
+        return f"{self.model:13}{self.language:3}{count:9}{cells}  {verdict:7}{self.set_name}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,7 +125,7 @@ def judge(name: str, embedder: Embedder, config: SearchIndexConfig, data: Parall
         kept = [text for at, text in enumerate(data.texts) if data.topics[at] % 2 == half]
         ask = _store(embedder, config, kept)
         unanswerable += [ask(text) for text, at in questions if data.topics[at] % 2 != half]
-        if is_multilingual(embedder) and data.code != ENGLISH:
+        if is_multilingual(embedder) and data.english and data.code != ENGLISH:
             mixed = list(data.texts)
             mixed[half::2] = data.english[half::2]
             ask, vectors = _store(embedder, config, mixed), embedder.embed(mixed).astype(np.int32)
@@ -142,6 +143,7 @@ def judge(name: str, embedder: Embedder, config: SearchIndexConfig, data: Parall
         _strong_share(unanswerable),
         fmean(across) if across else None,
         fmean(alone) if alone else None,
+        data.name,
     )
 
 

@@ -1,4 +1,4 @@
-"""Reads texts that exist in English and in other languages: XQuAD, or gettext catalogues."""
+"""Reads questions in several languages: files in SQuAD's format, or gettext catalogues."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import struct
 import zlib
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from hive.errors import ConfigError
 
@@ -16,15 +17,16 @@ LOCALES = ("de", "es", "fr", "pl", "tr", "vi", "ru", "el", "ar", "hi", "zh_CN", 
 TEXT_COUNT_MIN, TEXT_COUNT_MAX = 40, 240
 WORDS_MIN = 12
 QUESTION_SHARE = 0.4
-HINT = "give a directory with xquad.LANGUAGE.json files, or one like /usr/share/locale"
+HINT = "give a folder of NAME.LANGUAGE.json files in SQuAD's format, or /usr/share/locale"
 
 _MARKUP = re.compile(r"%[-\d$.*l]*\w|(?<!\w)--?[a-zA-Z][\w=-]*|<[^>]*>")
 
 
 @dataclass(frozen=True, slots=True)
 class Parallel:
-    """Texts in one language, and the same in English."""
+    """Texts in one language, and the same in English if the set has a translation."""
 
+    name: str
     code: str
     texts: list[str]
     english: list[str]
@@ -38,7 +40,7 @@ class Parallel:
 def read_parallel(path: Path) -> list[Parallel]:
     """One set for each language in the directory."""
     try:
-        found = [_xquad(file) for file in sorted(path.glob("xquad.*.json"))]
+        found = [_squad(file) for file in sorted(path.glob("*.??.json"))]
         found = found or [x for locale in LOCALES if (x := _catalogues(path / locale))]
     except (
         OSError,
@@ -56,18 +58,51 @@ def read_parallel(path: Path) -> list[Parallel]:
     return found
 
 
-def _xquad(file: Path) -> Parallel:
-    found = Parallel(file.suffixes[0][1:], [], [], [], [], has_real_questions=True)
-    both = (json.loads(x.read_bytes())["data"] for x in (file, file.with_name("xquad.en.json")))
-    for topic, (article, original) in enumerate(zip(*both, strict=True)):
-        for own, english in zip(article["paragraphs"], original["paragraphs"], strict=True):
-            found.questions.extend((x["question"].strip(), len(found.texts)) for x in own["qas"])
-            found.texts.append(own["context"].strip())
-            found.english.append(english["context"].strip())
-            found.topics.append(topic)
-    if not found.questions:
+def _squad(file: Path) -> Parallel:
+    """A repeated paragraph or question counts once. Questions marked impossible are left out."""
+    name, code, _ = file.name.rsplit(".", 2)
+    found = Parallel(name, code, [], [], [], [], has_real_questions=True)
+    articles = original = json.loads(file.read_bytes())["data"]
+    if (english := file.with_name(f"{name}.en.json")).exists():
+        original = json.loads(english.read_bytes())["data"]
+    numbers: dict[str, int] = {}
+    questions: dict[str, int] = {}
+    for topic, article, translation in zip(_topics(articles), articles, original, strict=True):
+        for own, other in zip(article["paragraphs"], translation["paragraphs"], strict=True):
+            if (text := own["context"].strip()) not in numbers:
+                numbers[text] = len(found.texts)
+                found.texts.append(text)
+                found.topics.append(topic)
+                if original is not articles:
+                    found.english.append(other["context"].strip())
+            for each in own["qas"]:
+                if not each.get("is_impossible"):
+                    questions.setdefault(each["question"].strip(), numbers[text])
+    if not questions:
         raise ValueError(f"{file.name} has no questions")
+    found.questions.extend(questions.items())
     return found
+
+
+def _topics(articles: list[dict[str, Any]]) -> list[int]:
+    """A number for each article. Those with the same title or a common paragraph share it.
+
+    Some sets have one article for each question, and there a common answer shows a common topic.
+    """
+    groups: list[tuple[set[str], list[int]]] = []
+    for at, article in enumerate(articles):
+        keys = {article.get("title") or str(at), *(x["context"] for x in article["paragraphs"])}
+        asked = [each for paragraph in article["paragraphs"] for each in paragraph["qas"]]
+        if len({each["question"] for each in asked}) == 1:
+            keys.update(answer["text"] for each in asked for answer in each.get("answers", ()))
+        members = [at]
+        for group in [each for each in groups if not keys.isdisjoint(each[0])]:
+            groups.remove(group)
+            keys, members = keys | group[0], members + group[1]
+        groups.append((keys, members))
+    ordered = sorted((members for _, members in groups), key=min)
+    topics = {at: topic for topic, members in enumerate(ordered) for at in members}
+    return [topics[at] for at in range(len(articles))]
 
 
 def _catalogues(folder: Path) -> Parallel | None:
@@ -86,7 +121,7 @@ def _catalogues(folder: Path) -> Parallel | None:
                     messages[english[:24]] = english, own, topic  # one of each set of look-alikes
     if len(messages) < TEXT_COUNT_MIN:
         return None
-    found = Parallel(folder.name[:2], [], [], [], [], has_real_questions=False)
+    found = Parallel("messages", folder.name[:2], [], [], [], [], has_real_questions=False)
     drawn = sorted(messages.values(), key=lambda each: zlib.crc32(each[0].encode()))
     for number, (english, own, topic) in enumerate(drawn[:TEXT_COUNT_MAX]):
         question, rest = _split(own)
