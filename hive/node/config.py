@@ -283,9 +283,13 @@ class NodeConfig:
         if self.embedder_model and self.embedder not in CUSTOM:
             hint = 'set embedder to "endpoint" or "folder", or remove embedder_model'
             raise ConfigError(f"embedder {self.embedder!r} does not use embedder_model", hint=hint)
-        for prefix in (*self.embedder_allow_foreign, *self.embedder_allow_residency):
-            if not is_namespace(prefix):
-                raise ConfigError(f"{prefix!r} is not a valid namespace prefix", hint=GRAMMAR_HINT)
+        for name in ("embedder_allow_foreign", "embedder_allow_residency"):
+            for prefix in getattr(self, name):
+                if not is_namespace(prefix):
+                    hint = f"a prefix covers all below it, without `/*`; {GRAMMAR_HINT}"
+                    raise ConfigError(
+                        f"{name}: {prefix!r} is not a valid namespace prefix", hint=hint
+                    )
 
     def _check_http(self) -> None:
         if not 0 <= self.http_idle_s <= 3_600:

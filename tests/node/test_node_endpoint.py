@@ -141,6 +141,7 @@ def test_foreign_and_resident_text_goes_out_only_where_allowed(tmp_path, server)
             assert (await texts(bell, "garage", **far))[0] == CAR
             assert {DOCTOR, CAR, "Monday", "garage"}.isdisjoint(server.texts)
             assert (await acme.call("status"))["recall"]["withheld_count"] == 2
+            assert "may not go" in str((await acme.call("recall", text="vehicle"))["warnings"])
         flags = {**rule, **server.flags, "embedder_allow_foreign": ("commons", "acme")}
         async with living(ours, **flags) as acme:
             await embedded(acme)

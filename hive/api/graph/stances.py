@@ -113,9 +113,11 @@ async def _write(
     home, node = header.namespace, call.node
     where = call.namespace(namespace or (home if call.allows(LINK, home) else None))
     if not node.access.may_cite(where, home):
+        hint = f"give a namespace that only holders of {home} hold, such as {home}"
+        if not node.access.is_holder(home):
+            hint = f"a reader may not store the ids of {home}; ask one of its holders to do this"
         raise NotPermitted(
-            f"{id[:12]} is in {home}, and {where} is replicated more widely",
-            hint=f"give a namespace that only holders of {home} hold, such as {home}",
+            f"{id[:12]} is in {home}, and {where} is replicated more widely", hint=hint
         )
     if not set(node.access.holders.of(home)) <= set(node.access.holders.of(where)):
         call.warnings.append(f"written in {where}, which not every holder of {home} can read")

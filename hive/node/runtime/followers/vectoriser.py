@@ -50,6 +50,7 @@ COMMAND_S: Final = 30.0
 PAUSE_S_MIN: Final = 0.5
 PAUSE_S_MAX: Final = 30
 WORDS_ONLY: Final = "Ranked by words only"
+WITHHELD: Final = "Some memories are ranked by words only: their text may not go to the endpoint."
 
 Result = TypeVar("Result")
 
@@ -73,6 +74,7 @@ class Vectoriser(StoreFollower):
         self.failure: ModelUnavailable | None = None
         self.withheld_count = 0
         """Rows up to `row` that the endpoint may not read."""
+        self._withheld_namespaces: set[str] = set()
 
     def start(self) -> None:
         """Starts a daemon's background work, without waiting for the first recall."""
@@ -109,8 +111,12 @@ class Vectoriser(StoreFollower):
                     await self.catch_up()
         except ModelUnavailable as error:
             return query, f"{WORDS_ONLY}: {error}."
-        warning = f"Embedding is {self.percent}% done; the other memories are ranked by words only."
-        return replace(query, vector=vector), warning if self.row < last else ""
+        warning = "" if self._withheld_namespaces.isdisjoint(query.namespaces) else WITHHELD
+        if self.row < last:
+            warning = (
+                f"Embedding is {self.percent}% done; the other memories are ranked by words only."
+            )
+        return replace(query, vector=vector), warning
 
     async def prepare_for_peer(self, query: Query, asker: bytes) -> Query:
         """`prepare`, but it goes on by words before the asking node would give up."""
@@ -156,6 +162,7 @@ class Vectoriser(StoreFollower):
     async def _open(self) -> None:
         """A database that was reopened may have lost vectors."""
         self._reopen_count, self.row, self.withheld_count = self._indexer.reopen_count, 0, 0
+        self._withheld_namespaces.clear()
 
     def _is_needed(self) -> bool:
         return self._is_daemon or self._is_used
@@ -195,6 +202,7 @@ class Vectoriser(StoreFollower):
             self._indexer.store_changed(())  # it saves the index and extends the HNSW graphs
         self.row = reached
         self.withheld_count += len(found) - len(allowed)
+        self._withheld_namespaces.update(x.namespace for x, _ in found if x not in allowed)
 
     # Running the model.
 
