@@ -46,7 +46,7 @@ from hive.search.languages import (
     split_elisions,
 )
 
-ANALYSER_VERSION: Final = f"terms 7.5, {vars(tantivy)['__version__'].partition(',')[0]}"
+ANALYSER_VERSION: Final = f"terms 7.6, {vars(tantivy)['__version__'].partition(',')[0]}"
 """Saved with an index, which is rebuilt when it differs. tantivy supplies the stemmer."""
 SHORT_HASH_LENGTHS: Final = range(7, 13)
 """A long hexadecimal id is also found by its abbreviations of these lengths."""
@@ -74,10 +74,16 @@ _OPTIONAL_MARKS: Final = re.compile(
     "[\u00ad\u0300-\u036f\u0591-\u05bd\u064b-\u065f\u0640\ufe0f"
     "\u093c\u094d\u09bc\u09cd\u0a3c\u0a4d\u0acd\u0b4d\u0c4d\u0ccd\u0d4d](?<!\u0438\u0306)"
 )
+_OTHER_DIGIT: Final = re.compile(r"[^\D0-9]")
 _TAMIL: Final = re.compile("[\u0b82-\u0bcd]+")
 _HINDI_ENDING: Final = re.compile("(?<=..)[\u0901\u0902\u0908\u090f\u0913\u093e-\u094c]{1,3}$")
-# Arabic "and", and a preposition before the article. The stemmer often leaves these on the word.
-_ARABIC_CLITICS: Final = re.compile("^\u0648?(?:[\u0628\u0643\u0641](?=\u0627\u0644...))?(?=...)")
+# The Arabic article, with any "and" or preposition before it.
+_ARABIC_ARTICLE: Final = re.compile(
+    "^\u0648?(?:[\u0628\u0643\u0641]?\u0627\u0644|\u0644\u0644)(?=..)"
+)
+_ARABIC_PLURAL: Final = re.compile("(?<=...)\u0627\u062a$")
+# "And", "with" and "for". A stem that starts with such a letter loses it in all its forms.
+_ARABIC_CLITICS: Final = re.compile("^[\u0648\u0628\u0644]+(?=...)")
 # Vietnamese has two conventions for the place of this tone mark: "hoà" and "hòa".
 _LATE_TONE: Final = re.compile("(?<=[ou])([aey])([\u0300\u0301\u0303\u0309\u0323])$")
 _QUANTITY: Final = re.compile(r"(\d(?<!\w\d)\d*+)( ?)([A-Za-z]{1,4})\b")
@@ -142,7 +148,13 @@ class QueryTerms:
             if term in numbers and word.isalpha():
                 own = [each for code in codes for each in _variants(word, code)]
                 if self.language in WITH_VARIANTS:  # for texts too short to show their language
-                    own += _hashes(_stems_in(word, self.language))
+                    endings = ("", "en") if self.language in ("de", "nl") else ("",)
+                    own += _hashes(x + y for x in _stems_in(word, self.language) for y in endings)
+                if self.language == "tr":  # its stemmer also cuts the last vowel of many bare nouns
+                    own += [
+                        zlib.crc32(x.encode(), LANGUAGE_TERMS["tr"])
+                        for x in _unstemmed.analyze(word)
+                    ]
                 found += [(numbers[term], each) for each in own if each != term]
         return found
 
@@ -172,7 +184,9 @@ def variant_terms(text: str) -> list[int]:
         if code in WITH_VARIANTS:
             found += _variants(_composed(text), code)
         elif code == VIETNAMESE:
-            found += _hashes(chain(*_syllables(text)))
+            found += syllable_terms(text)
+        elif code == ARABIC:
+            found += _arabic_forms(text)
     return found
 
 
@@ -198,7 +212,9 @@ def analyse_query(text: str, count_max: int, *, is_question: bool = False) -> Qu
     found = QueryTerms(found.terms, found.identifier_count, found.is_literal, code, kept)
     if stop_code == VIETNAMESE:
         return _with_syllables(found, text, count_max)
-    return _with_kanji(found, kept, count_max) if stop_code == JAPANESE else found
+    if stop_code == JAPANESE:  # a stem is often one kanji, whose pairs change with every ending
+        return _with_auxiliary(found, _hashes(re.findall(_IDEOGRAPH, _folded(kept))), count_max)
+    return _with_auxiliary(found, _arabic_forms(kept), count_max) if stop_code == ARABIC else found
 
 
 def is_question(text: str) -> bool:
@@ -239,6 +255,11 @@ def common_terms(code: str) -> frozenset[int]:
     return frozenset([*stem_terms(words), *_hashes(_syllables(words)[0])])
 
 
+def syllable_terms(text: str) -> list[int]:
+    """The terms of a Vietnamese text's accented syllables, and of its pairs of syllables."""
+    return _hashes(chain(*_syllables(text)))
+
+
 def without_plain_words(text: str) -> str:
     """The parts of a text that could be identifiers, so that slow patterns scan only those."""
     others = filterfalse(str.isalpha, text.split())
@@ -264,10 +285,8 @@ def _with_syllables(found: QueryTerms, text: str, count_max: int) -> QueryTerms:
     return replace(found, terms=wanted, percents=tuple(percents.get(x, 100) for x in wanted))
 
 
-def _with_kanji(found: QueryTerms, text: str, count_max: int) -> QueryTerms:
-    """A Japanese stem is often one kanji, whose pairs change with every ending and particle."""
-    kanji = _hashes(re.findall(_IDEOGRAPH, _folded(text)))
-    wanted = list(dict.fromkeys(found.terms + kanji))[:count_max]
+def _with_auxiliary(found: QueryTerms, added: list[int], count_max: int) -> QueryTerms:
+    wanted = list(dict.fromkeys(found.terms + added))[:count_max]
     return replace(found, terms=wanted, auxiliary_count=len(wanted) - len(found.terms))
 
 
@@ -294,11 +313,23 @@ def _stems(folded: str) -> list[str]:
 
 
 def _stem_by_script(word: str) -> str:
-    if (code := script_of(word[0])) == ARABIC:  # writers also swap the two forms of a final yeh
-        word = _ARABIC_CLITICS.sub("", word).replace("\u0649", "\u064a")
+    if (code := script_of(word[0])) == ARABIC:
+        return _arabic_stem(word)
     if code in SCRIPT_STEMMERS:
         return "".join(_stems_in(word, code)) or word
     return _HINDI_ENDING.sub("", word) if code == "hi" else word
+
+
+def _arabic_stem(word: str) -> str:
+    """tantivy stems many words differently after the article, so the article is removed first."""
+    word = word.replace("\u0649", "\u064a")  # writers swap the two forms of a final yeh
+    word = _ARABIC_PLURAL.sub("\u0629", _ARABIC_ARTICLE.sub("", word))
+    return _ARABIC_CLITICS.sub("", "".join(_stems_in(word, ARABIC)) or word)
+
+
+def _arabic_forms(text: str) -> list[int]:
+    """tantivy's own stems. They keep more of a word's form, so a closer form ranks higher."""
+    return [term for word in _WORD.findall(_folded(text)) for term in _variants(word, ARABIC)]
 
 
 def _variants(text: str, code: str) -> list[int]:
@@ -359,6 +390,7 @@ def _split_scripts(text: str) -> tuple[str, list[str]]:
 
 def _fold(chunk: re.Match[str]) -> str:
     decomposed = unicodedata.normalize("NFKD", chunk[0]).casefold()
+    decomposed = _OTHER_DIGIT.sub(lambda digit: str(int(digit[0])), decomposed)
     return unicodedata.normalize("NFC", _OPTIONAL_MARKS.sub("", decomposed))
 
 

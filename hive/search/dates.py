@@ -114,12 +114,7 @@ def preference(question: str, best_match: str = "") -> Prefer:
     cue = _OLDEST.search(text) or (is_past and _OLDEST_IF_PAST.search(text))
     if cue and cue[0] not in best_match.lower():
         return Prefer.OLDER
-    return Prefer.NEITHER if is_past and not names_present(text) else Prefer.NEWER
-
-
-def names_present(text: str) -> bool:
-    """Whether it has a word such as "current" or "latest"."""
-    return bool(_NEWEST.search(text.lower()))
+    return Prefer.NEITHER if is_past and not _NEWEST.search(text) else Prefer.NEWER
 
 
 def read_dates(question: str, now_ms: int) -> list[Period]:

@@ -21,7 +21,8 @@ from hive.search.languages import SAMPLE_CHARACTERS, detect, is_function_word
 _OWNER: Final = re.compile("^[^/]*")
 """The start of a namespace, which says who shares it. The rest may name a user or a topic."""
 _QUOTES: Final = str.maketrans("\u2018\u2019\u201c\u201d\u00a0", "''\"\" ")
-_EXTRA_SPACES: Final = re.compile(r" (?<=\S ) +")  # indentation has a meaning, so it stays
+# Indentation and spaces beside a quote may have a meaning, so they stay.
+_EXTRA_SPACES: Final = re.compile(r" (?<=[^\s'\"`] ) ++(?!['\"`])")
 _SENTENCE_START: Final = re.compile(r"(?:\n|[.!?] )([^\W\d_]++)(?=(?:,? |')\w)")
 # Not the dots of `git add .` or `cd ..`.
 _FULL_STOP: Final = re.compile(r"(?:[\w%)\"]\.|[\u3002\u0964\u06d4])\Z")

@@ -18,12 +18,12 @@ LISTED: Final = ("de", "es", "fr", "pt", "it", "nl", "sv", "da", "no", "fi", "hu
 
 WORDS: Final = {
     "de": "wer wen wem wessen wann warum wieso wie wo woher wohin womit wofür wogegen welche "
-    "welcher welches viele wurde wurden",
+    "welcher welches viele wurde wurden lautet heißt hoch oft lange",
     "es": "cuál cuáles quién quiénes cómo cuándo dónde cuánto cuánta cuántos cuántas",
-    "fr": "qui que quel quelle quand où combien pourquoi quoi a est les été",
+    "fr": "qui que quel quelle quels quelles quand où combien pourquoi quoi a est les été",
     "pt": "quem qual quais onde quanto quanta quantos quantas porque é",
     "it": "chi quanto quando cosa qual quali",
-    "nl": "wie wat hoe waar wanneer waarom welk welke hoeveel",
+    "nl": "wie wat hoe waar wanneer waarom welk welke hoeveel we",
     "sv": "många",
     "da": "hvem hvornår hvorfor hvordan hvilken hvilket hvilke",
     "no": "hvilket",
@@ -31,17 +31,19 @@ WORDS: Final = {
     "hu": "hol hány mennyi melyik",
     "tr": "ve bir bu şu ile için da de mi mı mu mü ne neden nedir neydi neyi nasıl nerede nereye "
     "hangi hangisi hangisidir kim kimdir kimdi kimin kaç kadar olarak olan gibi daha çok veya en "
-    "değil yok var sonra önce tarafından",
+    "değil yok var sonra önce tarafından kime kimi kimde kimden kiminle nerden nereden neresi "
+    "neye kaçta kaçıncı zaman",
     "ro": "și şi în de la cu pe din un o a al ale ai au este sunt fost era care ce cine când unde "
     "cum cât câte câți pentru să se nu mai sau lui cel cea că prin unei unui",
     "pl": "i w z na do nie się jest są był była było to że o od po za dla przez jak co kto gdzie "
-    "kiedy ile czy dlaczego jaki jaka jakie który która które lub oraz",
+    "kiedy ile czy dlaczego jaki jaka jakie który która które lub oraz ma mam mamy kim kogo komu "
+    "czym czego skąd jaką jakiej jakim jakiego której którym którego",
     "cs": "a v ve s z na do se je jsou byl byla bylo to že o od po za pro jak co kdo kde kdy kolik "
     "proč jaký jaká jaké který která které nebo není nelze při",
     "id": "yang dan di ke dari untuk dengan pada ini itu adalah tidak dalam akan atau oleh apa "
     "apakah siapa kapan mana berapa bagaimana mengapa dapat sudah",
     "vi": "là của và có không được trong cho với các những một này đó đã đang sẽ bị ở từ để khi "
-    "gì nào ai đâu sao bao nhiêu vào về như",
+    "gì nào ai đâu sao bao nhiêu vào về như mấy chưa",
     "ru": "какое какие каком каких какого какую каким какому какими каков какова каково каковы "
     "сколько почему кем кого кому откуда который которая которые это "
     "і та що як хто де коли який яка які скільки чому це є з від",
@@ -54,8 +56,9 @@ WORDS: Final = {
     "له لها إليه إليها اليه اليها عليه عليها منه منها يتم يمكن يكون تكون والتي والذي "
     "الذين كان كانت أن أو و تم قد فيه فيها به بها از در که را با است این چه کجا چرا",
     "hi": "का की के को में से पर ने और या है हैं था थी थे क्या कौन किस किसने किसे किसके किन कब कहाँ "
-    "कहां क्यों कैसे कितने कितनी कितना एक यह वह इस उस लिए सा सी किया गया जाता द्वारा",
-    "ko": "누가 어떤 어느 왜 몇",
+    "कहां क्यों कैसे कितने कितनी कितना एक यह वह इस उस लिए सा सी किया गया जाता द्वारा "
+    "किससे किसका किसकी किसको",
+    "ko": "누가 어떤 어느 왜 몇 무슨 며칠 씨 님",
 }
 
 COMMON_WORDS: Final = {
@@ -80,50 +83,20 @@ languages their length shows that they are common; Arabic stems and Vietnamese s
 short."""
 
 UNSPACED_WORDS: Final = (
-    "为什么|為什麼|什么时候|什么|什麼|怎么|怎麼|怎样|如何|多少|哪里|哪裡|哪些|哪个|哪一|哪|谁|誰|吗|嗎|呢|是|(?<!目)的"
+    "为什么|為什麼|什么时候|什么|什麼|怎么样|哪家|哪儿|哪天|哪位|几(?![乎何])|"
+    "怎么|怎麼|怎样|如何|多少|哪里|哪裡|哪些|哪个|哪一|哪|谁|誰|吗|嗎|呢|是|(?<!目)的"
     "|(?:され|して|してい|でき|あり|[しいで])?(?:ます|ました|ません)か?|ですか?|でしたか?|を"
-    "|どこ|いつ|なぜ|どの|どれ|いくつ|いくら"
+    "|どこ|いつ|なぜ|どの|どれ|いくつ|いくら|(?:は何?|何)(?=[?\uff1f]|です)|は(?=[何誰]|ど[このれ]|い[つく])"
     r"|[있없했]?[습합입됩]니[다까]|\B(?:에서|으로|[은는을를])\b"
-    r"|\b(?:누구|무엇|언제|어디|얼마|어떻)\w*|\B(?:되었|하였|[했였하되인])?(?:나요|가요|까요)\b"
+    r"|\b(?:누구|무엇|언제|어디|얼마|어떻|어때|뭐|뭘|뭔)\w*"
+    r"|\b(?:[있했][어지니나다]|[해돼])요?\b|\B(?:이야|이에요|예요)\b"
+    r"|\B(?:되었|하였|[했였하되인])?(?:나요|가요|까요)\b"
     r"|(?<=\w\w)[의이가에와과로]\b"
     "|อะไร|ใคร|ที่ไหน|ไหน|เมื่อไหร่|เมื่อไร|เมื่อใด|อย่างไร|ทำไม|เท่าไหร่|เท่าไร|เท่าใด|หรือไม่"
-    "|ใด|คือ|เป็น|ของ|ที่(?!ย)|และ|ใน|การ|ความ|ได้"
+    "|ยังไง|หรือยัง|ไหม|กี่|ใด|คือ|เป็น|ของ|ที่(?!ย)|และ|ใน|การ|ความ|ได้"
 )
 """A pattern for the function words of Chinese, Japanese and Thai, and Korean question words
 and endings."""
-
-REVISING_WORDS: Final = {
-    "en": "to|now instead|",
-    "de": "auf|jetzt nun inzwischen mittlerweile künftig seit statt|neu ände geänd wechs "
-    "gewechs erhöh senk gesenk steig stieg gestieg sink sank verschob verleg umgezog "
-    "gezog zieht übern ersetz umgestell verläng verkürz reduz angehob abgelös löst",
-    "es": "a al|ahora ya desde adelante|cambi mud traslad sub baj aument reduj reduc pas "
-    "sustitu reemplaz aplaz adelant ampli migr asum relev nuev",
-    "fr": "à au|maintenant désormais dorénavant depuis|chang déménag pass augment baiss rédui "
-    "remplac report décal déplac avanc repr migr prolong succ transf nouve",
-    "pt": "para|agora desde|mud troc pass aument sub baix reduz substitu adi antecip transf "
-    "assum migr novo nova",
-    "it": "a al|ora adesso|cambi trasfer spost pass aument sal sces ridott sostitu rinvi "
-    "anticip subentr nuov",
-    "nl": "naar|nu voortaan sinds vanaf|verhui verand gewijzig verhoog verlaag verplaats "
-    "vervang overge gestegen gedaald verzet nieuw",
-    "sv": "till|nu numera|flytt byt ändr höj sänk ersatt nya",
-    "pl": "do|teraz obecnie odtąd|zmien zmian przeni przeprow przesu wzros podni podroż obniż "
-    "spad zastąp przej przesz przełoż nowy nowa nowe",
-    "tr": "|artık şimdi itibaren|değiş taşın çık düş yüksel indir devral ertele geç alındı yeni",
-    "ru": "до|теперь отныне вместо|перее перен перев переш смен измен помен замен повы подн "
-    "сниз сокра увелич уменьш вырос продл назнач нов подорож подешев",
-    "ar": "إلى|الآن حاليا بدلا|انتقل نقل تغير غير ارتفع رفع انخفض خفض أصبح صار تأجل استبدل تولى "
-    "الجديد",
-    "zh": "到 为 成 至|现 起|搬 换 改 调 涨 降 迁 升 接 推 延 转 新",
-    "ja": "に へ|今|変 移 替 上 下 増 減 延 越 新",
-    "ko": "|이제 현재 지금은|변경 바뀌 바꿨 옮 이사 이전 인상 인하 교체 연기",
-    "hi": "|अब|बदल बढ़ घट नया नई नए",
-}
-"""Three lists between bars: the "to" of "rose to 9", words for "now", and the beginnings of words
-that report a change. For English, the default model recognises the last."""
-
-OF_WORDS: Final = frozenset(["of", "von", "vom", "de", "del", "du", "di", "do", "da", "van", "av"])
 
 LETTERS: Final = {
     "de": "äöüß",

@@ -35,6 +35,9 @@ def impute(
     if np.count_nonzero(similarities) < len(similarities):
         bare = corpus.without_vectors(((similarities == 0) & (words.scores > 0)).nonzero()[0])
         percent = SIMILARITY_PERCENT * (100 + _best_coverage(words)) // 200
+        if len(bare):  # or worse word matches would win only because they have vectors
+            highest = int(similarities.max(where=words.scores > 0, initial=0))
+            percent = max(percent, 100 * highest // UNIT)
         filled = similarities.copy()
         filled[bare] = words.scores[bare] * percent // 100
     if question.crosses_languages:

@@ -49,7 +49,7 @@ SAMPLE_CHARACTERS: Final = 400
 VOTES_MIN: Final = 2
 """One vote proves little: "door" is a Dutch function word, and "café" is also English."""
 FUNCTION_WORD_LETTERS_MAX: Final = 9
-CANDIDATES_MAX: Final = 4
+CANDIDATES_MAX: Final = 5
 
 _LATIN: Final = "latin"
 _SCRIPTS: Final = {
@@ -106,7 +106,8 @@ def detect(text: str) -> Language:
     if sample.endswith("?") and not votes[ENGLISH]:  # one question word is enough
         for code in leaders:
             own = _own_words(code).intersection(word.rstrip("?") for word in words)
-            if words[0] in own or any(len(word) > 4 for word in own):
+            is_last = code == "tr" and words[-1].rstrip("?") in own
+            if words[0] in own or is_last or any(len(word) > 4 for word in own):
                 return Language(code, leaders)
     is_certain = most >= max(VOTES_MIN, len(words) // 10)
     return Language(leaders[0] if is_certain else ENGLISH, leaders)

@@ -1,7 +1,7 @@
 """Chooses and orders the hits of an answer from a backend's candidates.
 
 Candidates keep the order of their scores, with these exceptions: copies fold into one hit
-(`folding`), a later statement of a fact goes before an earlier one (`recency`), ended memories go
+(`folding`), a later statement of a fact goes before an earlier one (`updates`), ended memories go
 last, and the end of the first page is kept for hits that a series (`series`) or another
 organisation (`flooding`) would push off it.
 """
@@ -17,7 +17,7 @@ from typing import Final
 from hive.memory.queries.ranking import FIRST_PAGE_COUNT, Candidate
 from hive.search.backend import Query
 from hive.search.flooding import FloodGuard
-from hive.search.recency import Recency
+from hive.search.updates.recency import Recency
 
 SPARE_COUNT: Final = 5
 """Candidates beyond the page, among which later statements and floods are also sought."""

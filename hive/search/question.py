@@ -18,6 +18,7 @@ from hive.search.analysis import (
     is_question,
     query_terms,
     stem_terms,
+    syllable_terms,
     terms,
     variant_terms,
     word_terms,
@@ -27,7 +28,7 @@ from hive.search.catalogue import FOREVER
 from hive.search.dates import Period, read_dates
 from hive.search.embedders.coverage import covers, embed_covered, is_multilingual
 from hive.search.embedders.static import Embedder, StaticEmbedder
-from hive.search.languages import ENGLISH
+from hive.search.languages import ENGLISH, VIETNAMESE
 from hive.search.names import name_terms, subject_phrases
 from hive.search.scoring import MASK_BITS, UNIT
 
@@ -56,7 +57,7 @@ PRIOR_LETTERS: Final = 21
 ENOUGH_PERCENT: Final = 33
 """The share of those letters that makes a match strong. A prominent term counts half again."""
 ENOUGH_BY_LANGUAGE: Final = {
-    "ar": 39,
+    "ar": 42,
     "de": 22,
     "hi": 38,
     "ja": 56,
@@ -68,14 +69,24 @@ ENOUGH_BY_LANGUAGE: Final = {
 }
 """Compounds and affixes make shared terms rarer; syllables and overlapping pairs of characters
 make them more common."""
-MISSING_NAMES_PERCENT: Final = 40
+FACT_WORDS_MAX: Final = 10
+FACT_PERCENT: Final = 45
+"""The share of the letters that is enough in a short fact. Such a fact replaces a part of the
+question with the answer: "works at Acme" for "works at which company"."""
+FACT_PHRASE_PERCENT: Final = 60
+"""The same if the shared terms may be a single name or word."""
+INDEXED_PER_WORD: Final = 3
+"""In these languages a word is indexed as its characters and their pairs."""
+BY_PAIRS: Final = frozenset(["ja", "ko", "th", "zh"])
+MISSING_NAMES_PERCENT: Final = 50
 """A text with the other words but not the names usually says the same of another subject."""
 PASSAGE_TERMS: Final = 400
 """A longer text has more of any question's terms by chance, so it loses closeness."""
 TERMS_PER_POINT: Final = 20
 LENGTH_POINTS_MAX: Final = 20
 
-_KEY_WORD: Final = re.compile(r"(?<=[\s(\"])[A-Z\d\u00c0-\u00de\u0391-\u03a9\u0400-\u042f]\w*+")
+_KEY_WORD: Final = re.compile(r"(?<=[\s(\"])[^\Wa-z_]\w*+")
+_FULL_NAME: Final = re.compile(r" [A-ZÄÖÜ]\w++ [A-ZÄÖÜ]")
 _RELATIVE: Final = re.compile(r"\b(?:yesterday|today|tonight|ago|week|weekend|month|year|days)s?$")
 _TOPICLESS: Final = frozenset(
     terms(
@@ -182,6 +193,8 @@ class Question:
             found = max(found, STRONG_PERCENT)
         # "Bo drives a red car" does not say what Bo is allergic to.
         has_only_names = matched and not matched & ~names and wanted != names
+        if self.words.language == "de" and not _FULL_NAME.search(self.text):
+            is_subject = False  # two capitalised words may be nouns: "das Timeout der Suche"
         is_doubtful = (
             found >= STRONG_PERCENT and has_only_names and (is_subject or matched.bit_count() == 1)
         )
@@ -202,7 +215,27 @@ class Question:
         if matched & self.names or not wanted & self.names:
             halves += self._letters(near) + self._letters(opening)
         enough = ENOUGH_BY_LANGUAGE.get(self.words.language, ENOUGH_PERCENT)
-        return min(90, 25 * 100 * halves // (enough * (total + PRIOR_LETTERS)))
+        coverage = 25 * 100 * halves // (enough * (total + PRIOR_LETTERS))
+        if enough := self._enough_in_fact(matched, words):
+            coverage = max(coverage, 50 * 100 * found // (enough * total))
+        return min(90, coverage)
+
+    def _enough_in_fact(self, matched: int, words: bytes) -> int:
+        """The percentage of letters that a short fact needs, or 0 if the memory is not one."""
+        language = self.words.language
+        terms_max = FACT_WORDS_MAX * (INDEXED_PER_WORD if language in BY_PAIRS else 1)
+        lacks_names = self.names and not matched & self.names
+        if len(words) > 4 * terms_max or lacks_names or not matched & ~self.names:
+            return 0
+        bits = [
+            bit for bit, count in enumerate(self._letter_counts) if count and matched >> bit & 1
+        ]
+        if len(bits) < 2:
+            return 0
+        is_phrase = bits[-1] - bits[0] < len(bits)
+        if language == VIETNAMESE or (is_phrase and language in WITHOUT_CAPITALS):
+            return FACT_PHRASE_PERCENT
+        return FACT_PERCENT
 
     def _prominent(self, matched: int, words: bytes) -> tuple[int, int]:
         """The masks of the terms that stand near another of the question, and that open a memory.
@@ -334,8 +367,13 @@ def _vector(embedder: Embedder, text: str, words: QueryTerms, given: bytes) -> N
 
 
 def _names(words: QueryTerms, text: str) -> int:
-    names = _KEY_WORD.findall(text)
-    return _mask(words, stem_terms(" ".join(names))) if names else 0
+    names = " ".join([x for x in _KEY_WORD.findall(text) if x[0].isupper() or x[0].isdigit()])
+    if not names:
+        return 0
+    if words.language == VIETNAMESE:  # each syllable of a name is also an ordinary word
+        plain = " ".join(filter(str.isascii, names.split()))
+        return _mask(words, stem_terms(plain) + syllable_terms(names))
+    return _mask(words, stem_terms(names))
 
 
 def _mask(words: QueryTerms, among: Iterable[int]) -> int:

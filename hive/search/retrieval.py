@@ -50,6 +50,8 @@ CLOSE_PERCENT: Final = 60
 """Two matches are close if the lower has this share of the higher's score."""
 TOPIC_TERMS_MAX: Final = 2
 """A query this short, such as "pump 7", names a topic rather than a kind of record."""
+UPCOMING_BIT: Final = 1 << 32
+"""Outside the low half of a fingerprint, by which copies are looked up."""
 BLOCK_COUNT: Final = 128
 FRONT_COUNT: Final = 24
 """At least this many rows reach the score from which the best are sought first."""
@@ -225,8 +227,13 @@ class Retrieval:
             is_part = any(a <= first and end <= b and b - a > end - first for a, b in named)
             if not is_part and self._question.marks_name(first, end):
                 rewarded.append(rows)
-        if rewarded:
-            self._scores[np.concatenate(rewarded)] += self._corpus.bonus(SUBJECT_PERCENT)
+        if not rewarded:
+            return
+        rows, masks = np.concatenate(rewarded), self._words.masks
+        # Readings that all start with "Pump 7" must not outrank a note with more of the question.
+        if len(rows) >= MEMBERS_MIN and (theirs := np.bitwise_or.reduce(masks.take(rows))):
+            rows = np.append(rows, ((masks & theirs == theirs) & (masks != theirs)).nonzero())
+        self._scores[rows] += self._corpus.bonus(SUBJECT_PERCENT)
 
     def _reward_dates(self) -> None:
         corpus, question = self._corpus, self._question
@@ -353,11 +360,19 @@ class Retrieval:
             if not is_distinct:
                 return best
             first: dict[int, int] = {}
-            for fingerprint, at in zip(self._corpus.fingerprints(best), best, strict=True):
+            for fingerprint, at in zip(self._statements(best), best, strict=True):
                 first.setdefault(fingerprint, at)
             if len(first) >= count or len(best) < depth:
                 return list(first.values())[:count]
             depth *= 4
+
+    def _statements(self, positions: list[int]) -> list[int]:
+        """The fingerprints, changed for rows that are not valid yet: those copy no current row."""
+        prints, at_ms = self._corpus.fingerprints(positions), self._question.at_ms
+        starts = self._corpus.valid_from.take(positions).tolist()
+        if max(starts, default=at_ms) <= at_ms:
+            return prints
+        return [x ^ UPCOMING_BIT * (start > at_ms) for x, start in zip(prints, starts, strict=True)]
 
     def _newest_close(self, members: Integers | None, best: list[int]) -> list[int]:
         """The latest of many equally good rows, such as daily readings, if `best` lacks it."""
@@ -370,14 +385,14 @@ class Retrieval:
         if len(close) <= len(best) and set(best).issuperset(close.tolist()):
             return []
         newest = corpus.top(corpus.stated, close, 1)
-        is_known = corpus.fingerprints(newest)[0] in corpus.fingerprints(best)
+        is_known = self._statements(newest)[0] in self._statements(best)
         return [] if is_known else newest
 
     def _describe(self, positions: Integers) -> list[Candidate]:
         corpus, question = self._corpus, self._question
         scores, places = self._scores[positions].tolist(), positions.tolist()
         ids, words, similarities = corpus.contents(places, question.vector)
-        prints = corpus.fingerprints(places)
+        prints = self._statements(places)
         copies = self._copies(prints) if self._query.folds else {}
         columns = (corpus.orgs, corpus.stamps, corpus.stated, self._words.masks, self._is_ended)
         flags = (self._is_subject, self._is_dated)
@@ -427,7 +442,7 @@ class Retrieval:
         for rows in corpus.rows_with(halves, count_min=2).values():
             groups: dict[tuple[int, bool], list[int]] = {}
             places = rows.tolist()
-            keys = zip(corpus.fingerprints(places), self._is_ended[rows].tolist(), strict=True)
+            keys = zip(self._statements(places), self._is_ended[rows].tolist(), strict=True)
             for key, at in zip(keys, places, strict=True):
                 groups.setdefault(key, []).append(at)
             for key, group in groups.items():

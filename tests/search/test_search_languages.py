@@ -111,6 +111,15 @@ def test_an_answer_in_another_language_beats_poor_word_matches(make_index):
     assert ask(index, "Когда приходит врач?", vector=vector)[0][0] == 1
 
 
+def test_the_best_word_match_needs_no_vector_to_come_first(make_index):
+    texts = [f"Freezer 3 temperature reading -1{n % 9} C at hour {n}, normal" for n in range(12)]
+    answer = "The temperature rise in freezer 3 comes from a torn gasket"
+    index = filled(make_index(model := Deferred(EMBEDDER)), [*texts, answer, *FILLER])
+    question = "What causes the temperature rise in freezer 3?"
+    index.set_vectors(dict(enumerate(model.text_vectors([question] * len(texts)), 1)))
+    assert ask(index, question, vector=model.question_vector(question))[0][0] == 13
+
+
 def test_a_late_vector_does_not_bring_a_forgotten_row_back(make_index):
     index = filled(make_index(model := Deferred(EMBEDDER)), ["doctor", "doctors", *FILLER])
     assert [row for row, _ in index.unembedded(0, 2, 9)] == [1, 2]
@@ -154,6 +163,19 @@ def test_late_vectors_join_the_graph(tmp_path):
         ("Khóa hỏng ở đâu?", "Khoá của kho đã hỏng", True),
         ("창원 공장의 공장장은 누구인가요?", "창원 공장은 크고, 공장장은 박준호이다", True),
         ("대구 극장은 언제 설립되었나요?", "창원 공장은 1998년에 설립되었다", False),
+        ("Ai là giám đốc công ty Kinh Đô?", "Giám đốc kinh doanh của công ty nghỉ do ốm", False),
+        ("Kto jest szefem firmy Łąka?", "Szefem firmy Tęcza jest Ewa", False),
+        ("Wie lang ist das Timeout der Suche?", "Das Timeout der Suche ist 30 Sekunden", True),
+        ("Wogegen ist Mara Lind allergisch?", "Mara Lind fährt ein rotes Auto", False),
+        ("Burak hangi şirkette çalışıyor?", "Burak Norvik'te çalışıyor", True),
+        ("أين سيقام زفاف دعاء؟", "زفاف دعاء في قاعة اللؤلؤة", True),
+        ("赵凯在哪家公司上班？", "赵凯在远帆科技上班", True),
+        ("王小明对什么过敏？", "王小明开红色的车", False),
+        ("定例会は何曜日？", "定例会は火曜日です", True),
+        ("ร้านเปิดกี่โมง", "ร้านเปิดเก้าโมง", True),
+        ("Wurde die Rechnung bezahlt?", "Rechnungen bezahlt", True),
+        ("Fatura ödendi mi?", "Faturalar ödendi", True),
+        ("هل وصلت الفاتورة 456؟", "وصلت الفاتورة رقم ٤٥٦ للشركة", True),
         ("Kto naprawił drukarkę?", "Naprawa drukarki jest zadaniem Ewy", True),
         ("Kdo opravil tiskárnu?", "Oprava tiskárny je na Evě, která přijde", True),
     ],
@@ -164,8 +186,15 @@ def test_strength(question, text, is_strong):
 
 @pytest.mark.parametrize(
     "forms",
-    ["الشبكة والشبكة بالشبكة وبالشبكة", "انتهت وانتهت", "الشعبي الشعبى"],
-    ids=["noun", "verb", "yeh"],
+    [
+        "الشبكة والشبكة بالشبكة وبالشبكة",
+        "انتهت وانتهت",
+        "الشعبي الشعبى",
+        "فريق الفريق للفريق",
+        "محافظات المحافظات محافظة",
+        "متحف لمتحف بمتحف المتحف",
+    ],
+    ids=["noun", "verb", "yeh", "article", "plural", "preposition"],
 )
 def test_the_forms_of_an_arabic_word_have_one_term(forms):
     assert len(set(terms(forms).tolist())) == 1

@@ -264,11 +264,54 @@ def test_a_match_without_further_words_yields_only_to_a_word_in_its_place(store,
     assert store.find("Is the gate open?")[0] == (later if is_update else fact)
 
 
+def test_a_later_remark_that_matches_better_follows_the_answer(store):
+    store.add(fact := "The code for the gate is 4711", remark := "Bo forgot the gate code")
+    assert store.find("What is the gate code?")[:2] == [fact, remark]
+    assert store.find("Who forgot the gate code?")[0] == remark
+
+
+def test_an_update_may_shorten_a_name_but_not_change_a_number(store):
+    store.add("Mara Lind lives in Paris", moved := "Mara moved to Berlin")
+    assert store.find("Where does Mara Lind live?")[0] == moved
+    store.add(fact := "Halle 7 kostet 900 Euro", "Halle 8 kostet jetzt 950 Euro")
+    assert store.find("Wie viel kostet Halle 7?")[0] == fact
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        "Qui garde Maëlle ?|La nounou de Maëlle est Sidonie|La nounou de Maëlle est désormais Awa",
+        "What is the mortgage rate?|Our mortgage rate is 4.9%|We now pay 4.1% on the home loan",
+    ],
+    ids=["weak answer", "no query term"],
+)
+def test_an_update_wins_although_it_matches_the_question_poorly(store, case):
+    question, old, new = case.split("|")
+    store.add(old, new)
+    assert store.find(question)[:2] == [new, old]
+
+
+def test_an_update_is_found_at_the_end_of_a_long_note(store):
+    notes = " ".join(FILLER[:16])
+    store.add(f"{notes} The rent is 900 euros", new := f"{notes} The rent went up to 950 euros")
+    assert store.find("What is the rent?")[0] == new
+
+
 def test_a_memory_that_is_not_valid_yet_follows_the_current_one(store):
     store.add(current := "The code of the yard gate is 4711")
     store.add(upcoming := "The gate code is 9022", valid_from_ms=ms("2030-01-01"))
     assert store.find("What is the gate code?")[:2] == [current, upcoming]
     assert store.find("What is the gate code in 2030?")[0] == upcoming
+
+
+def test_a_duplicate_that_is_not_valid_yet_neither_renews_nor_hides_a_current_one(store):
+    old, new = store.add(text := "The safe code is 4444", "The safe code is 5555")
+    (upcoming,) = store.add(text, org=b"bell", valid_from_ms=ms("2030-01-01"))
+    hits = store.hits("What is the safe code?")[:3]
+    assert hits[0].delta_id == new
+    assert {(x.delta_id, x.copy_count) for x in hits[1:]} == {(old, 0), (upcoming, 0)}
+    (again,) = store.add(text)
+    assert list(store.hits("What is the safe code?")[0].ids) == [old, again]
 
 
 def test_a_newer_memory_about_something_else_does_not_win(store):

@@ -61,6 +61,7 @@ def test_changing_adding_or_removing_one_word_or_symbol_never_folds(words, at, o
         ("rm -rf ./build", "rm -rf /build"),
         ("git branch -d", "git branch -D"),
         ("git add .", "git add"),
+        ("Split on '  '", "Split on ' '"),
         ("gross - rate", "gross * rate"),
         ("It equals 5!", "It equals 5"),
         ("Polish remover is sold out", "polish remover is sold out"),

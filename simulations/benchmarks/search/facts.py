@@ -1,13 +1,31 @@
 """Short facts, their updates and their look-alikes. Written and labelled by a model.
 
 Each group in the files has three lines: a question and its answer; later statements that replace
-the answer; and later statements about something else. Do not tune a rule on the held-out file.
+the answer; and later statements about something else. Neither file is training data for the
+classifier. Do not tune a rule on the held-out file.
 """
 
 from __future__ import annotations
 
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
+
+from .question_sets import Collection, Question, Text
+
+PEOPLE: Final = ("Ines", "Karl", "Noor", "Otto", "Paula", "Ravi", "Sofia", "Tariq", "Una", "Wim")
+ATTRIBUTES: Final = (
+    ("Where does {} live?", "{} lives in Graz", "{} has moved to Malmo"),
+    ("Where does {} work?", "{} works at Kestrel", "{} took a job with Norvik"),
+    ("What does {} drive?", "{} drives a Skoda", "{} traded the Skoda for a Toyota"),
+    ("What is {} allergic to?", "{} is allergic to sesame", "{} outgrew the sesame allergy"),
+    ("Who is {}'s manager?", "{}'s manager is Bea", "{} now reports to Hugo"),
+    ("What does {} drink?", "{} drinks espresso", "{} switched from espresso to tea"),
+    ("What is {}'s phone number?", "{}'s phone number is 555 0142", "{}'s new number is 555 0978"),
+    ("Which team does {} lead?", "{} leads the data team", "{} took over the mobile team"),
+    ("What does {} study?", "{} studies law", "{} is now studying history"),
+    ("When does {} start work?", "{} starts work at 8", "{} begins work at 10 these days"),
+)
+EVENTS: Final = ("{} booked a flight to Lima", "{} chaired the retro", "{} had lunch with Jon")
 
 
 class Fact(NamedTuple):
@@ -25,3 +43,18 @@ def facts(*, is_held_out: bool = False) -> list[Fact]:
     text = Path(__file__).with_name(name).read_text(encoding="utf-8")
     groups = ([line.split(" | ") for line in each.splitlines()] for each in text.split("\n\n"))
     return [Fact(first[0], first[1], updates, others) for first, updates, others in groups]
+
+
+def profiles() -> Collection:
+    """Many facts about each person, in varying order. A fifth of them are updated later."""
+    texts: list[str] = []
+    questions = []
+    for at, name in enumerate(PEOPLE):
+        attributes, answers = ATTRIBUTES[at:] + ATTRIBUTES[:at], {}
+        statements = [(question, old) for question, old, _ in attributes]
+        for question, text in statements + [(x, new) for x, _, new in attributes[::5]]:
+            answers[question.format(name)] = len(texts)
+            texts.append(text.format(name))
+        texts += [each.format(name) for each in EVENTS]
+        questions += [Question(text, frozenset([answer])) for text, answer in answers.items()]
+    return Collection(list(map(Text, texts)), questions)

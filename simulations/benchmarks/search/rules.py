@@ -14,9 +14,8 @@ from typing import Final
 from unittest.mock import patch
 
 from hive.search.embedders.static import StaticEmbedder
-from hive.search.restating import POINTS
 
-from .facts import Fact, facts
+from .facts import Fact, facts, profiles
 from .question_answering import (
     HOTPOTQA,
     PAGE_COUNT,
@@ -43,10 +42,15 @@ RULES: Final[dict[str, tuple[str, object]]] = {
     "context": ("index.RankingConfig.context_percent", 0),
     "short turns": ("scoring.Corpus._brevity", property(lambda _: 0)),
     "rarity vector": ("retrieval.rarity_vector", lambda question, *_: question.vector),
-    "newer first": ("recency.LEADER_COUNT", 0),
-    **{f"restating: {name}": ("restating.POINTS", POINTS | {name: 0}) for name in POINTS},
-    "narrowed subject": ("restating._Pair.is_narrowed", lambda _: False),
-    "statements first": ("recency.only_asks", lambda *_: False),
+    "newer first": ("updates.recency.LEADER_COUNT", 0),
+    "classifier": ("updates.recency.update_score", lambda *_: 0),
+    "same template": ("updates.recency.Recency._is_next_record", lambda *_: False),
+    "same names": ("updates.recency.Recency._names", []),
+    "answer before remark": ("updates.recency.Recency._answer_first", lambda _, ranked: ranked),
+    "no query term": ("updates.recency.PARAPHRASE_COUNT", 0),
+    "many rivals": ("updates.recency.SCORE_PER_DOUBLING", 0),
+    "routine records": ("updates.recency._is_routine", lambda *_: False),
+    "statements first": ("updates.recency.only_asks", lambda *_: False),
     "other kinds": ("retrieval.Retrieval._other_kinds", lambda *_: []),
     "echoes": ("flooding.FloodGuard._flooders", lambda *_: set()),
     "crowding": ("flooding.FloodGuard._crowded_out", lambda *_: []),
@@ -122,14 +126,17 @@ def measure_rules(
         "two, by thing": by_thing,
         "ten, by subject": (ten := Shared(embedder, records, 10)),
     }
-    releases = release_notes()
+    releases, people = release_notes(), profiles()
     figures: dict[str, Figure] = {
         "lists": partial(_recall, [(ten, records.questions)]),
         "findings": partial(_recall, [(alone, findings)]),
         "lookups": partial(_recall, [(Shared(embedder, releases, 1), releases.questions)], 1),
+        "profiles": partial(_recall, [(Shared(embedder, people, 1), people.questions)], 1),
     }
     for prefix, groups in (("", facts()), ("held-out ", facts(is_held_out=True))):
         known = Shared(embedder, Collection([Text(each.answer) for each in groups], []), 1)
+        asked = [Question(each.question, frozenset([at])) for at, each in enumerate(groups)]
+        figures[f"{prefix}unchanged"] = partial(_recall, [(known, asked)], 1)
         figures[f"{prefix}updates"] = partial(_right_share, known, groups, are_updates=True)
         figures[f"{prefix}look-alikes"] = partial(_right_share, known, groups, are_updates=False)
     targets = _flood_targets(alone, records.questions)
@@ -144,10 +151,8 @@ def measure_rules(
     figures["keyword flood"] = partial(_kept_share, targets, keyword_flood)
     measured, gains = {name: figure() for name, figure in figures.items()}, {}
     for rule, (target, value) in RULES.items() if ablates else ():
-        # Floods take the longest, and no single piece of evidence for a restatement is about them.
-        names = [x for x in figures if not (x.endswith("flood") and rule.startswith("restating"))]
         with patch(f"hive.search.{target}", value):
-            gains[rule] = {name: measured[name] - figures[name]() for name in names}
+            gains[rule] = {name: measured[name] - figure() for name, figure in figures.items()}
     return RulesReport(
         fmean(_share(each, alone.bm25(each.text), PAGE_COUNT) for each in records.questions),
         {name: _recall([(each, records.questions)]) for name, each in divisions.items()},
@@ -176,12 +181,14 @@ def _recall(
 
 def _right_share(known: Shared, groups: Sequence[Fact], *, are_updates: bool) -> float:
     """How often an update, added alone, is the first hit; or how often a look-alike is not."""
-    firsts = (
-        known.ask_with(each.question, [Text(text)])[0]
+    pages = (
+        known.ask_with(each.question, [Text(text)])
         for each in groups
         for text in (each.updates if are_updates else each.others)
     )
-    return fmean((int.from_bytes(hit.delta_id) >= len(groups)) == are_updates for hit in firsts)
+    return fmean(
+        bool(x) and (int.from_bytes(x[0].delta_id) >= len(groups)) == are_updates for x in pages
+    )
 
 
 def _flood_targets(shared: Shared, questions: Sequence[Question]) -> list[tuple[Shared, Question]]:

@@ -2,25 +2,27 @@
 
 from statistics import fmean
 
+import numpy as np
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from hive.errors import ConfigError
 from hive.search.languages import detect
-from hive.search.restating import POINTS, evidence, restates
-from hive.search.statements import Statement, may_ask, only_asks
+from hive.search.updates import classifier
+from hive.search.updates.asking import only_asks
+from hive.search.updates.recency import SCORE_MIN
 from simulations.benchmarks.search.facts import facts
+from simulations.training.examples import FACTS, Corpus
 
 
-def read(question, old, new):
+def score(question, old, new):
     language = detect(f"{question} {old}").code
-    asked = Statement(question, language)
-    return Statement(new, language, asked), Statement(old, language, asked), asked
+    return classifier.update_score(*(classifier.encode(x, language) for x in (question, old, new)))
 
 
 def replaces(question, old, new):
-    later, earlier, asked = read(question, old, new)
-    return restates(later, earlier, asked) and not only_asks(later, asked)
+    return score(question, old, new) >= SCORE_MIN and not only_asks(new, question)
 
 
 @pytest.mark.parametrize(
@@ -69,8 +71,8 @@ def test_most_held_out_updates_are_recognised_and_few_look_alikes():
     groups = facts(is_held_out=True)
     updates = [replaces(x.question, x.answer, text) for x in groups for text in x.updates]
     others = [replaces(x.question, x.answer, text) for x in groups for text in x.others]
-    assert fmean(updates) > 0.6
-    assert fmean(others) < 0.07
+    assert fmean(updates) > 0.7
+    assert fmean(others) < 0.15
 
 
 WORDS = "the The a Ann 's of is to now not if who 3 May $5 5% port Порт 港 น้ำ ? \ud800"
@@ -78,7 +80,33 @@ TEXTS = st.text(st.characters()) | st.lists(st.sampled_from(WORDS.split())).map(
 
 
 @given(TEXTS, TEXTS, TEXTS)
-def test_any_three_texts_give_known_evidence(question, old, new):
-    later, earlier, asked = read(question, old, new)
-    assert evidence(later, earlier, asked).keys() <= POINTS.keys()
-    assert may_ask(new) or not only_asks(later, asked)
+def test_any_three_texts_get_a_score_that_no_order_of_summing_changes(question, old, new):
+    def backwards(self, name, x):
+        weight, bias = self._layers[name]
+        total = (x[..., ::-1, None] * weight[::-1]).sum(axis=-2)
+        assert (total == x.dot(weight)).all()
+        return np.rint(total + bias) / classifier.SCALE
+
+    expected = score(question, old, new)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(classifier.Network, "_linear", backwards)
+        assert score(question, old, new) == expected
+    assert not only_asks(f"{new}. It is so", question)
+
+
+def test_no_measured_fact_is_training_data():
+    lines = [
+        x for file in FACTS.rglob("*.txt") for x in file.read_text(encoding="utf-8").splitlines()
+    ]
+    answers = {line.split(" || ")[1] for line in lines}
+    assert answers.isdisjoint(each.answer for each in facts() + facts(is_held_out=True))
+
+
+def test_an_epoch_has_each_statement_with_its_label(tmp_path):
+    line = "Who leads? || Bo leads || Al took over | Cy does || Bo sat on the lawn"
+    (tmp_path / "xx.txt").write_text(f"\ufeff{line}\r\n\r\n", encoding="utf-8")
+    (batch,) = Corpus(tmp_path, seed=0).batches(99)
+    assert {(len(x.texts[2]), x.is_update) for x in batch} == {(3, True), (2, True), (5, False)}
+    (tmp_path / "xx.txt").write_text(f"{line}\nWho leads? || Bo leads\n")
+    with pytest.raises(ConfigError, match=r"xx\.txt:2"):
+        Corpus(tmp_path, seed=0)

@@ -1,0 +1,31 @@
+"""Recognises memories that only ask a question, and so state nothing."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from hive.search.analysis import QUESTION_WORDS, STOP_TERMS, STOP_WORDS, stem_terms
+from hive.search.updates.features import split
+
+_DIRECT_QUESTION: Final = re.compile(r"(?:[^.!?;\n\u3002]|\.(?=\w))*[?\uff1f\u061f]\s*")
+_ASKING_WORD: Final = re.compile(rf" ({'|'.join(sorted(QUESTION_WORDS))}|if|whether) ")
+_CLAUSE_BREAK: Final = re.compile(r"[,.:;!?]\s+\S")
+
+
+def only_asks(text: str, question: str) -> bool:
+    """Whether the text is one question, or has the whole topic inside an indirect English one."""
+    if text.rstrip().endswith(("?", "\uff1f", "\u061f")):
+        return _DIRECT_QUESTION.fullmatch(text) is not None
+    if not (asking := _ASKING_WORD.search(text)) or _CLAUSE_BREAK.search(text):
+        return False
+    opening, asked = split(text[: asking.start()]), split(question)
+    # "Rome is where Ann lives", "Bo is the one who leads" and "Call Bo if it fails" all state.
+    last = [word.lower() for word in opening[-2:]]
+    if not last or last[-1] in STOP_WORDS or "the" in last or asking[1] in asked[1:]:
+        return False
+    if len(opening) > 1 and not opening[-1].islower():
+        return False
+    plain = set(stem_terms(" ".join(word for word in asked if not word[0].isupper()))) - STOP_TERMS
+    topic = plain.intersection(stem_terms(text))
+    return bool(topic) and topic.isdisjoint(stem_terms(" ".join(opening)))

@@ -1,0 +1,1 @@
+"""Trains the classifier of `hive.search.updates`. It needs a checkout and PyTorch."""
