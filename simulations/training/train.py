@@ -128,17 +128,18 @@ def save(network: Network, corpus: Corpus, output: Path) -> None:
 
 
 @click.command()
-@click.option("--epochs", type=click.IntRange(1), default=18)
+@click.option("--epochs", type=click.IntRange(1), multiple=True, default=(18, 10))
 @click.option("--seed", default=0)
 @click.option("--output", type=click.Path(path_type=Path), default=classifier.WEIGHTS)
-def main(epochs: int, seed: int, output: Path) -> None:
-    """Train the classifier of later statements."""
+def main(epochs: tuple[int, ...], seed: int, output: Path) -> None:
+    """Train the classifier of later statements. Each --epochs is one learning-rate cycle."""
     torch.manual_seed(seed)
     torch.set_num_threads(1)
     torch.set_flush_denormal(True)
     corpus = Corpus(FACTS, seed)
     network = Network(corpus.words)
-    fit(network, corpus, epochs, is_tuning=False)
+    for count in epochs:
+        fit(network, corpus, count, is_tuning=False)
     fit(network, corpus, TUNING_EPOCHS, is_tuning=True)
     save(network, corpus, output)
 
