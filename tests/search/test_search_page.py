@@ -177,6 +177,7 @@ def test_only_a_known_invalidation_by_the_same_organisation_demotes(store):
         ("Who leads the audit", "Bob leads the audit", "Carol took over the audit from Bob"),
         ("What is the initial timeout", "The initial timeout is 5 s", "The initial timeout is 9 s"),
         ("What is the command used to deploy", "Deploy command: ship", "Deploy command: release"),
+        ("What is the balance", "The balance is $500", "The balance is -$500"),
         ("What is the rent", "The rent is 900 euros", "The landlord raised the rent to 950 euros"),
     ],
 )

@@ -5,6 +5,7 @@ This module picks the hits to compare from their indexed terms. `classifier` com
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Callable, Sequence
 from functools import cached_property
@@ -235,10 +236,15 @@ class Recency:
         return self._encoded[id]
 
     def _score(self, later: Candidate, earlier: Candidate) -> float:
-        """Two versions of a long text may agree in the closest sentence, which decides nothing."""
         if (key := (later.delta_id, earlier.delta_id)) not in self._scores:
             old, new = self._encode(earlier), self._encode(later)
-            self._scores[key] = 0 if old == new else update_score(self._question, old, new)
+            if old != new:
+                self._scores[key] = update_score(self._question, old, new)
+            else:  # two long texts agree in this sentence, or only a symbol changed: "-$500"
+                is_changed = later.words == earlier.words and self._read(later) != self._read(
+                    earlier
+                )
+                self._scores[key] = math.inf if is_changed else -math.inf
         return self._scores[key]
 
     def _is_next_record(self, later: Candidate, earlier: Candidate) -> bool:

@@ -43,7 +43,7 @@ RULES: Final[dict[str, tuple[str, object]]] = {
     "short turns": ("scoring.Corpus._brevity", property(lambda _: 0)),
     "rarity vector": ("retrieval.rarity_vector", lambda question, *_: question.vector),
     "newer first": ("updates.recency.LEADER_COUNT", 0),
-    "classifier": ("updates.recency.update_score", lambda *_: 0),
+    "classifier": ("updates.recency.update_score", lambda *_: -1),
     "same template": ("updates.recency.Recency._is_next_record", lambda *_: False),
     "same names": ("updates.recency.Recency._names", []),
     "answer before remark": ("updates.recency.Recency._answer_first", lambda _, ranked: ranked),
