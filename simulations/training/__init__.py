@@ -1,1 +1,1 @@
-"""Trains the classifier of `hive.search.updates`. It needs a checkout and PyTorch."""
+"""Trains the classifier of `hive.search.updates`. It needs PyTorch."""
