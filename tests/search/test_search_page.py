@@ -292,6 +292,12 @@ def test_an_update_wins_although_it_matches_the_question_poorly(store, case):
     assert store.find(question)[:2] == [new, old]
 
 
+def test_routine_readings_do_not_replace_a_limit(store):
+    store.add(limit := "The speed limit of belt 2 is 40 rpm")
+    store.add(*(f"Belt 2 speed 3{n} rpm" for n in range(7)))
+    assert store.find("What is the speed limit of belt 2?")[0] == limit
+
+
 def test_an_update_is_found_at_the_end_of_a_long_note(store):
     notes = " ".join(FILLER[:16])
     store.add(f"{notes} The rent is 900 euros", new := f"{notes} The rent went up to 950 euros")

@@ -12,7 +12,7 @@ from functools import cached_property
 from typing import Final
 
 from hive.memory.queries.ranking import Candidate
-from hive.search.analysis import STOP_TERMS, is_question, stem_terms, terms
+from hive.search.analysis import KEYWORD_COUNT_MAX, STOP_TERMS, is_question, stem_terms, terms
 from hive.search.backend import Query
 from hive.search.dates import READ_CHARACTERS_MAX, Prefer, preference, read_dates
 from hive.search.languages import ARABIC, ENGLISH, VIETNAMESE, detect
@@ -33,8 +33,8 @@ SCORE_MIN: Final = 0.0
 """The classifier's least score for an update, in log odds. The next three add to it."""
 SCORE_PER_DOUBLING: Final = 0.75
 """Among twice as many later statements with its query terms, each is less likely the update."""
-TOPIC_SCORE: Final = 2.0
-"""A query of one word, such as "pump", seldom says which fact is meant."""
+TOPIC_SCORE: Final = 1.5
+"""One word, such as "pump", or a longer text that is no question, may not name a single fact."""
 PARAPHRASE_SCORE: Final = 1.0
 """For a statement without any query term, which only its vector or a name has found."""
 PARAPHRASE_CLOSENESS_MIN: Final = 25
@@ -45,7 +45,7 @@ CERTAIN_SCORE: Final = 0.5
 """What it takes to move the best match down although it is the later statement."""
 ROUTINE_COUNT_MIN: Final = 5
 LEADER_CLOSENESS_MIN: Final = 60
-"""A hit that matches worse may be no answer. Its update needs all of its query terms."""
+"""A hit that matches worse is replaced only for a question, by one with all its query terms."""
 SENTENCE_BYTES_MAX: Final = 4 * 20
 """The terms of one sentence, four bytes each. Longer texts are not read as reworded or asking."""
 
@@ -88,7 +88,8 @@ class Recency:
         term_count = next((x.matched.bit_count() for x in ranked if not x.is_ended), 0)
         while prefers and head and sum(not each.is_ended for each in placed) < LEADER_COUNT:
             leader = head.pop(0)
-            is_answer = leader.matched > 0
+            is_answer = leader.closeness >= LEADER_CLOSENESS_MIN or is_question(self._text)
+            is_answer &= leader.matched > 0
             if placed:  # a further answer is as good as the first
                 is_answer = leader.is_strong and leader.matched.bit_count() >= term_count
             if passing := self._passing(leader, head, prefers) if is_answer else []:
@@ -149,7 +150,9 @@ class Recency:
     ) -> list[Candidate]:
         """The statements that go before a hit, the preferred one first."""
         rivals, found = self._rivals(leader, others, prefers), []
-        is_topic = len(self._text.split()) == 1 and leader.matched.bit_count() == 1
+        word_count = len(self._text.split())
+        is_word = word_count == 1 and leader.matched.bit_count() == 1
+        is_topic = is_word or (word_count > KEYWORD_COUNT_MAX and not is_question(self._text))
         for each in rivals:
             peer_count = sum(not each.matched & ~other.matched for other in rivals)
             least = SCORE_MIN + SCORE_PER_DOUBLING * (peer_count.bit_length() - 1)
