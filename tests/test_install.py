@@ -24,6 +24,7 @@ pytestmark = pytest.mark.slow
 ROOT = Path(__file__).parents[1]
 UV = (sys.executable, "-m", "uv", "--no-python-downloads")
 PACKAGES = {"hive": "hive", "cli": "hive/cli", "simulations": "hive/simulations"}
+NOT_SHIPPED = ("simulations/results/", "simulations/training/facts/", "hive/client/pyproject")
 
 
 def run(*command, cwd=None):
@@ -77,7 +78,7 @@ def test_wheel_holds_every_source_and_data_file(repository, wheel):
         f"{installed}/{name}"
         for folder, installed in PACKAGES.items()
         for name in run("git", "ls-files", cwd=repository / folder).splitlines()
-        if not f"{folder}/{name}".startswith(("simulations/results/", "hive/client/pyproject"))
+        if not f"{folder}/{name}".startswith(NOT_SHIPPED)
     }
     with zipfile.ZipFile(wheel) as archive:
         assert {name for name in archive.namelist() if ".dist-info/" not in name} == expected

@@ -28,7 +28,13 @@ import tantivy
 from numpy.typing import NDArray
 
 from hive.lazy_dataclass import dataclass
-from hive.search.function_words import COMMON_WORDS, ENGLISH_WORDS, UNSPACED_WORDS, WORDS
+from hive.search.function_words import (
+    COMMON_WORDS,
+    ENGLISH_WORDS,
+    UNMARKED_QUESTION,
+    UNSPACED_WORDS,
+    WORDS,
+)
 from hive.search.languages import (
     ARABIC,
     CODES,
@@ -218,8 +224,13 @@ def analyse_query(text: str, count_max: int, *, is_question: bool = False) -> Qu
 
 
 def is_question(text: str) -> bool:
-    """Whether it ends with a question mark or starts with an English question word."""
+    """Whether it ends with a question mark or starts with an English question word.
+
+    Thai and Japanese questions often have no mark, so their question words count too.
+    """
     if text.rstrip().endswith(("?", "\uff1f", "\u061f")):
+        return True
+    if not text.isascii() and re.search(UNMARKED_QUESTION, text):
         return True
     first = _WORD.match(text)
     return first is not None and first[0].lower() in QUESTION_WORDS

@@ -98,6 +98,11 @@ UNSPACED_WORDS: Final = (
 """A pattern for the function words of Chinese, Japanese and Thai, and Korean question words
 and endings."""
 
+UNMARKED_QUESTION: Final = (
+    "อะไร|ใคร|ไหน|ไหร่|เมื่อไร|อย่างไร|ทำไม|เท่าไร|เท่าใด|ยังไง|หรือยัง|หรือไม่|หรือเปล่า|ไหม$|(?<!เ)กี่"
+    "|[すた]か。?$"
+)
+
 LETTERS: Final = {
     "de": "äöüß",
     "es": "áéíóúñ",

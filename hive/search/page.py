@@ -1,8 +1,8 @@
 """Chooses and orders the hits of an answer from a backend's candidates.
 
 Candidates keep the order of their scores, with these exceptions: copies fold into one hit
-(`folding`), a later statement of a fact goes before an earlier one (`updates`), ended memories go
-last, and the end of the first page is kept for hits that a series (`series`) or another
+(`folding`), the current answer goes before remarks and earlier statements (`answers`), ended
+memories go last, and the end of the first page is kept for hits that a series (`series`) or another
 organisation (`flooding`) would push off it.
 """
 
@@ -15,9 +15,9 @@ from operator import attrgetter
 from typing import Final
 
 from hive.memory.queries.ranking import FIRST_PAGE_COUNT, Candidate
+from hive.search.answers.recency import Recency
 from hive.search.backend import Query
 from hive.search.flooding import FloodGuard
-from hive.search.updates.recency import Recency
 
 SPARE_COUNT: Final = 5
 """Candidates beyond the page, among which later statements and floods are also sought."""
@@ -59,9 +59,10 @@ class _Page:
         complete = {self._key(each): each for each in reversed(found) if each.copies}
         # A hit that moved down has its score lowered to fit the order.
         scores = accumulate((each.score for each in page), min)
+        strengths = self._recency.are_strong(page)
         if complete:
-            page = [complete.get(self._key(x), x)._replace(is_strong=x.is_strong) for x in page]
-        return list(map(self._credited, page, scores))
+            page = [complete.get(self._key(each), each) for each in page]
+        return list(map(self._credited, page, scores, strengths))
 
     def candidates(self, orgs: Iterable[bytes]) -> list[Candidate]:
         filter = self._query.filter
@@ -90,13 +91,13 @@ class _Page:
             kept.setdefault(self._key(each), each)
         return list(kept.values())
 
-    def _credited(self, hit: Candidate, score: int) -> Candidate:
+    def _credited(self, hit: Candidate, score: int, is_strong: bool) -> Candidate:
         """The hit with its copies, under the name of the organisation that stated it first.
 
         Otherwise a copier could replace the original with a version that has its own attributes.
         """
         if hit.copy_count <= 1:
-            return hit._replace(score=score, copies=(), copy_count=0)
+            return hit._replace(score=score, is_strong=is_strong, copies=(), copy_count=0)
         first = hit.copies[0]
         # Among one organisation's copies, one may score higher through its date.
         is_best = hit.org == first.org and self._recency.names_past_period
@@ -104,6 +105,7 @@ class _Page:
         return hit._replace(
             delta_id=id,
             score=score,
+            is_strong=is_strong,
             org=first.org,
             copies=tuple(each for each in hit.copies if each.delta_id != id)[1 - len(hit.copies) :],
             copy_count=hit.copy_count - 1,

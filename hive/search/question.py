@@ -12,6 +12,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.search.analysis import (
+    STOP_TERMS,
     QueryTerms,
     analyse_query,
     common_terms,
@@ -92,7 +93,7 @@ _TOPICLESS: Final = frozenset(
     terms(
         "what happened occurred did do done was were we i going on went new news events anything "
         "everything all show list tell summarise summarize summary learned learnt noted recorded "
-        "stored wrote written said discussed talked worked memories remember took place"
+        "know stored wrote written said discussed talked worked memories remember took place"
     ).tolist()
 )
 
@@ -307,6 +308,7 @@ def read_question(query: Query, embedder: Embedder, terms_max: int) -> Question:
     """Analyses and embeds the query. A keyword search reads no dates."""
     text, filter, now_ms = query.text, query.filter, reference_ms(query)
     periods = [] if query.is_keyword else read_dates(text, now_ms)
+    text = text if periods or query.is_keyword else _without_opening(text)
     words, dates = analyse_query(text, terms_max, is_question=not query.is_keyword), 0
     if periods or filter.since_ms is not None or filter.until_ms is not None:
         undated = _TOPICLESS.union(*(query_terms(each.text, terms_max) for each in periods))
@@ -355,6 +357,14 @@ def strong_matches(
         )
         found.append(closeness >= STRONG_PERCENT)
     return found
+
+
+def _without_opening(text: str) -> str:
+    """The topic alone, if the query is an open one such as "What do we know about Ida?"."""
+    opening, _, topic = text.partition(" about ")
+    has_topic = topic and not STOP_TERMS.issuperset(stem_terms(topic))
+    is_open = has_topic and _TOPICLESS.issuperset(set(stem_terms(opening)) - STOP_TERMS)
+    return topic.rstrip("?") if is_open else text
 
 
 def _vector(embedder: Embedder, text: str, words: QueryTerms, given: bytes) -> NDArray[np.int8]:

@@ -231,7 +231,7 @@ class Retrieval:
             return
         rows, masks = np.concatenate(rewarded), self._words.masks
         # Readings that all start with "Pump 7" must not outrank a note with more of the question.
-        if len(rows) >= MEMBERS_MIN and (theirs := np.bitwise_or.reduce(masks.take(rows))):
+        if theirs := np.bitwise_or.reduce(masks.take(rows)):
             rows = np.append(rows, ((masks & theirs == theirs) & (masks != theirs)).nonzero())
         self._scores[rows] += self._corpus.bonus(SUBJECT_PERCENT)
 
@@ -425,6 +425,7 @@ class Retrieval:
                     count,
                     hlc,
                     is_upcoming[n] and not is_dated,
+                    has_all_terms=mask == question.all_terms,
                 )
             )
         return found

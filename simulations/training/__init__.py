@@ -1,1 +1,1 @@
-"""Trains the classifier of `hive.search.updates`. It needs PyTorch."""
+"""Trains the classifier of `hive.search.answers`. It needs a checkout and PyTorch."""

@@ -1,16 +1,22 @@
 """Draws training examples from the files in `facts`, which a model wrote and labelled.
 
 Each line has four fields between ` || `: queries, an answer, later statements that replace the
-answer, and later statements that do not. ` | ` separates the items of a field.
+answer, and later statements that do not. The last may be missing. ` | ` separates the items of a
+field.
 
 The files in `typical` word changes as people usually do. Those in `hard` avoid the usual signals:
-their updates often name no change, and their look-alikes do.
+their updates often name no change, and their look-alikes do. In `subjects`, the lines between two
+blank lines are different facts about one subject, so none answers the question of another.
+`styles` has the same form, for terse notes, tickets, logs, reasons and instructions.
+`frames.toml` has ways to ask that fit any subject or question.
 """
 
 from __future__ import annotations
 
+import tomllib
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
+from functools import cache
 from itertools import chain
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
@@ -18,13 +24,14 @@ from typing import Final, NamedTuple, TypeVar
 import numpy as np
 
 from hive.errors import ConfigError
-from hive.search.languages import detect
-from hive.search.updates.features import is_function, read_word, split
+from hive.search.answers.features import is_function, read_word, split
+from hive.search.languages import ENGLISH, detect
 
 FACTS: Final = Path(__file__).with_name("facts")
-COMMON_REPEATS: Final = 8
+BY_SUBJECT: Final = ("subjects", "styles")
+REPEATS: Final = {"common": 8, "styles": 3}
 """`common.txt` has the most usual changes, and the examples of the manual and the tests."""
-TUNING_HARD_SHARE: Final = 0.2
+LOWER_CASE_SHARE: Final = 0.08
 NOW: Final = dict(
     each.split(":")
     for each in (  # noqa: SIM905
@@ -41,10 +48,14 @@ T = TypeVar("T")
 
 
 class Example(NamedTuple):
-    """A question, an earlier and a later text, and whether the later replaces the earlier."""
+    """A question, an earlier and a later text, and whether the later answers the question.
+
+    The earlier text may be empty.
+    """
 
     texts: tuple[Text, Text, Text]
-    is_update: bool
+    is_answer: bool
+    is_english: bool = False
 
 
 class Group(NamedTuple):
@@ -56,60 +67,97 @@ class Group(NamedTuple):
     others: list[Text]
     subject: Text
     """The words of the question that most statements have."""
+    terms: set[int]
+    """The content words of the queries and the answer."""
     now: list[Text]
-    is_hard: bool
+    frames: dict[str, list[tuple[Text, Text]]]
+    """The words before and after the gap of each frame in its language, by kind."""
+    related: list[Group]
+    """All facts about its subject, if the file gives them."""
+
+
+def read_lines(file: Path) -> Iterator[list[list[str]]]:
+    """The items of each field of each line. A blank line has no fields."""
+    for number, line in enumerate(file.read_text(encoding="utf-8-sig").splitlines(), 1):
+        fields = [each.split(" | ") for each in line.split(" || ")] if line.strip() else []
+        has_words = all(any(map(str.isalnum, text)) for text in chain(*fields))
+        if len(fields) not in (0, 3, 4) or not has_words:
+            hint = "write: queries || answer || updates || look-alikes"
+            raise ConfigError(f"{file.name}:{number} lacks a field or a text", hint=hint)
+        yield [*fields, []] if len(fields) == 3 else fields
 
 
 class Corpus:
     """The groups of a folder of LANGUAGE.txt files, and their words."""
 
     def __init__(self, folder: Path, seed: int) -> None:
-        self.words = [read_word(".", "en")]
-        """The first one pads a batch."""
+        self.words = [read_word(".", ENGLISH)]
+        """The first one stands for padding."""
         self.groups: dict[str, list[Group]] = defaultdict(list)
         self._numbers: dict[tuple[str, str], int] = {}
         self._is_content = [False]
         self._random = np.random.default_rng(seed)
+        self._frames = tomllib.loads((FACTS / "frames.toml").read_text(encoding="utf-8"))
+        self._frames_in = cache(self._read_frames)
         for file in sorted(folder.rglob("*.txt")):
-            for number, line in enumerate(file.read_text(encoding="utf-8-sig").splitlines(), 1):
-                fields = [each.split(" | ") for each in line.split(" || ")]
-                if len(fields) == 4 and all(split(text) for each in fields for text in each):
-                    repeats = COMMON_REPEATS if file.stem == "common" else 1
-                    self.groups[file.stem] += [self._group(fields, file)] * repeats
-                elif line.strip():
-                    hint = "write: queries || answer || updates || look-alikes"
-                    raise ConfigError(f"{file.name}:{number} lacks a field or a text", hint=hint)
+            related: list[Group] = []
+            for fields in read_lines(file):
+                if not fields or file.parent.name not in BY_SUBJECT:
+                    related = []
+                if fields:
+                    related.append(group := self._group(fields, file.stem, related))
+                    repeats = REPEATS.get(file.stem) or REPEATS.get(file.parent.name, 1)
+                    self.groups[file.stem] += [group] * repeats
         self._mentions: dict[int, list[tuple[Group, Text]]] = defaultdict(list)
         for group in chain(*self.groups.values()):
             for text in (group.answer, *group.updates):
                 for term in self._content(text):
                     self._mentions[term].append((group, text))
 
-    def batches(self, size: int, *, is_tuning: bool = False) -> list[list[Example]]:
-        """One epoch, with new variations. The examples of a batch have similar lengths.
+    def reseed(self, seed: int) -> None:
+        """Gives a forked worker its own examples."""
+        self._random = np.random.default_rng(seed)
 
-        An epoch of fine-tuning has few hard groups, and more of what a full store contains.
-        """
-        found: list[Example] = []
-        for peers in self.groups.values():
-            for group in peers:
-                if not (is_tuning and group.is_hard) or self._chance(TUNING_HARD_SHARE):
-                    found += self._draw(group, peers)
-                    found += self._draw_usual(group, peers) if is_tuning else ()
-        found.sort(key=lambda each: sum(map(len, each.texts)) + 4 * self._random.random())
+    def batches(self, size: int) -> list[list[Example]]:
+        """One epoch, with new variations. The texts of a batch have similar lengths."""
+        found = [
+            Example(texts, is_answer, language == ENGLISH)
+            for language, peers in self.groups.items()
+            for group in peers
+            for texts, is_answer in self._draw(group, peers)
+        ]
+        lengths = np.array([list(map(len, each.texts)) for each in found])
+        # Without noise, a batch would often have one label or one language.
+        classes = np.ceil(np.log1p(lengths) * 6 + self._random.random(lengths.shape))
+        noise = self._random.random(len(found))
+        order = np.lexsort((noise, *classes.T, lengths[:, 1] > 0)).tolist()
         starts = self._random.permutation(np.arange(0, len(found), size))
-        return [found[at : at + size] for at in starts]
+        return [[found[at] for at in order[start : start + size]] for start in starts]
 
-    def _group(self, fields: list[list[str]], file: Path) -> Group:
+    def _group(self, fields: list[list[str]], code: str, related: list[Group]) -> Group:
+        if self._chance(LOWER_CASE_SHARE):
+            fields = [[text.lower() for text in each] for each in fields]
         language = detect(f"{fields[0][0]} {fields[1][0]}").code  # wrong at times, as in a recall
         queries, answers, updates, others, now = (
             [self._text(text, language) for text in each]
-            for each in (*fields, NOW.get(file.stem, "").replace(",", " ").split())
+            for each in (*fields, NOW.get(code, "").replace(",", " ").split())
         )
         texts = answers + updates + others
         counts = Counter(term for text in texts for term in self._content(text))
         subject = [x for x in queries[0] if counts[self.words[x].term] >= 0.7 * len(texts)]
-        return Group(queries, answers[0], updates, others, subject, now, file.parent.name == "hard")
+        terms = self._content(*queries, *answers)
+        frames = self._frames_in(code, language)
+        return Group(queries, answers[0], updates, others, subject, terms, now, frames, related)
+
+    def _read_frames(self, code: str, language: str) -> dict[str, list[tuple[Text, Text]]]:
+        parts = {
+            kind: [frame.partition("{}") for frame in frames.split("|")]
+            for kind, frames in self._frames.get(code, {}).items()
+        }
+        return {
+            kind: [(self._text(start, language), self._text(end, language)) for start, _, end in x]
+            for kind, x in parts.items()
+        }
 
     def _text(self, text: str, language: str) -> Text:
         for word in (written := split(text)):
@@ -123,37 +171,72 @@ class Corpus:
     def _content(self, *texts: Text) -> set[int]:
         return {self.words[x].term for text in texts for x in text if self._is_content[x]}
 
-    def _draw(self, group: Group, peers: list[Group]) -> Iterator[Example]:
+    def _draw(
+        self, group: Group, peers: list[Group]
+    ) -> Iterator[tuple[tuple[Text, Text, Text], bool]]:
+        wrong = [
+            *group.others,
+            *self._crossed(group, self._pick(peers)),
+            *self._unrelated(group),
+            *self._related(group),
+        ]
         pairs = []
-        for is_update, texts in ((True, group.updates), (False, group.others)):
+        # A line without look-alikes is mainly for the examples without an earlier text.
+        for is_answer, texts in (
+            (True, group.updates),
+            (False, wrong if group.others else wrong[-1:]),
+        ):
             for text in texts:
                 earlier = self._pick(group.updates) if self._chance(0.2) else text
-                pairs.append((group.answer if earlier is text else earlier, text, is_update))
+                pairs.append((group.answer if earlier is text else earlier, text, is_answer))
         if self._chance(0.7):
             pairs.append((self._pick(group.updates), group.answer, True))
-        if self._chance(0.6):  # an answer also goes before a better match that gives none
-            answer = group.answer if self._chance(0.7) else self._pick(group.updates)
-            pairs.append((self._pick(group.others), answer, True))
-        first, second = self._pick(group.others), self._pick(group.others)
-        if first is not second and self._chance(0.6):
-            pairs.append((first, second, False))
-        pairs += [(group.answer, text, False) for text in self._crossed(group, self._pick(peers))]
-        pairs += [(group.answer, text, False) for text in self._unrelated(group)]
-        for earlier, later, is_update in pairs:
-            query = group.queries[0 if self._chance(0.65) else -1]
-            yield Example((query, earlier, self._vary_now(later, group, is_update)), is_update)
+        if wrong and self._chance(
+            0.3
+        ):  # the earlier text may be a better match that gives no answer
+            pairs.append((self._pick(wrong), self._pick([group.answer, *group.updates]), True))
+        if len(wrong) > 1 and self._chance(0.4):
+            pairs.append((wrong[0], self._pick(wrong[1:]), False))
+        pairs += [([], group.answer, True), ([], self._pick(group.updates), True)]
+        pairs += [([], self._pick(wrong), False)] if wrong else []
+        for text in self._of_sibling(group, self._pick(peers)):
+            pairs.append((self._pick([[], group.answer]), text, False))
+        pairs += [([], text, False) for text in self._related(group)]
+        if len(group.related) > 1:
+            pairs += [([], group.answer, True), *(([], x, False) for x in self._related(group))]
+        for earlier, later, is_answer in pairs:
+            query = group.queries[0 if self._chance(0.55) else -1]
+            if group.frames and self._chance(0.06):
+                query = self._framed(query, group, "polite")
+            yield (query, earlier, self._vary_now(later, group, is_answer)), is_answer
+        if group.frames and group.subject and len(group.related) > 1 and self._chance(0.3):
+            query = self._framed(group.subject, group, "open")
+            for text in (group.answer, *self._unrelated(group), self._pick(peers).answer):
+                is_about = self._content(group.subject) <= self._content(text)
+                if is_about or text is not group.answer:
+                    yield (query, [], text), is_about
 
-    def _draw_usual(self, group: Group, peers: list[Group]) -> Iterator[Example]:
-        """A light rewording with "now", and updates of other facts about the same subject."""
-        question, answer = group.queries[0], group.answer
-        light = sorted(group.updates, key=lambda each: -len(set(each) & set(answer)))[:2]
-        yield Example((question, answer, self._with_now(self._pick(light), group)), True)
-        for other in (self._pick(peers) for _ in range(6 if len(group.subject) == 1 else 0)):
-            one, two = (self._content(*each.queries, each.answer) for each in (group, other))
-            text = self._pick(other.updates)
-            if len(other.subject) == 1 and other.subject[0] in text and not one & two:
-                text = [group.subject[0] if x == other.subject[0] else x for x in text]
-                yield Example((question, answer, text), False)
+    def _framed(self, text: Text, group: Group, kind: str) -> Text:
+        start, end = self._pick(group.frames[kind])
+        return start + text + end
+
+    def _of_sibling(self, group: Group, other: Group) -> Iterator[Text]:
+        """An answer in which one word of the subject differs: "back door" for "front door"."""
+        text = self._pick([group.answer, *group.updates])
+        asked = set.intersection(*map(self._content, (*group.queries, group.answer, text)))
+        places = [at for at, x in enumerate(text) if self.words[x].term in asked]
+        if len(asked) > 1 and not group.terms & other.terms and self._chance(0.8):
+            at = self._pick(places)
+            kind = self.words[text[at]].flags[:4]  # a number replaces a number, and a name a name
+            words = [x for x in other.queries[0] if self._is_content[x]]
+            if words := [x for x in words if self.words[x].flags[:4] == kind]:
+                yield [*text[:at], self._pick(words), *text[at + 1 :]]
+
+    def _related(self, group: Group) -> Iterator[Text]:
+        """Another fact about the same subject, and an update of one."""
+        if others := [each for each in group.related if each is not group]:
+            yield self._pick(others).answer
+            yield self._pick(self._pick(others).updates)
 
     def _unrelated(self, group: Group) -> Iterator[Text]:
         """Statements about other subjects that share a word with the question, as in any store."""
@@ -161,18 +244,17 @@ class Corpus:
         subject = self._content(group.subject) or set(terms)
         for _ in range(2 if terms else 0):
             other, text = self._pick(self._mentions[self._pick(terms)])
-            if not subject <= self._content(text, other.answer, *other.queries):
+            if not subject <= self._content(text) | other.terms:
                 yield text
 
     def _crossed(self, group: Group, other: Group) -> Iterator[Text]:
         """Another fact about the same subject, and an update of another or a narrower subject."""
-        one, two = (self._content(*each.queries, each.answer) for each in (group, other))
-        if one & two or not (group.subject and other.subject):
+        if group.terms & other.terms or not (group.subject and other.subject):
             return
         closest = min(group.updates, key=lambda each: len(set(each) ^ set(group.answer)))
         for chance, text, old, new in (
-            (0.5, other.answer, other.subject, group.subject),
-            (0.15, self._pick(other.updates), other.subject, group.subject),
+            (0.4, other.answer, other.subject, group.subject),
+            (0.3, self._pick(other.updates), other.subject, group.subject),
             (0.5, self._pick(group.updates), group.subject, other.subject),
             (0.25, closest, group.subject, other.subject[:1] + group.subject),
         ):
@@ -182,16 +264,13 @@ class Corpus:
                 rest = [x for x in text[places[0] :] if self.words[x].term not in terms]
                 yield text[: places[0]] + new + rest
 
-    def _vary_now(self, text: Text, group: Group, is_update: bool) -> Text:
+    def _vary_now(self, text: Text, group: Group, is_answer: bool) -> Text:
         if not group.now:
             return text
         if (now := self._pick(group.now))[0] in text:
-            is_removed = self._chance(0.1 if is_update else 0.5)
+            is_removed = self._chance(0.1 if is_answer else 0.4)
             return [x for x in text if not (is_removed and x in now)] or text
-        return self._with_now(text, group) if self._chance(0.15 if is_update else 0.04) else text
-
-    def _with_now(self, text: Text, group: Group) -> Text:
-        if not group.now or (now := self._pick(group.now))[0] in text:
+        if not self._chance(0.12 if is_answer else 0.04):
             return text
         ends = [at + 1 for at, x in enumerate(text) if x in group.subject][-1:]
         at = self._pick([0, len(text), *(end + step for end in ends for step in (0, 0, 0, 1, 1))])

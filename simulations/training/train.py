@@ -1,7 +1,10 @@
-"""Trains the network of `hive.search.updates.classifier`, and writes its weights."""
+"""Trains the network of `hive.search.answers.classifier`, and writes its weights."""
 
 from __future__ import annotations
 
+import multiprocessing
+from functools import cache
+from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
@@ -9,102 +12,131 @@ import click
 import numpy as np
 import torch
 from torch import Tensor, nn
-from torch.nn.functional import binary_cross_entropy_with_logits, dropout, embedding, pad
+from torch.nn.functional import binary_cross_entropy_with_logits, embedding, pad, relu6
 
-from hive.search.embedders.static import DIMENSIONS
-from hive.search.updates import classifier
-from hive.search.updates.features import BUCKET_COUNT, MATCH_COUNT, TEXT_COUNT, Word, compare
+from hive.search.answers import classifier
+from hive.search.answers.features import (
+    BUCKET_COUNT,
+    ENGLISH_PART,
+    LEXICON_PART,
+    MATCH_COUNT,
+    ONE,
+    SIMILARITY_COUNT,
+    TEXT_COUNT,
+    Word,
+    best_matches,
+    padded,
+    similarities,
+)
 
 from .examples import FACTS, Corpus, Example
 
 WIDTH: Final = 64
+KEY_WIDTH: Final = 32
 BUCKET_WIDTH: Final = 16
-BATCH_SIZE: Final = 96
-LEARNING_RATE: Final = 2e-3
-TUNING_RATE: Final = 7e-4
-TUNING_EPOCHS: Final = 6
+BATCH_SIZE: Final = 128
+LEARNING_RATE: Final = 3e-3
+RESUMING_RATE: Final = 1e-3
+FOREIGN_SHARE: Final = 0.5
+"""So many English examples hide their English features, and thereby teach all languages."""
+MASK_COUNT: Final = 8_000_000
 ROUNDING_ERROR_MAX: Final = 0.5
 
 
 class Network(nn.Module):
-    """`classifier.Network` in batches, with dropout and without rounding."""
+    """`classifier.Network` with dropout and without rounding."""
 
     def __init__(self, words: list[Word]) -> None:
         super().__init__()
         self._terms, buckets, flags, self._vectors = map(np.array, zip(*words, strict=True))
+        self._terms[0], self._vectors[0] = -1, 0
         self._buckets, self._flags = torch.tensor(buckets), torch.tensor(flags).float()
-        self._meanings = torch.tensor(self._vectors[:, :DIMENSIONS]) / classifier.MEANING_SCALE
         self.buckets = nn.EmbeddingBag(BUCKET_COUNT, BUCKET_WIDTH, mode="sum")
         nn.init.zeros_(self.buckets.weight)
-        self.word = nn.Linear(DIMENSIONS + BUCKET_WIDTH + flags.shape[1], WIDTH)
+        self.word = nn.Linear(LEXICON_PART.stop + BUCKET_WIDTH + flags.shape[1], WIDTH)
         self.matches = nn.Linear(TEXT_COUNT * MATCH_COUNT, WIDTH)
         self.first, self.aligned, self.second = (nn.Linear(3 * WIDTH, WIDTH) for _ in range(3))
-        self.keys = nn.Linear(WIDTH, WIDTH)
-        self.affinity = nn.Parameter(torch.tensor([2.0, 1.5, 2.0]))
+        self.keys = nn.Linear(WIDTH, KEY_WIDTH)
+        self.affinity = nn.Parameter(torch.full([SIMILARITY_COUNT], 2.0))
         self.context = nn.Linear(TEXT_COUNT * WIDTH, TEXT_COUNT * WIDTH)
         self.hidden, self.output = nn.Linear(5 * WIDTH, 2 * WIDTH), nn.Linear(2 * WIDTH, 1)
 
     def forward(self, batch: list[Example]) -> Tensor:
         """The log odds of each example."""
-        words, texts, pairs, matches = self._padded(batch)
-        is_word, same = texts.sum(2, keepdim=True), texts @ texts.mT
-        is_joined = same.diagonal(1, 1, 2)[..., None]
+        numbers, starts = padded([each.texts for each in batch])
+        lengths = [end - start for start, end in pairwise([*starts, numbers.shape[1]])]
+        is_foreign = torch.rand(len(batch)) < FOREIGN_SHARE * self.training
+        is_foreign &= torch.tensor([each.is_english for each in batch])
+        vectors = self._vectors[numbers]
+        vectors[is_foreign.numpy(), :, ENGLISH_PART] = 0
+        pairs = similarities(self._terms[numbers], vectors.astype(np.float32))
+        matches = torch.from_numpy(best_matches(pairs, starts)) * (2 / ONE)
+        texts = torch.eye(TEXT_COUNT).repeat_interleave(torch.tensor(lengths), 0)
+        is_word = torch.from_numpy(numbers > 0)[..., None].float()
 
-        def windows(x: Tensor) -> Tensor:
-            before, after = x[:, :-1] * is_joined, x[:, 1:] * is_joined
-            return torch.cat([pad(before, (0, 0, 1, 0)), x, pad(after, (0, 0, 0, 1))], 2)
+        def maxima(x: Tensor) -> list[Tensor]:
+            return [text.max(1)[0] for text in x.split(lengths, 1)]
 
-        def pooled(x: Tensor) -> list[Tensor]:
-            return [(x * texts[:, :, n, None]).max(1)[0] for n in range(TEXT_COUNT)]
+        x = self.matches((texts[..., None] * matches[:, :, None]).flatten(2))
+        x = relu6(x + self._embedded(torch.from_numpy(numbers), is_foreign)) * is_word
+        x = x + relu6(self.first(_windows(x))) * is_word
+        aligned = self._attend(x, torch.from_numpy(pairs), is_word, starts[-1])
+        x = x + relu6(self.aligned(torch.cat([x, aligned, (x - aligned).abs()], 2))) * is_word
+        context = self.context(torch.cat(maxima(x), 1)).view(-1, TEXT_COUNT, WIDTH)
+        asked, old, new = maxima(x + relu6(self.second(_windows(x)) + texts @ context) * is_word)
+        summary = torch.cat([asked, old, new, (asked - new).abs(), (old - new).abs()], 1)
+        return self.output(relu6(self.hidden(summary * self._dropout(0.2, *summary.shape))))[:, 0]
 
-        by_text = (texts[..., None] * matches[:, :, None]).flatten(2)
-        x = (self._embedded(words) + self.matches(2 * by_text)).relu()
-        x = x + self.first(windows(x)).relu()
-        keys = self.keys(x)
-        scores = keys @ keys.mT / classifier.KEY_SCALE + pairs @ self.affinity
-        is_hidden = (texts[:, :, None, 2] == texts[:, None, :, 2]) | (is_word.mT == 0)
-        aligned = scores.masked_fill(is_hidden, -1e4).softmax(2) @ x
-        x = x + self.aligned(torch.cat([x, aligned, (x - aligned).abs()], 2)).relu()
-        context = self.context(torch.cat(pooled(x), 1)).view(-1, TEXT_COUNT, WIDTH)
-        question, old, new = pooled(x + (self.second(windows(x)) + texts @ context).relu())
-        summary = torch.cat([question, old, new, (question - new).abs(), (old - new).abs()], 1)
-        return self.output(self.hidden(dropout(summary, 0.2, self.training)).relu())[:, 0]
-
-    def _embedded(self, words: Tensor) -> Tensor:
-        distinct, places = words.unique(return_inverse=True)
-        meanings = dropout(self._meanings[distinct], 0.2, self.training)
-        meanings = meanings * dropout(torch.ones(len(distinct), 1), 0.1, self.training)
-        rows = self._buckets[distinct]
-        learned = self.buckets(rows, None, dropout(torch.ones(rows.shape), 0.5, self.training))
-        features = torch.cat([meanings, 2 * learned, self._flags[distinct]], 1)
+    def _embedded(self, numbers: Tensor, is_foreign: Tensor) -> Tensor:
+        distinct, places = (2 * numbers + is_foreign[:, None]).unique(return_inverse=True)
+        words, is_shown = distinct // 2, 1 - distinct[:, None] % 2
+        meanings = torch.from_numpy(self._vectors[words.numpy(), : LEXICON_PART.stop]).float()
+        meanings[:, ENGLISH_PART] *= is_shown
+        meanings *= self._dropout(0.2, *meanings.shape)
+        meanings *= self._dropout(0.1, len(words), 1) / classifier.MEANING_SCALE
+        rows = self._buckets[words]
+        learned = self.buckets(rows, None, self._dropout(0.5, *rows.shape) * is_shown)
+        features = torch.cat([meanings, 2 * learned, self._flags[words]], 1)
         return embedding(places, self.word(features))
 
-    def _padded(self, batch: list[Example]) -> list[Tensor]:
-        shape = len(batch), max(sum(map(len, each.texts)) for each in batch)
-        words = np.zeros(shape, np.int64)
-        texts, pairs, matches = (
-            np.zeros((*shape, *rest), np.float32)
-            for rest in ((TEXT_COUNT,), (shape[1], 3), (MATCH_COUNT,))
-        )
-        for row, each in enumerate(batch):
-            own, lengths = np.concatenate(each.texts), list(map(len, each.texts))
-            end = len(own)
-            similar, matches[row, :end] = compare(self._terms[own], self._vectors[own], lengths)
-            words[row, :end], pairs[row, :end, :end] = own, similar.T
-            texts[row, :end] = np.eye(TEXT_COUNT).repeat(lengths, axis=0)
-        return list(map(torch.from_numpy, (words, texts, pairs, matches)))
+    def _attend(self, x: Tensor, pairs: Tensor, is_word: Tensor, split: int) -> Tensor:
+        sizes = [split, x.shape[1] - split]
+        keys = self.keys(x).clamp(-classifier.KEY_MAX, classifier.KEY_MAX).split(sizes, 1)
+        scores = keys[1] @ keys[0].mT / classifier.KEY_SCALE
+        scores = scores + torch.tensordot(self.affinity, pairs[:, :, split:, :split] / ONE, 1)
+        hidden, values = ((1 - is_word.mT) * 1e4).split(sizes, 2), x.split(sizes, 1)
+        of_last = (scores.mT - hidden[1]).softmax(2) @ values[1]
+        return torch.cat([of_last, (scores - hidden[0]).softmax(2) @ values[0]], 1)
+
+    def _dropout(self, share: float, height: int, width: int) -> Tensor:
+        """Factors of which this share is 0. A slice of a stored mask is faster than a new one."""
+        if not self.training:
+            return torch.ones(height, width)
+        start = int(torch.randint(MASK_COUNT - height * width, ()))
+        return _mask(share)[start : start + height * width].view(height, width)
 
 
-def fit(network: Network, corpus: Corpus, epochs: int, *, is_tuning: bool) -> None:
-    """The learning rate rises briefly, then falls to zero."""
-    rate = TUNING_RATE if is_tuning else LEARNING_RATE
+@cache
+def _mask(share: float) -> Tensor:
+    return (torch.rand(MASK_COUNT) > share) / (1 - share)
+
+
+def _windows(x: Tensor) -> Tensor:
+    wider = pad(x, (0, 0, 1, 1))
+    return torch.cat([wider[:, :-2], x, wider[:, 2:]], 2)
+
+
+def fit(network: Network, corpus: Corpus, epochs: int, rate: float, seed: int) -> None:
+    """One worker. The learning rate rises briefly, then falls to zero."""
+    torch.manual_seed(seed)
+    corpus.reseed(seed)
     optimiser = torch.optim.AdamW(network.parameters(), weight_decay=0.07, fused=True)
     for epoch in range(epochs):
-        batches, total = corpus.batches(BATCH_SIZE, is_tuning=is_tuning), 0.0
+        batches, total = corpus.batches(BATCH_SIZE), 0.0
         for step, batch in enumerate(batches):
             done = (epoch + step / len(batches)) / epochs
             optimiser.param_groups[0]["lr"] = rate * min(20 * done, 1 - done)
-            labels = torch.tensor([0.98 if each.is_update else 0.02 for each in batch])
+            labels = torch.tensor([0.98 if each.is_answer else 0.02 for each in batch])
             loss = binary_cross_entropy_with_logits(network(batch), labels)
             optimiser.zero_grad()
             loss.backward()
@@ -114,33 +146,51 @@ def fit(network: Network, corpus: Corpus, epochs: int, *, is_tuning: bool) -> No
 
 
 def save(network: Network, corpus: Corpus, output: Path) -> None:
-    """Writes the rounded weights, if the product computes the same scores with them."""
+    """Writes the rounded weights, and checks that the product computes the same scores."""
     weights = {
-        name: np.rint(each.numpy() * classifier.SCALE).astype("<i2")
+        name: np.rint(each.numpy() * classifier.WEIGHT_SCALE).astype("<i2")
         for name, each in network.state_dict().items()
     }
-    shipped, batch = classifier.Network(weights), corpus.batches(BATCH_SIZE)[0]
-    for example, expected in zip(batch, network.eval()(batch).tolist(), strict=True):
-        texts = [[shipped.encode(corpus.words[x]) for x in text] for text in example.texts]
-        if abs((found := shipped.score(*texts)) - expected) > ROUNDING_ERROR_MAX:
-            raise click.ClickException(f"the two networks differ: {found} and {expected}")
     np.savez_compressed(output, **weights)
+    shipped, words = classifier.Network(weights), corpus.words
+    for batch in corpus.batches(BATCH_SIZE)[:4]:
+        used = sorted({x for each in batch for text in each.texts for x in text})
+        texts = [[[used.index(x) + 1 for x in text] for text in each.texts] for each in batch]
+        found = shipped.scores([shipped.encode(words[x]) for x in used], texts)
+        if (
+            error := (network.eval()(batch) - torch.tensor(found)).abs().max()
+        ) > ROUNDING_ERROR_MAX:
+            raise click.ClickException(f"the scores of the two networks differ by {error:.2f}")
 
 
 @click.command()
-@click.option("--epochs", type=click.IntRange(1), multiple=True, default=(18, 10))
+@click.option("--epochs", type=click.IntRange(1), default=8, help="For each worker.")
+@click.option("--workers", type=click.IntRange(1), default=2)
+@click.option("--resume", is_flag=True, help="Start from the shipped weights, at a lower rate.")
 @click.option("--seed", default=0)
 @click.option("--output", type=click.Path(path_type=Path), default=classifier.WEIGHTS)
-def main(epochs: tuple[int, ...], seed: int, output: Path) -> None:
-    """Train the classifier of later statements. Each --epochs is one learning-rate cycle."""
+def main(epochs: int, workers: int, resume: bool, seed: int, output: Path) -> None:
+    """Train the classifier. The workers update shared weights without locks, so runs differ."""
     torch.manual_seed(seed)
     torch.set_num_threads(1)
     torch.set_flush_denormal(True)
     corpus = Corpus(FACTS, seed)
-    network = Network(corpus.words)
-    for count in epochs:
-        fit(network, corpus, count, is_tuning=False)
-    fit(network, corpus, TUNING_EPOCHS, is_tuning=True)
+    network = Network(corpus.words).share_memory()
+    if resume:
+        with np.load(classifier.WEIGHTS) as weights:
+            scaled = {name: weights[name] / classifier.WEIGHT_SCALE for name in weights}
+        network.load_state_dict({name: torch.tensor(each) for name, each in scaled.items()})
+    arguments = network, corpus, epochs, RESUMING_RATE if resume else LEARNING_RATE
+    processes = [
+        multiprocessing.get_context("fork").Process(target=fit, args=(*arguments, x))
+        for x in range(seed, seed + workers)
+    ]
+    for each in processes:
+        each.start()
+    for each in processes:
+        each.join()
+    if any(each.exitcode for each in processes):
+        raise click.ClickException("a worker failed")
     save(network, corpus, output)
 
 

@@ -6,7 +6,7 @@ import pkgutil
 import pytest
 
 from hive.errors import ConfigError
-from simulations.benchmarks.search import question_answering, rules
+from simulations.benchmarks.search import question_answering, rules, short_facts
 from simulations.benchmarks.search.quality import measure
 
 HOTPOTQA = {
@@ -61,8 +61,12 @@ def test_templated_records_are_measured_and_a_rule_can_be_switched_off(monkeypat
         pkgutil.resolve_name(f"hive.search.{target}")
     monkeypatch.setattr(rules, "RULES", {"newer first": rules.RULES["newer first"]})
     monkeypatch.setattr(rules, "FLOODED_COUNT", 2)
-    monkeypatch.setattr(rules, "facts", lambda facts=rules.facts, **which: facts(**which)[:40])
+    some, sections = short_facts.facts()[::10], short_facts.subjects()
+    monkeypatch.setattr(short_facts, "facts", lambda **_: some)
+    monkeypatch.setattr(short_facts, "subjects", lambda **_: {x: sections[x] for x in ("en", "ru")})
     report = measure(records=20, ablate=1)
     assert report.goal_met
-    assert json.loads(json.dumps(report.as_dict()))["gains"]["newer first"]["updates"] > 0.5
+    gains = json.loads(json.dumps(report.as_dict()))["gains"]["newer first"]
+    assert min(gains["light updates, English"], gains["light updates, others"]) > 0.3
+    assert report.figures["unknown subject, others"] > 0.85
     assert "two, by subject" in report.text()

@@ -271,6 +271,84 @@ def test_a_later_remark_that_matches_better_follows_the_answer(store):
     assert store.find("Who forgot the gate code?")[0] == remark
 
 
+@pytest.mark.parametrize(
+    "case",
+    [
+        "What is Ida Ferrow's job?|Ida Ferrow is a nurse"
+        "|Ida Ferrow lives in Graz|Ida Ferrow is allergic to walnuts",
+        "Who is responsible for the billing service?|The Atlas team owns the billing service"
+        "|The billing service listens on port 8040|The billing service is written in Go",
+        "¿A qué se dedica Nuria Salcedo?|Nuria Salcedo es abogada"
+        "|Nuria Salcedo vive en Soria|Nuria Salcedo tiene 41 años",
+        "Сколько лет Вере Лосевой?|Вере Лосевой исполнилось 34"
+        "|Вера Лосева работает в банке|Вера Лосева живёт в Твери",
+        "蓝湖餐厅的地址是什么？|蓝湖餐厅位于中山路18号|蓝湖餐厅晚上九点关门|蓝湖餐厅的老板姓周",
+    ],
+    ids=["en", "service", "es", "ru", "zh"],
+)
+def test_facts_that_share_only_the_subject_are_weak_and_follow_the_answer(store, case):
+    question, answer, *others = case.split("|")
+    store.add(*others)
+    assert {hit.is_strong for hit in store.hits(question)} == {False}
+    (id,) = store.add(answer, org=b"bell")
+    for hits in (store.hits(question), store.hits(question, count=50)):
+        assert hits[0].delta_id == id
+        assert [hit.delta_id for hit in hits if hit.is_strong] == [id]
+    assert merged(store, question)[0] == answer
+
+
+def test_a_later_statement_of_the_same_form_replaces_only_the_same_fact(store):
+    store.add(job := "Ida Ferrow is a dentist", "Ida Ferrow is a vegetarian")
+    assert store.find("What is Ida Ferrow's job?")[0] == job
+    store.add(job := "Ida Ferrow is a teacher")
+    assert store.find("What is Ida Ferrow's job?")[0] == job
+
+
+@pytest.mark.parametrize("when", ["", " in May 2023"])
+def test_a_stored_question_follows_an_answer_but_not_a_remark(store, when):
+    add = partial(store.add, created_at_ms=ms("2023-05-02"))
+    add(stored := "Who fixed the old ferry?", "The ferry is blue")
+    assert store.find(question := f"Who fixed the old ferry{when}?")[0] == stored
+    add(answer := "Yara fixed the old ferry after the storm")
+    assert store.find(question)[0] == answer
+
+
+@pytest.mark.parametrize(
+    "query",
+    ["What do we know about Priya?", "Tell me about Priya", "Could you tell me about Priya"],
+)
+def test_any_fact_about_the_subject_answers_an_open_question(store, query):
+    *ids, _ = store.add("Priya is allergic to peanuts", "Priya leads the data team", "Bo knows Go")
+    assert {hit.delta_id for hit in store.hits(query) if hit.is_strong} == set(ids)
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        "What is the guest wifi password?|The guest wifi password is maple-88"
+        "|OPS-104: password reset email not sent",
+        "What is the staging db port?|staging db port 5433|prod db port changed to 6432",
+        "What does the user like to drink?|User drinks green tea|user likes short answers",
+    ],
+    ids=["ticket", "sibling", "verb"],
+)
+def test_a_later_terse_note_about_something_else_does_not_win(store, case):
+    question, fact, other = case.split("|")
+    store.add(fact, other)
+    assert store.find(question)[0] == fact
+
+
+def test_records_with_more_of_the_query_go_before_a_note_that_starts_with_its_name(store):
+    store.add(ticket := "OPS-105: CSV export times out, assigned to Lena", "Lena knows Python")
+    assert store.find("Which tickets are assigned to Lena?")[0] == ticket
+
+
+def test_records_that_lack_only_the_verb_of_a_list_question_stay_strong(store):
+    ids = store.add(*(f"Ticket {n}: power outage in the Basel office" for n in range(9)))
+    hits = store.hits("Which tickets report a power outage in Basel?")
+    assert {hit.delta_id for hit in hits if hit.is_strong} == set(ids)
+
+
 def test_an_update_may_shorten_a_name_but_not_change_a_number(store):
     store.add("Mara Lind lives in Paris", moved := "Mara moved to Berlin")
     assert store.find("Where does Mara Lind live?")[0] == moved
@@ -333,6 +411,7 @@ def test_the_latest_of_many_readings_wins_and_a_future_date_does_not(store):
     store.add("Disk usage is 1 percent", created_at_ms=ms("2030-01-01"))
     store.add(*(f"Disk usage is {n} percent" for n in range(10, 70)))
     assert store.find("disk usage", count=1) == ["Disk usage is 69 percent"]
+    assert store.find("How high is the disk usage?")[0] == "Disk usage is 69 percent"
 
 
 def test_a_date_in_the_question_selects_by_the_time_of_writing(store):

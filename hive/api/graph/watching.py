@@ -1,8 +1,8 @@
 """Filters the change feed by a query.
 
-A memory or link is relevant if it would be a strong hit. A dispute, confirmation, correction,
-update or retraction is relevant if its target is. A forgotten memory has no text left to compare,
-so each watch remembers the ids that matched.
+A memory or link is relevant if it is close enough to be a strong hit. A dispute, confirmation,
+correction, update or retraction is relevant if its target is. A forgotten memory has no text left
+to compare, so each watch remembers the ids that matched.
 """
 
 from __future__ import annotations

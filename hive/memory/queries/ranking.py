@@ -89,6 +89,7 @@ class Candidate(NamedTuple):
     """It is valid only from a later time, which the question does not name."""
     is_other_kind: bool = False
     """Similar memories fill the result page, and this is the best match that differs from them."""
+    has_all_terms: bool = False
 
     @property
     def ids(self) -> list[bytes]:

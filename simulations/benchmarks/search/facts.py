@@ -1,8 +1,10 @@
 """Short facts, their updates and their look-alikes. Written and labelled by a model.
 
-Each group in the files has three lines: a question and its answer; later statements that replace
-the answer; and later statements about something else. Neither file is training data for the
-classifier. Do not tune a rule on the held-out file.
+Each group in the `facts` files has three lines: a question and its answer; a lightly and a freely
+reworded statement that replace the answer; and later statements about something else. The
+`subjects` files have a section for each language, with four questions and answers per subject.
+
+None of the files is training data for the classifier. Do not tune a rule on the held-out files.
 """
 
 from __future__ import annotations
@@ -39,10 +41,25 @@ class Fact(NamedTuple):
 
 def facts(*, is_held_out: bool = False) -> list[Fact]:
     """The development set, or the held-out set."""
-    name = "facts_held_out.txt" if is_held_out else "facts_development.txt"
-    text = Path(__file__).with_name(name).read_text(encoding="utf-8")
-    groups = ([line.split(" | ") for line in each.splitlines()] for each in text.split("\n\n"))
+    groups = _groups(_read("facts", is_held_out))
     return [Fact(first[0], first[1], updates, others) for first, updates, others in groups]
+
+
+def subjects(*, is_held_out: bool = False) -> dict[str, list[list[list[str]]]]:
+    """By language, subject and fact: a question and its answer. Half share few words."""
+    sections = (
+        each.partition("\n") for each in f"\n{_read('subjects', is_held_out)}".split("\n# ")
+    )
+    return {code: _groups(text) for code, _, text in sections if code}
+
+
+def _read(name: str, is_held_out: bool) -> str:
+    file = f"{name}_{'held_out' if is_held_out else 'development'}.txt"
+    return Path(__file__).with_name(file).read_text(encoding="utf-8")
+
+
+def _groups(text: str) -> list[list[list[str]]]:
+    return [[line.split(" | ") for line in each.splitlines()] for each in text.split("\n\n")]
 
 
 def profiles() -> Collection:

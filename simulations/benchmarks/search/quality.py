@@ -132,11 +132,13 @@ def measure(
     records: int = 0,
     ablate: int = 0,
     languages: Path | None = None,
+    held_out: int = 0,
 ) -> QualityReport | AnsweringReport | RulesReport | LanguagesReport:
     """The given question sets, or else the docstrings.
 
     For the docstrings, `minilm` adds that embedder if it is installed, which takes minutes.
     `records` measures so many templated records instead, and `ablate` each ranking rule.
+    Both also measure short facts: the development set, or with `held_out` the one for reporting.
     For `languages`, `minilm` adds the multilingual model.
     """
     if languages:
@@ -144,7 +146,8 @@ def measure(
         return measure_languages(languages, [WORDLLAMA, *optional])
     if records or ablate:
         sets = read_sets(hotpotqa, locomo)
-        return measure_rules(records or RECORD_COUNT, sets, ablates=bool(ablate))
+        count = records or RECORD_COUNT
+        return measure_rules(count, sets, ablates=bool(ablate), is_held_out=bool(held_out))
     if hotpotqa or locomo:
         return measure_answering(hotpotqa, locomo)
     documents = docstrings()

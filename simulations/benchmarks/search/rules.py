@@ -15,7 +15,7 @@ from unittest.mock import patch
 
 from hive.search.embedders.static import StaticEmbedder
 
-from .facts import Fact, facts, profiles
+from .facts import profiles
 from .question_answering import (
     HOTPOTQA,
     PAGE_COUNT,
@@ -27,6 +27,7 @@ from .question_answering import (
 )
 from .question_sets import Collection, Question, Text
 from .records import SOME_THINGS, release_notes, template_flood, templated_records
+from .short_facts import Figure, short_fact_figures
 
 RECORDS_MIN: Final = 10
 FLOODED_COUNT: Final = 30
@@ -42,15 +43,15 @@ RULES: Final[dict[str, tuple[str, object]]] = {
     "context": ("index.RankingConfig.context_percent", 0),
     "short turns": ("scoring.Corpus._brevity", property(lambda _: 0)),
     "rarity vector": ("retrieval.rarity_vector", lambda question, *_: question.vector),
-    "newer first": ("updates.recency.LEADER_COUNT", 0),
-    "classifier": ("updates.recency.update_score", lambda *_: -1),
-    "same template": ("updates.recency.Recency._is_next_record", lambda *_: False),
-    "same names": ("updates.recency.Recency._names", []),
-    "answer before remark": ("updates.recency.Recency._answer_first", lambda _, ranked: ranked),
-    "no query term": ("updates.recency.PARAPHRASE_COUNT", 0),
-    "many rivals": ("updates.recency.SCORE_PER_DOUBLING", 0),
-    "routine records": ("updates.recency._is_routine", lambda *_: False),
-    "statements first": ("updates.recency.only_asks", lambda *_: False),
+    "newer first": ("answers.recency.LEADER_COUNT", 0),
+    "answer first": ("answers.judging.RIVAL_COUNT", 0),
+    "strength by classifier": ("answers.judging.CLOSENESS_MIN", 1_000),
+    "same template": ("answers.reader.Reader.is_next_record", lambda *_: False),
+    "same names": ("answers.reader.Reader._names", []),
+    "lacking terms": ("answers.recency.LACKING_SCORE", 0),
+    "many rivals": ("answers.recency.SCORE_PER_DOUBLING", 0),
+    "routine records": ("answers.recency._is_routine", lambda *_: False),
+    "questions answer nothing": ("answers.reader.only_asks", lambda *_: False),
     "other kinds": ("retrieval.Retrieval._other_kinds", lambda *_: []),
     "echoes": ("flooding.FloodGuard._flooders", lambda *_: set()),
     "crowding": ("flooding.FloodGuard._crowded_out", lambda *_: []),
@@ -60,8 +61,6 @@ RULES: Final[dict[str, tuple[str, object]]] = {
     "keyword stuffing": ("flooding.FloodGuard._is_stuffed", lambda *_: False),
 }
 """The attribute under `hive.search` that switches each rule off, and its value."""
-
-Figure = Callable[[], float]
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +101,11 @@ def _rows(figures: Mapping[str, float]) -> list[str]:
 
 
 def measure_rules(
-    record_count: int, sets: Mapping[str, Sequence[Collection]], *, ablates: bool
+    record_count: int,
+    sets: Mapping[str, Sequence[Collection]],
+    *,
+    ablates: bool,
+    is_held_out: bool = False,
 ) -> RulesReport:
     """`sets` add a figure each. If it `ablates`, the figures are measured again for each rule."""
     embedder, (records, findings) = (
@@ -133,12 +136,7 @@ def measure_rules(
         "lookups": partial(_recall, [(Shared(embedder, releases, 1), releases.questions)], 1),
         "profiles": partial(_recall, [(Shared(embedder, people, 1), people.questions)], 1),
     }
-    for prefix, groups in (("", facts()), ("held-out ", facts(is_held_out=True))):
-        known = Shared(embedder, Collection([Text(each.answer) for each in groups], []), 1)
-        asked = [Question(each.question, frozenset([at])) for at, each in enumerate(groups)]
-        figures[f"{prefix}unchanged"] = partial(_recall, [(known, asked)], 1)
-        figures[f"{prefix}updates"] = partial(_right_share, known, groups, are_updates=True)
-        figures[f"{prefix}look-alikes"] = partial(_right_share, known, groups, are_updates=False)
+    figures |= short_fact_figures(embedder, is_held_out=is_held_out)
     targets = _flood_targets(alone, records.questions)
     for name, replaces in (("padded flood", False), ("imitating flood", True)):
         flood = partial(template_flood, records, replaces=replaces)
@@ -176,18 +174,6 @@ def _recall(
         _share(each, hit_numbers(shared.ask(each.text))[:depth], enough)
         for shared, questions in parts
         for each in questions
-    )
-
-
-def _right_share(known: Shared, groups: Sequence[Fact], *, are_updates: bool) -> float:
-    """How often an update, added alone, is the first hit; or how often a look-alike is not."""
-    pages = (
-        known.ask_with(each.question, [Text(text)])
-        for each in groups
-        for text in (each.updates if are_updates else each.others)
-    )
-    return fmean(
-        bool(x) and (int.from_bytes(x[0].delta_id) >= len(groups)) == are_updates for x in pages
     )
 
 

@@ -6,7 +6,7 @@ import re
 from typing import Final
 
 from hive.search.analysis import QUESTION_WORDS, STOP_TERMS, STOP_WORDS, stem_terms
-from hive.search.updates.features import split
+from hive.search.answers.features import split
 
 _DIRECT_QUESTION: Final = re.compile(r"(?:[^.!?;\n\u3002]|\.(?=\w))*[?\uff1f\u061f]\s*")
 _ASKING_WORD: Final = re.compile(rf" ({'|'.join(sorted(QUESTION_WORDS))}|if|whether) ")

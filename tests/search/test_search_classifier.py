@@ -1,4 +1,4 @@
-"""Whether a later text replaces an earlier answer, without an index."""
+"""Whether a text answers a question or replaces an earlier answer, without an index."""
 
 from statistics import fmean
 
@@ -8,17 +8,18 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hive.errors import ConfigError
+from hive.search.answers import classifier, lexicon
+from hive.search.answers.asking import only_asks
+from hive.search.answers.features import LEXICON_PART, ONE, read_word, split
+from hive.search.answers.recency import SCORE_MIN
 from hive.search.languages import detect
-from hive.search.updates import classifier
-from hive.search.updates.asking import only_asks
-from hive.search.updates.recency import SCORE_MIN
-from simulations.benchmarks.search.facts import facts
+from simulations.benchmarks.search.facts import facts, subjects
 from simulations.training.examples import FACTS, Corpus
 
 
 def score(question, old, new):
-    language = detect(f"{question} {old}").code
-    return classifier.update_score(*(classifier.encode(x, language) for x in (question, old, new)))
+    language = detect(f"{question} {old or new}").code
+    return classifier.answer_scores(split(question), [(split(old), split(new))], language)[0]
 
 
 def replaces(question, old, new):
@@ -71,7 +72,7 @@ def test_most_held_out_updates_are_recognised_and_few_look_alikes():
     groups = facts(is_held_out=True)
     updates = [replaces(x.question, x.answer, text) for x in groups for text in x.updates]
     others = [replaces(x.question, x.answer, text) for x in groups for text in x.others]
-    assert fmean(updates) > 0.7
+    assert fmean(updates) > 0.85
     assert fmean(others) < 0.15
 
 
@@ -79,34 +80,84 @@ WORDS = "the The a Ann 's of is to now not if who 3 May $5 5% port Порт 港 
 TEXTS = st.text(st.characters()) | st.lists(st.sampled_from(WORDS.split())).map(" ".join)
 
 
-@given(TEXTS, TEXTS, TEXTS)
-def test_any_three_texts_get_a_score_that_no_order_of_summing_changes(question, old, new):
+@given(TEXTS, st.lists(st.tuples(TEXTS, TEXTS), min_size=1, max_size=4))
+def test_a_score_depends_neither_on_its_batch_nor_on_the_order_of_summing(question, pairs):
     def backwards(self, name, x):
         weight, bias = self._layers[name]
-        total = (x[..., ::-1, None] * weight[::-1]).sum(axis=-2)
-        assert (total == x.dot(weight)).all()
-        return np.rint(total + bias) / classifier.SCALE
+        total = (x[..., ::-1, None].astype(float) * weight[::-1]).sum(axis=-2)
+        return np.rint(total + bias).astype(np.float32)
 
-    expected = score(question, old, new)
+    asked, texts = split(f"is {question}"), [(split(old), split(f"a {x}")) for old, x in pairs]
+    expected = classifier.answer_scores(asked, texts, "en")
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(classifier.Network, "_linear", backwards)
-        assert score(question, old, new) == expected
-    assert not only_asks(f"{new}. It is so", question)
+        assert [classifier.answer_scores(asked, [each], "en")[0] for each in texts] == expected
+    assert not only_asks(f"{pairs[0][1]}. It is so", question)
+
+
+def test_no_input_makes_a_sum_too_large_for_single_precision():
+    step = classifier.ACTIVATION_MAX * ONE
+    inputs = {"matches": 3 * ONE, "first": step, "keys": 2 * step, "aligned": 2 * step}
+    inputs |= {"context": 3 * step, "second": 3 * step, "hidden": 4 * step, "output": step}
+    with np.load(classifier.WEIGHTS) as weights:
+        sizes = {name: abs(weights[name].astype(int)) for name in weights}
+    learned = 4 * 2 * ONE * sizes["buckets.weight"].max() // classifier.WEIGHT_SCALE + 1
+    inputs["word"] = max(learned, (ONE + 1) * ONE // classifier.MEANING_SCALE)
+    assert {f"{name}.bias" for name in inputs} == {x for x in sizes if x.endswith(".bias")}
+    for name, largest in inputs.items():
+        sums = largest * sizes[f"{name}.weight"].sum(axis=1) + ONE * sizes[f"{name}.bias"]
+        assert sums.max() < 2**24, name
+
+
+@pytest.mark.parametrize(
+    ("word", "related", "unrelated"),
+    [
+        ("moved", "переехал", "зарплата"),
+        ("nurse", "护士", "星期二"),
+        ("Dienstag", "martes", "cocina"),
+        ("hospital", "وللمستشفى", "والسيارات"),
+        ("money", "เงิน", "แมว"),
+        ("key", "Serverraumschlüssel", "Sommerferienanfang"),
+    ],
+)
+def test_the_lexicon_relates_words_across_languages_and_inside_compounds(word, related, unrelated):
+    own, near, far = (
+        read_word(x, "en").vector[LEXICON_PART].astype(int) for x in (word, related, unrelated)
+    )
+    assert own.dot(near) > 0.3 * ONE**2 > own.dot(far)
+
+
+def test_text_without_spaces_is_split_into_known_words_and_loses_nothing():
+    assert split("会议室的密码是4711") == ["会议", "室", "的", "密码", "是", "4711"]
+    assert {"ทำงาน", "โรงพยาบาล"} <= set(words := split(text := "เขาทำงานอยู่โรงพยาบาล"))
+    assert "".join(words) == text
+    assert lexicon.meaning("qxzqxzqxz", 4)[1] == 0
 
 
 def test_no_measured_fact_is_training_data():
     lines = [
         x for file in FACTS.rglob("*.txt") for x in file.read_text(encoding="utf-8").splitlines()
     ]
-    answers = {line.split(" || ")[1] for line in lines}
+    answers = {line.split(" || ")[1] for line in lines if line}
     assert answers.isdisjoint(each.answer for each in facts() + facts(is_held_out=True))
+    for groups in (*subjects().values(), *subjects(is_held_out=True).values()):
+        assert answers.isdisjoint(answer for group in groups for _, answer in group)
 
 
 def test_an_epoch_has_each_statement_with_its_label(tmp_path):
     line = "Who leads? || Bo leads || Al took over | Cy does || Bo sat on the lawn"
     (tmp_path / "xx.txt").write_text(f"\ufeff{line}\r\n\r\n", encoding="utf-8")
     (batch,) = Corpus(tmp_path, seed=0).batches(99)
-    assert {(len(x.texts[2]), x.is_update) for x in batch} == {(3, True), (2, True), (5, False)}
+    assert {(len(x.texts[2]), x.is_answer) for x in batch} == {(3, True), (2, True), (5, False)}
     (tmp_path / "xx.txt").write_text(f"{line}\nWho leads? || Bo leads\n")
     with pytest.raises(ConfigError, match=r"xx\.txt:2"):
         Corpus(tmp_path, seed=0)
+
+
+def test_a_fact_about_the_same_subject_is_an_example_of_a_wrong_answer(tmp_path):
+    (tmp_path / "subjects").mkdir()
+    lines = "Bo's job? || Bo nurses || Bo bakes\nBo is how old? || Bo is now 9 || Bo is now 10"
+    (tmp_path / "subjects/xx.txt").write_text(lines)
+    (batch,) = Corpus(tmp_path, seed=0).batches(99)
+    alone = {(len(x.texts[0]), len(x.texts[2]), x.is_answer) for x in batch if not x.texts[1]}
+    assert alone == {(4, 2, True), (4, 4, False), (5, 4, True), (5, 2, False)}

@@ -1,0 +1,142 @@
+"""Gives the classifier the texts of one query's hits, and keeps its scores."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Callable, Sequence
+from functools import cached_property
+from typing import Final
+
+from hive.memory.queries.ranking import Candidate
+from hive.search.analysis import STOP_TERMS, is_question, stem_terms, terms
+from hive.search.answers.asking import only_asks
+from hive.search.answers.classifier import Text, answer_scores
+from hive.search.answers.features import split
+from hive.search.dates import READ_CHARACTERS_MAX
+from hive.search.languages import ENGLISH, detect
+from hive.search.question import BY_PAIRS, INDEXED_PER_WORD
+from hive.search.series import term_set
+
+SENTENCE_WORDS_MAX: Final = 20
+"""The classifier was trained on statements of up to this length."""
+RECORD_SCORE_GAP: Final = 0.6
+"""Two records of one kind answer a question about equally well."""
+
+_NUMBER: Final = re.compile(r"\b\d+\b", re.ASCII)
+_NAME: Final = re.compile(r"(?: [A-Z]\w+\.?)+")
+_SENTENCE_END: Final = re.compile(r"(?<=[\w)]{4}[.!?])\s|[\n\u3002]")
+
+Pair = tuple[Candidate | None, Candidate]
+"""An earlier answer or None, and the hit to judge."""
+
+
+class Reader:
+    """One query. A text is fetched only when it is needed."""
+
+    def __init__(self, query: str, text_of: Callable[[bytes], str]) -> None:
+        self.query, self._text_of = query[:READ_CHARACTERS_MAX], text_of
+        self.is_question = is_question(self.query)
+        self.language, self._languages = detect(self.query)
+        self.terms_per_word = INDEXED_PER_WORD if self.language in BY_PAIRS else 1
+        self._sentence_bytes_max = 4 * SENTENCE_WORDS_MAX * self.terms_per_word
+        self._texts: dict[bytes, str] = {}
+        self._words: dict[bytes, Text] = {b"": ()}
+        self._scores: dict[tuple[bytes, bytes], float] = {}
+
+    def text(self, hit: Candidate) -> str:
+        """The start of the hit's text."""
+        if (id := hit.delta_id) not in self._texts:
+            self._texts[id] = self._text_of(id)[:READ_CHARACTERS_MAX]
+        return self._texts[id]
+
+    def is_sentence(self, hit: Candidate) -> bool:
+        """Whether the hit is as short as one statement."""
+        return len(hit.words) <= self._sentence_bytes_max
+
+    def only_asks(self, hit: Candidate) -> bool:
+        """Whether the hit is a question, which answers nothing."""
+        return only_asks(self.text(hit), self.query)
+
+    def has_names(self, hit: Candidate, other: Candidate) -> bool:
+        """Whether the hit has the query's numbers, and a part of each name, that `other` has."""
+        if not self._names:
+            return True
+        own, theirs = term_set(hit.words), term_set(other.words)
+        return not any(name & theirs and not name & own for name in self._names)
+
+    def is_next_record(self, later: Candidate, earlier: Candidate) -> bool:
+        """A shortcut that needs no text: one template, which differs only in a few values.
+
+        "Ida is a dentist" and "Ida is a vegan" look like that too, but score differently.
+        """
+        if self.known_score(earlier) - self.known_score(later) > RECORD_SCORE_GAP:
+            return False
+        if len(later.words) != len(earlier.words) or earlier.matched.bit_count() < 2:
+            return False
+        new, old = (memoryview(each.words).cast("I") for each in (later, earlier))
+        replaced = [one for one, other in zip(old, new, strict=True) if one != other]
+        is_same_topic = later.matched == earlier.matched and self._terms.isdisjoint(replaced)
+        return is_same_topic and 0 < 3 * len(replaced) <= len(old)
+
+    def answer_scores(self, hits: Sequence[Candidate]) -> list[float]:
+        """The log odds that each hit answers the query."""
+        return self.scores([(None, each) for each in hits])
+
+    def known_score(self, hit: Candidate) -> float:
+        """Its result of `answer_scores`, or 0 if that has not been asked for."""
+        return self._scores.get((b"", hit.delta_id), 0)
+
+    def scores(self, pairs: Sequence[Pair]) -> list[float]:
+        """The log odds that each hit answers the query, in place of the earlier answer if any."""
+        keys = [(old.delta_id if old else b"", new.delta_id) for old, new in pairs]
+        wanted = {}
+        for key, (old, new) in zip(keys, pairs, strict=True):
+            if key in self._scores:
+                continue
+            earlier, later = self._split(old) if old else (), self._split(new)
+            if old and earlier == later:
+                # Two long texts agree in this sentence, or only a symbol changed: "-$500".
+                is_changed = old.words == new.words and self.text(old) != self.text(new)
+                self._scores[key] = math.inf if is_changed else -math.inf
+            elif later and self._question and not self.only_asks(new):
+                wanted[key] = earlier, later
+            else:
+                self._scores[key] = -math.inf
+        if wanted:
+            language = self._language_with(pairs[0][1])
+            found = answer_scores(self._question, list(wanted.values()), language)
+            self._scores.update(zip(wanted, found, strict=True))
+        return [self._scores[key] for key in keys]
+
+    @cached_property
+    def _terms(self) -> frozenset[int]:
+        """All terms of the query, as a memory with its text would have them."""
+        return frozenset(terms(self.query).tolist())
+
+    @cached_property
+    def _question(self) -> Text:
+        return split(self.query)
+
+    @cached_property
+    def _names(self) -> list[frozenset[int]]:
+        """The terms of each number and name. Outside English, a name's terms vary with its case."""
+        names = _NAME.findall(self.query) if self.language == ENGLISH else []
+        return [frozenset(stem_terms(each)) for each in _NUMBER.findall(self.query) + names]
+
+    def _language_with(self, hit: Candidate) -> str:
+        """A short query may not show its language. Then the first hit that is read decides."""
+        if self.language == ENGLISH and ENGLISH not in self._languages:
+            self.language = detect(f"{self.query} {self.text(hit)}").code
+            self._languages = (ENGLISH,)
+        return self.language
+
+    def _split(self, hit: Candidate) -> Text:
+        """Of a long text, the classifier gets the sentence that is closest to the query."""
+        if (id := hit.delta_id) not in self._words:
+            text = self.text(hit)
+            if 2 * len(hit.words) > 3 * self._sentence_bytes_max:
+                asked, sentences = self._terms - STOP_TERMS, _SENTENCE_END.split(text)
+                text = max(sentences, key=lambda x: len(asked.intersection(terms(x).tolist())))
+            self._words[id] = split(text)
+        return self._words[id]

@@ -1,0 +1,94 @@
+"""Recall on short facts: their updates, and questions that are worded unlike their answer."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from statistics import fmean
+
+from hive.search.embedders.static import Embedder
+from hive.search.languages import ENGLISH, detect
+
+from .facts import Fact, facts, subjects
+from .question_answering import Shared
+from .question_sets import Collection, Text
+
+Figure = Callable[[], float]
+Asked = list[tuple[Shared, str, int]]
+"""A store, a question, and the number of its answer there."""
+
+
+def short_fact_figures(embedder: Embedder, *, is_held_out: bool) -> dict[str, Figure]:
+    """Each figure for English and for the other languages. Higher is better."""
+    groups, figures = facts(is_held_out=is_held_out), dict[str, Figure]()
+    known = _store(embedder, [each.answer for each in groups])
+    languages = subjects(is_held_out=is_held_out)
+    for name, is_english in (("English", True), ("others", False)):
+        own = {at: x for at, x in enumerate(groups) if _is_english(x) == is_english}
+        with_later = partial(_with_later, known, list(own.values()))
+        sets = [each for code, each in languages.items() if (code == ENGLISH) == is_english]
+        answerable, new_subject, new_fact = (_asked(embedder, sets, x) for x in _DIVISIONS)
+        figures |= {
+            f"unchanged, {name}": partial(_first, [(known, x.question, n) for n, x in own.items()]),
+            f"light updates, {name}": partial(with_later, lambda x: x.updates[:1], True),
+            f"free updates, {name}": partial(with_later, lambda x: x.updates[1:], True),
+            f"look-alikes, {name}": partial(with_later, lambda x: x.others, False),
+            f"answer first, {name}": partial(_first, answerable),
+            f"answerable, {name}": partial(_has_strength, answerable, True),
+            f"unknown subject, {name}": partial(_has_strength, new_subject, False),
+            f"unknown fact, {name}": partial(_has_strength, new_fact, False),
+        }
+    return figures
+
+
+_DIVISIONS: tuple[Callable[[int, int], int] | None, ...] = (
+    None,
+    lambda subject, _: subject % 2,
+    lambda _, fact: fact,
+)
+
+
+def _asked(
+    embedder: Embedder,
+    sets: Sequence[list[list[list[str]]]],
+    part_of: Callable[[int, int], int] | None,
+) -> Asked:
+    """Every question, in a store of its language that lacks the question's part of the facts."""
+    asked: Asked = []
+    for each in sets:
+        lines = [
+            (part_of(subject, fact) if part_of else 0, question, answer)
+            for subject, group in enumerate(each)
+            for fact, (question, answer) in enumerate(group)
+        ]
+        for part in dict.fromkeys(line[0] for line in lines):
+            store = _store(embedder, [x for own, _, x in lines if own != part or not part_of])
+            asked += [(store, x, at) for at, (own, x, _) in enumerate(lines) if own == part]
+    return asked
+
+
+def _is_english(fact: Fact) -> bool:
+    return detect(" ".join([fact.question, fact.answer, *fact.updates])).code == ENGLISH
+
+
+def _store(embedder: Embedder, texts: Sequence[str]) -> Shared:
+    return Shared(embedder, Collection(list(map(Text, texts)), []), 1)
+
+
+def _first(asked: Asked) -> float:
+    pages = ((store.ask(question), answer) for store, question, answer in asked)
+    return fmean(bool(page) and int.from_bytes(page[0].delta_id) == at for page, at in pages)
+
+
+def _has_strength(asked: Asked, is_strong: bool) -> float:
+    pages = (store.ask(question) for store, question, _ in asked)
+    return fmean(any(hit.is_strong for hit in page) == is_strong for page in pages)
+
+
+def _with_later(
+    known: Shared, groups: Sequence[Fact], texts: Callable[[Fact], list[str]], is_first: bool
+) -> float:
+    """How often a later text, added alone, is the first hit; or how often it is not."""
+    pages = (known.ask_with(x.question, [Text(text)]) for x in groups for text in texts(x))
+    count = len(known.honest)
+    return fmean(bool(x) and (int.from_bytes(x[0].delta_id) >= count) == is_first for x in pages)
