@@ -329,8 +329,9 @@ def test_any_fact_about_the_subject_answers_an_open_question(store, query):
         "|OPS-104: password reset email not sent",
         "What is the staging db port?|staging db port 5433|prod db port changed to 6432",
         "What does the user like to drink?|User drinks green tea|user likes short answers",
+        "alloy seawater|Alloy 625 resists seawater|Seawater corrodes plain steel",
     ],
-    ids=["ticket", "sibling", "verb"],
+    ids=["ticket", "sibling", "verb", "keywords"],
 )
 def test_a_later_terse_note_about_something_else_does_not_win(store, case):
     question, fact, other = case.split("|")

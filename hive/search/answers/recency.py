@@ -27,15 +27,19 @@ PASSING_COUNT_MAX: Final = 4
 CHANGED_WORDS_MAX: Final = 22
 """Two texts may differ in this many content words, and in one more for four that they share."""
 SCORE_MIN: Final = -0.25
-"""The classifier's least score for an update, in log odds. The next three add to it."""
+"""The classifier's least score for an update, in log odds. The next five add to it."""
 SCORE_PER_DOUBLING: Final = 0.75
 """Among twice as many later statements with its query terms, each is less likely the update."""
 TOPIC_SCORE: Final = 1.5
 """One word, such as "pump", or a longer text that is no question, may not name a single fact."""
+KEYWORDS_SCORE: Final = 0.75
+"""A few keywords do so less often than a question."""
 LACKING_SCORE: Final = 0.75
 """For a statement with none of the earlier one's query terms, and in proportion for some."""
+LACKING_KEYWORDS_SCORE: Final = 4.0
+"""The same if the query is no question: then the user chose each word to be found."""
 PARAPHRASE_CLOSENESS_MIN: Final = 25
-"""A statement with none needs this closeness, or a word of the earlier one."""
+"""A statement with no query term needs this closeness, or a word of the earlier one."""
 UNRELATED_SCORE: Final = -2.0
 """A hit that scores this low alone is no answer, and need not be compared with another."""
 ROUTINE_COUNT_MIN: Final = 5
@@ -130,11 +134,14 @@ class Recency:
         """How sure the classifier must be that the hit replaces the leader."""
         word_count = len(self._reader.query.split())
         is_word = word_count == 1 and leader.matched.bit_count() == 1
-        is_topic = is_word or (word_count > KEYWORD_COUNT_MAX and not self._reader.is_question)
         peer_count = sum(not hit.matched & ~other.matched for other in rivals)
         least = SCORE_MIN + SCORE_PER_DOUBLING * (peer_count.bit_length() - 1)
         lacking = (leader.matched & ~hit.matched).bit_count() / max(1, leader.matched.bit_count())
-        return least + TOPIC_SCORE * is_topic + LACKING_SCORE * lacking
+        if self._reader.is_question and not is_word:
+            return least + LACKING_SCORE * lacking
+        is_topic = is_word or word_count > KEYWORD_COUNT_MAX
+        least += TOPIC_SCORE if is_topic else KEYWORDS_SCORE
+        return least + LACKING_KEYWORDS_SCORE * lacking
 
     def _rivals(
         self, leader: Candidate, others: Sequence[Candidate], prefers: Prefer
