@@ -16,15 +16,16 @@ from __future__ import annotations
 import tomllib
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from functools import cache
-from itertools import chain
+from functools import cache, cached_property
+from itertools import chain, starmap
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
 
 import numpy as np
 
 from hive.errors import ConfigError
-from hive.search.answers.features import is_function, read_word, split
+from hive.search.answers.features import read_word, split
+from hive.search.answers.topics import HIDDEN
 from hive.search.languages import ENGLISH, detect
 
 FACTS: Final = Path(__file__).with_name("facts")
@@ -32,6 +33,12 @@ BY_SUBJECT: Final = ("subjects", "styles")
 REPEATS: Final = {"common": 8, "styles": 3}
 """`common.txt` has the most usual changes, and the examples of the manual and the tests."""
 LOWER_CASE_SHARE: Final = 0.08
+OTHER_UPDATE_COUNT: Final = 3
+"""In a store, most later statements about a subject change another fact than the one asked for."""
+OPEN_STEP: Final = 12
+"""So many questions of a batch come with one open question."""
+SHARED_HIDDEN_SHARE: Final = 0.7
+"""A recall hides every shared word. The other examples teach what those words mean."""
 NOW: Final = dict(
     each.split(":")
     for each in (  # noqa: SIM905
@@ -56,6 +63,17 @@ class Example(NamedTuple):
     texts: tuple[Text, Text, Text]
     is_answer: bool
     is_english: bool = False
+
+
+class Contrast(NamedTuple):
+    """A batch for the topic network, in one language. Its texts may have `HIDDEN` words."""
+
+    asked: list[tuple[Text, Text]]
+    """Each question, with an earlier answer or an empty text. Open questions come last."""
+    open_count: int
+    stated: list[Text]
+    """The answer to each of the other questions, then look-alikes."""
+    is_english: bool
 
 
 class Group(NamedTuple):
@@ -95,7 +113,6 @@ class Corpus:
         """The first one stands for padding."""
         self.groups: dict[str, list[Group]] = defaultdict(list)
         self._numbers: dict[tuple[str, str], int] = {}
-        self._is_content = [False]
         self._random = np.random.default_rng(seed)
         self._frames = tomllib.loads((FACTS / "frames.toml").read_text(encoding="utf-8"))
         self._frames_in = cache(self._read_frames)
@@ -134,6 +151,60 @@ class Corpus:
         starts = self._random.permutation(np.arange(0, len(found), size))
         return [[found[at] for at in order[start : start + size]] for start in starts]
 
+    def contrasts(self, size: int) -> list[Contrast]:
+        """One epoch for the topic network. The facts about one subject share a batch."""
+        found = []
+        for language, subjects in self._subjects.items():
+            order = self._random.permutation(len(subjects))
+            facts = [(group, subjects[at][1]) for at in order for group in subjects[at][0]]
+            count = -(-len(facts) // size)
+            for at in range(count):
+                part = facts[at * len(facts) // count : (at + 1) * len(facts) // count]
+                questions, earlier, answers, others = zip(*starmap(self._hidden, part), strict=True)
+                asked = list(zip(questions, earlier, strict=True))
+                stated = [*answers, *filter(None, others)]
+                opened = [(x, Text()) for fact in part[::OPEN_STEP] for x in self._opened(*fact)]
+                found.append(Contrast(asked + opened, len(opened), stated, language == ENGLISH))
+        return [found[at] for at in self._random.permutation(len(found))]
+
+    @cached_property
+    def _subjects(self) -> dict[str, list[tuple[list[Group], set[int]]]]:
+        """By language: the facts about each subject, and the terms that name it."""
+        found = defaultdict(list)
+        for language, groups in self.groups.items():
+            for related in {id(each.related): each.related for each in groups}.values():
+                texts = [text for each in related for text in (each.queries[0], each.answer)]
+                counts = Counter(term for text in texts for term in self._content(text))
+                terms = {term for term, count in counts.items() if 2 * count >= len(texts)}
+                terms = terms if len(related) > 1 else self._content(related[0].subject)
+                found[ENGLISH if language == "common" else language].append((related, terms))
+        return found
+
+    def _hidden(self, group: Group, subject: set[int]) -> list[Text]:
+        """A query, an earlier answer, an answer and a look-alike. The second and last may be empty.
+
+        The subject is always hidden, or it would give away the answer among other subjects' texts.
+        """
+        texts, query = [group.answer, *group.updates], self._pick(group.queries)
+        answer = group.answer if self._chance(0.2) else self._pick(texts)
+        earlier = self._pick(texts) if self._chance(0.5) else answer
+        earlier = [] if earlier is answer else earlier
+        query = [] if earlier and self._chance(0.25) else query  # it must use the earlier answer
+        if self._chance(SHARED_HIDDEN_SHARE):
+            subject = subject | self._content(query, earlier) & self._content(answer)
+        if query and group.frames and self._chance(0.06):
+            query = self._framed(query, group, "polite")
+        return [
+            [HIDDEN if self.words[x].term in subject else x for x in text]
+            for text in (query, earlier, answer, self._pick(group.others or [[]]))
+        ]
+
+    def _opened(self, group: Group, subject: set[int]) -> Iterator[Text]:
+        """An open question about the subject, whose name is hidden."""
+        name = [HIDDEN for x in group.queries[0] if self.words[x].term in subject]
+        if group.frames and name:
+            yield self._framed(name, group, "open")
+
     def _group(self, fields: list[list[str]], code: str, related: list[Group]) -> Group:
         if self._chance(LOWER_CASE_SHARE):
             fields = [[text.lower() for text in each] for each in fields]
@@ -163,13 +234,10 @@ class Corpus:
         for word in (written := split(text)):
             if self._numbers.setdefault((word, language), len(self.words)) == len(self.words):
                 self.words.append(read_word(word, language))
-                self._is_content.append(
-                    word[0].isalnum() and not is_function(word.lower(), language)
-                )
         return [self._numbers[word, language] for word in written]
 
     def _content(self, *texts: Text) -> set[int]:
-        return {self.words[x].term for text in texts for x in text if self._is_content[x]}
+        return {self.words[x].term for text in texts for x in text if self.words[x].is_content}
 
     def _draw(
         self, group: Group, peers: list[Group]
@@ -202,8 +270,10 @@ class Corpus:
         for text in self._of_sibling(group, self._pick(peers)):
             pairs.append((self._pick([[], group.answer]), text, False))
         pairs += [([], text, False) for text in self._related(group)]
-        if len(group.related) > 1:
+        if others := [each for each in group.related if each is not group]:
             pairs += [([], group.answer, True), *(([], x, False) for x in self._related(group))]
+            for _ in range(OTHER_UPDATE_COUNT):
+                pairs.append((group.answer, self._pick(self._pick(others).updates), False))
         for earlier, later, is_answer in pairs:
             query = group.queries[0 if self._chance(0.55) else -1]
             if group.frames and self._chance(0.06):
@@ -228,7 +298,7 @@ class Corpus:
         if len(asked) > 1 and not group.terms & other.terms and self._chance(0.8):
             at = self._pick(places)
             kind = self.words[text[at]].flags[:4]  # a number replaces a number, and a name a name
-            words = [x for x in other.queries[0] if self._is_content[x]]
+            words = [x for x in other.queries[0] if self.words[x].is_content]
             if words := [x for x in words if self.words[x].flags[:4] == kind]:
                 yield [*text[:at], self._pick(words), *text[at + 1 :]]
 

@@ -63,7 +63,13 @@ def test_templated_records_are_measured_and_a_rule_can_be_switched_off(monkeypat
     monkeypatch.setattr(rules, "FLOODED_COUNT", 2)
     some, sections = short_facts.facts()[::10], short_facts.subjects()
     monkeypatch.setattr(short_facts, "facts", lambda **_: some)
-    monkeypatch.setattr(short_facts, "subjects", lambda **_: {x: sections[x] for x in ("en", "ru")})
+    monkeypatch.setattr(
+        short_facts, "subjects", lambda **_: {x: sections[x][:10] for x in ("en", "ru")}
+    )
+    busy = short_facts.histories()
+    monkeypatch.setattr(
+        short_facts, "histories", lambda **_: {x: busy[x][:12] for x in ("en", "ru")}
+    )
     report = measure(records=20, ablate=1)
     assert report.goal_met
     gains = json.loads(json.dumps(report.as_dict()))["gains"]["newer first"]

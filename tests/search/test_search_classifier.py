@@ -8,12 +8,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hive.errors import ConfigError
-from hive.search.answers import classifier, lexicon
+from hive.search.answers import alignment, classifier, layers, lexicon, topics
 from hive.search.answers.asking import only_asks
 from hive.search.answers.features import LEXICON_PART, ONE, read_word, split
 from hive.search.answers.recency import SCORE_MIN
+from hive.search.answers.siblings import Siblings
 from hive.search.languages import detect
-from simulations.benchmarks.search.facts import facts, subjects
+from simulations.benchmarks.search.facts import facts, histories, subjects
 from simulations.training.examples import FACTS, Corpus
 
 
@@ -90,23 +91,57 @@ def test_a_score_depends_neither_on_its_batch_nor_on_the_order_of_summing(questi
     asked, texts = split(f"is {question}"), [(split(old), split(f"a {x}")) for old, x in pairs]
     expected = classifier.answer_scores(asked, texts, "en")
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(classifier.Network, "_linear", backwards)
+        patch.setattr(layers.Layers, "_linear", backwards)
         assert [classifier.answer_scores(asked, [each], "en")[0] for each in texts] == expected
     assert not only_asks(f"{pairs[0][1]}. It is so", question)
 
 
-def test_no_input_makes_a_sum_too_large_for_single_precision():
-    step = classifier.ACTIVATION_MAX * ONE
-    inputs = {"matches": 3 * ONE, "first": step, "keys": 2 * step, "aligned": 2 * step}
-    inputs |= {"context": 3 * step, "second": 3 * step, "hidden": 4 * step, "output": step}
-    with np.load(classifier.WEIGHTS) as weights:
+STEP, TOP = alignment.ACTIVATION_MAX * ONE, topics.ACTIVATION_MAX * ONE
+LARGEST_INPUTS = {
+    alignment: {"word": 0, "matches": 3 * ONE, "first": STEP, "keys": 2 * STEP, "aligned": 2 * STEP}
+    | {"context": 3 * STEP, "second": 3 * STEP, "hidden": 4 * STEP, "output": STEP},
+    topics: {
+        f"{block}.{layer}": TOP
+        for block in ("word", "asked", "stated", "open")
+        for layer in ("inner", "outer")
+    },
+}
+
+
+@pytest.mark.parametrize("network", LARGEST_INPUTS, ids=["alignment", "topics"])
+def test_no_input_makes_a_sum_too_large_for_single_precision(network):
+    with np.load(network.WEIGHTS) as weights:
         sizes = {name: abs(weights[name].astype(int)) for name in weights}
-    learned = 4 * 2 * ONE * sizes["buckets.weight"].max() // classifier.WEIGHT_SCALE + 1
-    inputs["word"] = max(learned, (ONE + 1) * ONE // classifier.MEANING_SCALE)
+    learned = 4 * 2 * ONE * sizes["buckets.weight"].max() // layers.WEIGHT_SCALE + 1
+    of_word = max(learned, (ONE + 1) * ONE // layers.MEANING_SCALE)
+    inputs = LARGEST_INPUTS[network]
     assert {f"{name}.bias" for name in inputs} == {x for x in sizes if x.endswith(".bias")}
     for name, largest in inputs.items():
-        sums = largest * sizes[f"{name}.weight"].sum(axis=1) + ONE * sizes[f"{name}.bias"]
+        bound = max(largest, of_word * name.startswith("word"))
+        sums = bound * sizes[f"{name}.weight"].sum(axis=1) + ONE * sizes[f"{name}.bias"]
         assert sums.max() < 2**24, name
+
+
+@pytest.mark.parametrize(
+    ("question", "text", "is_sibling"),
+    [
+        ("Who leads Project Eagle?", "Bo leads Project Falcon", True),
+        ("Who leads Project Eagle?", "Eagle is led by Bo", False),
+        ("Where does Mara Lind live?", "Mara Holm lives in Ulm", True),
+        ("Where does Mara Lind live?", "Mara moved to Berlin", False),
+        ("What does hall 7 cost?", "Hall 8 now costs 950 euros", True),
+        ("What does hall 7 cost?", "Hall 8 costs as much as hall 7", False),
+        ("Was kostet Halle 7?", "Halle 17 kostet 950 Euro", True),
+        ("Was kostet Strom?", "Jetzt kostet Elektrizität 30 Cent", False),
+        ("Где живёт Ася?", "Ася живёт в Туле", False),
+        ("Где работает Ася?", "У Аси работает брат", False),
+        ("3号会议室在哪里？", "3号会议室在二楼", False),
+        ("Is it 7?", "", False),
+    ],
+)
+def test_another_name_or_number_in_the_same_place_is_a_sibling(question, text, is_sibling):
+    siblings = Siblings(split(question), detect(f"{question} {text}").code)
+    assert siblings.is_named_in(split(text)) == is_sibling
 
 
 @pytest.mark.parametrize(
@@ -142,6 +177,8 @@ def test_no_measured_fact_is_training_data():
     assert answers.isdisjoint(each.answer for each in facts() + facts(is_held_out=True))
     for groups in (*subjects().values(), *subjects(is_held_out=True).values()):
         assert answers.isdisjoint(answer for group in groups for _, answer in group)
+    for each in (*histories().values(), *histories(is_held_out=True).values()):
+        assert answers.isdisjoint(fact.answer for fact in each)
 
 
 def test_an_epoch_has_each_statement_with_its_label(tmp_path):
@@ -152,6 +189,17 @@ def test_an_epoch_has_each_statement_with_its_label(tmp_path):
     (tmp_path / "xx.txt").write_text(f"{line}\nWho leads? || Bo leads\n")
     with pytest.raises(ConfigError, match=r"xx\.txt:2"):
         Corpus(tmp_path, seed=0)
+
+
+def test_a_contrastive_batch_hides_the_subject_and_ends_with_the_look_alikes(tmp_path):
+    (tmp_path / "subjects").mkdir()
+    lines = (
+        "Bo's job? || Bo nurses || Bo bakes || Bo hates his job\nBo's age || Bo is 9 || Bo is 10"
+    )
+    (tmp_path / "subjects/xx.txt").write_text(lines)
+    (batch,) = Corpus(tmp_path, seed=0).contrasts(99)
+    assert (len(batch.asked), list(map(len, batch.stated))) == (2, [2, 3, 4])
+    assert {text[0] for text in batch.stated} == {topics.HIDDEN}
 
 
 def test_a_fact_about_the_same_subject_is_an_example_of_a_wrong_answer(tmp_path):

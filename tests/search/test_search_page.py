@@ -154,7 +154,7 @@ def test_many_ended_memories_do_not_bury_the_current_one(store):
 
 def test_only_a_known_invalidation_by_the_same_organisation_demotes(store):
     safe, leaks = "Valve nine is safe", "An inspection found that valve nine leaks"
-    (target, _) = store.add(safe, leaks)
+    (_, target) = store.add(leaks, safe)
     ending = {"role": Role.INVALIDATE, "target": target, "valid_until_ms": NOW_MS - 1}
     store.add("", org=b"bell", **ending)
     before_ms = store.written_ms
@@ -314,8 +314,53 @@ def test_a_stored_question_follows_an_answer_but_not_a_remark(store, when):
 
 
 @pytest.mark.parametrize(
+    "case",
+    [
+        "Which ward is Dr. Roy on?|Dr. Roy is on Ward 7",
+        "Which CI system builds the app?|The app is built on Jenkins",
+        "Wie lang ist meine Kündigungsfrist?|Meine Kündigungsfrist beträgt vier Wochen",
+    ],
+    ids=["abbreviation", "few terms", "de"],
+)
+def test_the_question_itself_stored_later_stays_behind_its_answer(store, case):
+    question, answer = case.split("|")
+    store.add(answer, question)
+    assert store.find(question)[0] == answer
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        "Who leads Project Eagle?|Project Eagle is led by Ines|Karl now leads Project Falcon",
+        "What is the rent of unit 12?|Unit 12 costs 900 euros|The rent of unit 14 is 950 euros",
+        "Где живёт Анна Орлова?|Анна Орлова живёт в Туле|Анна Белова живёт в Твери",
+    ],
+    ids=["name", "number", "ru"],
+)
+def test_a_fact_about_a_sibling_is_weak_and_replaces_nothing(store, case):
+    question, answer, sibling = case.split("|")
+    (id,) = store.add(answer)
+    store.add(sibling)
+    hits = store.hits(question)
+    assert [hit.delta_id for hit in hits if hit.is_strong] == [hits[0].delta_id] == [id]
+
+
+def test_a_fact_with_every_term_is_weak_if_the_terms_only_name_its_subject(store):
+    store.add("The team dinner costs 900 euros")
+    assert not any(hit.is_strong for hit in store.hits("Where is the team dinner?"))
+    store.add("The team dinner is at the Olive Tree restaurant")
+    assert store.hits("Where is the team dinner?")[0].is_strong
+
+
+@pytest.mark.parametrize(
     "query",
-    ["What do we know about Priya?", "Tell me about Priya", "Could you tell me about Priya"],
+    [
+        "Was wissen wir über Priya?",
+        "What's new with Priya?",
+        "What do we know about Priya?",
+        "Tell me about Priya",
+        "Could you tell me about Priya",
+    ],
 )
 def test_any_fact_about_the_subject_answers_an_open_question(store, query):
     *ids, _ = store.add("Priya is allergic to peanuts", "Priya leads the data team", "Bo knows Go")

@@ -9,6 +9,7 @@ from hive.search.analysis import QUESTION_WORDS, STOP_TERMS, STOP_WORDS, stem_te
 from hive.search.answers.features import split
 
 _DIRECT_QUESTION: Final = re.compile(r"(?:[^.!?;\n\u3002]|\.(?=\w))*[?\uff1f\u061f]\s*")
+_ABBREVIATION: Final = re.compile(r"\b\w{1,4}\. ")
 _ASKING_WORD: Final = re.compile(rf" ({'|'.join(sorted(QUESTION_WORDS))}|if|whether) ")
 _CLAUSE_BREAK: Final = re.compile(r"[,.:;!?]\s+\S")
 
@@ -16,6 +17,8 @@ _CLAUSE_BREAK: Final = re.compile(r"[,.:;!?]\s+\S")
 def only_asks(text: str, question: str) -> bool:
     """Whether the text is one question, or has the whole topic inside an indirect English one."""
     if text.rstrip().endswith(("?", "\uff1f", "\u061f")):
+        for abbreviation in _ABBREVIATION.findall(question):  # "Dr." ends no sentence
+            text = text.replace(abbreviation, " ")
         return _DIRECT_QUESTION.fullmatch(text) is not None
     if not (asking := _ASKING_WORD.search(text)) or _CLAUSE_BREAK.search(text):
         return False

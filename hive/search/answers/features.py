@@ -66,6 +66,8 @@ class Word(NamedTuple):
     flags: list[bool]
     vector: NDArray[np.int8]
     """Its meaning in the default model, its meaning in the lexicon, and its spelling."""
+    is_content: bool
+    """Neither a function word nor punctuation."""
 
 
 def split(text: str) -> list[str]:
@@ -115,14 +117,15 @@ def read_word(written: str, language: str) -> Word:
     else:
         grams = [f"<{word}"[at : at + ending + 1] for at in range(max(1, len(word) + 1 - ending))]
     multilingual, known_count = lexicon.meaning(word, SHORTEST_PART.get(script, 4))
+    is_grammar, is_mark = is_function(word, language), len(word) == 1 and not word.isalnum()
     flags = [
-        is_function(word, language),
+        is_grammar,
         bool(number) or is_count_word(word),
         word.isdigit(),
         written[0].isupper(),
         len(written) > 1 and written.isupper(),
         is_calendar_name(word),
-        len(word) == 1 and not word.isalnum(),
+        is_mark,
         word in ("?", "\u061f"),
         "@" in word,
         len(word) <= 2,
@@ -139,7 +142,8 @@ def read_word(written: str, language: str) -> Word:
     english = _MODEL.embed([word if word.isascii() or script == "latin" else ""])[0]
     parts = english.astype(np.int64), multilingual, _spelling(grams)
     buckets = [word_hash(key) % BUCKET_COUNT for key in keys]
-    return Word(term, buckets, flags, np.concatenate(list(map(_scaled, parts))))
+    vector = np.concatenate(list(map(_scaled, parts)))
+    return Word(term, buckets, flags, vector, not (is_grammar or is_mark))
 
 
 def padded(examples: Sequence[Sequence[list[int]]]) -> tuple[NDArray[np.int64], list[int]]:

@@ -9,22 +9,20 @@ from functools import cached_property
 from typing import Final
 
 from hive.memory.queries.ranking import Candidate
-from hive.search.analysis import STOP_TERMS, is_question, stem_terms, terms
+from hive.search.analysis import STOP_TERMS, is_question, terms
 from hive.search.answers.asking import only_asks
 from hive.search.answers.classifier import Text, answer_scores
 from hive.search.answers.features import split
+from hive.search.answers.siblings import Siblings
 from hive.search.dates import READ_CHARACTERS_MAX
 from hive.search.languages import ENGLISH, detect
 from hive.search.question import BY_PAIRS, INDEXED_PER_WORD
-from hive.search.series import term_set
 
 SENTENCE_WORDS_MAX: Final = 20
 """The classifier was trained on statements of up to this length."""
-RECORD_SCORE_GAP: Final = 0.6
+RECORD_SCORE_GAP: Final = 0.8
 """Two records of one kind answer a question about equally well."""
 
-_NUMBER: Final = re.compile(r"\b\d+\b", re.ASCII)
-_NAME: Final = re.compile(r"(?: [A-Z]\w+\.?)+")
 _SENTENCE_END: Final = re.compile(r"(?<=[\w)]{4}[.!?])\s|[\n\u3002]")
 
 Pair = tuple[Candidate | None, Candidate]
@@ -58,13 +56,6 @@ class Reader:
         """Whether the hit is a question, which answers nothing."""
         return only_asks(self.text(hit), self.query)
 
-    def has_names(self, hit: Candidate, other: Candidate) -> bool:
-        """Whether the hit has the query's numbers, and a part of each name, that `other` has."""
-        if not self._names:
-            return True
-        own, theirs = term_set(hit.words), term_set(other.words)
-        return not any(name & theirs and not name & own for name in self._names)
-
     def is_next_record(self, later: Candidate, earlier: Candidate) -> bool:
         """A shortcut that needs no text: one template, which differs only in a few values.
 
@@ -90,7 +81,7 @@ class Reader:
     def scores(self, pairs: Sequence[Pair]) -> list[float]:
         """The log odds that each hit answers the query, in place of the earlier answer if any."""
         keys = [(old.delta_id if old else b"", new.delta_id) for old, new in pairs]
-        wanted = {}
+        wanted, language = {}, self._language_with(pairs[0][1]) if pairs else ENGLISH
         for key, (old, new) in zip(keys, pairs, strict=True):
             if key in self._scores:
                 continue
@@ -99,12 +90,11 @@ class Reader:
                 # Two long texts agree in this sentence, or only a symbol changed: "-$500".
                 is_changed = old.words == new.words and self.text(old) != self.text(new)
                 self._scores[key] = math.inf if is_changed else -math.inf
-            elif later and self._question and not self.only_asks(new):
+            elif later and self._question and not self._is_no_answer(new):
                 wanted[key] = earlier, later
             else:
                 self._scores[key] = -math.inf
         if wanted:
-            language = self._language_with(pairs[0][1])
             found = answer_scores(self._question, list(wanted.values()), language)
             self._scores.update(zip(wanted, found, strict=True))
         return [self._scores[key] for key in keys]
@@ -119,10 +109,12 @@ class Reader:
         return split(self.query)
 
     @cached_property
-    def _names(self) -> list[frozenset[int]]:
-        """The terms of each number and name. Outside English, a name's terms vary with its case."""
-        names = _NAME.findall(self.query) if self.language == ENGLISH else []
-        return [frozenset(stem_terms(each)) for each in _NUMBER.findall(self.query) + names]
+    def _siblings(self) -> Siblings:
+        return Siblings(self._question, self.language)
+
+    def _is_no_answer(self, hit: Candidate) -> bool:
+        is_sibling = not hit.has_all_terms and self._siblings.is_named_in(self._split(hit))
+        return is_sibling or self.only_asks(hit)
 
     def _language_with(self, hit: Candidate) -> str:
         """A short query may not show its language. Then the first hit that is read decides."""

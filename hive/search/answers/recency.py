@@ -26,22 +26,19 @@ PASSING_COUNT_MAX: Final = 4
 """Statements that may pass one hit, so that it stays on the page."""
 CHANGED_WORDS_MAX: Final = 22
 """Two texts may differ in this many content words, and in one more for four that they share."""
-SCORE_MIN: Final = -0.25
-"""The classifier's least score for an update, in log odds. The next five add to it."""
-SCORE_PER_DOUBLING: Final = 0.75
+SCORE_MIN: Final = 0.0
+"""The classifier's least score for an update, in log odds. The next four add to it."""
+SCORE_PER_DOUBLING: Final = 0.5
 """Among twice as many later statements with its query terms, each is less likely the update."""
 TOPIC_SCORE: Final = 1.5
 """One word, such as "pump", or a longer text that is no question, may not name a single fact."""
 KEYWORDS_SCORE: Final = 0.75
 """A few keywords do so less often than a question."""
-LACKING_SCORE: Final = 0.75
-"""For a statement with none of the earlier one's query terms, and in proportion for some."""
-LACKING_KEYWORDS_SCORE: Final = 4.0
-"""The same if the query is no question: then the user chose each word to be found."""
-PARAPHRASE_CLOSENESS_MIN: Final = 25
-"""A statement with no query term needs this closeness, or a word of the earlier one."""
-UNRELATED_SCORE: Final = -2.0
-"""A hit that scores this low alone is no answer, and need not be compared with another."""
+LACKING_SCORE: Final = 4.0
+"""The user chose each keyword to be found. This is for a statement that has none of the earlier
+one's, and in proportion for some."""
+UNRELATED_SCORE: Final = -3.0
+"""A hit that scores this low alone, and lacks query terms, need not be compared with another."""
 ROUTINE_COUNT_MIN: Final = 5
 LEADER_CLOSENESS_MIN: Final = 60
 """A hit that matches worse is replaced only for a question."""
@@ -110,7 +107,9 @@ class Recency:
         reader, rivals = self._reader, self._rivals(leader, others, prefers)
         records: list[Candidate] = []
         pairs: dict[bytes, Pair] = {}
-        for each in (x for x in rivals if reader.known_score(x) >= UNRELATED_SCORE):
+        for each in rivals:
+            if leader.matched & ~each.matched and reader.known_score(each) < UNRELATED_SCORE:
+                continue
             is_reversed = leader.is_upcoming or (
                 prefers is Prefer.OLDER and each.matched == leader.matched
             )
@@ -136,12 +135,12 @@ class Recency:
         is_word = word_count == 1 and leader.matched.bit_count() == 1
         peer_count = sum(not hit.matched & ~other.matched for other in rivals)
         least = SCORE_MIN + SCORE_PER_DOUBLING * (peer_count.bit_length() - 1)
-        lacking = (leader.matched & ~hit.matched).bit_count() / max(1, leader.matched.bit_count())
         if self._reader.is_question and not is_word:
-            return least + LACKING_SCORE * lacking
+            return least
+        lacking = (leader.matched & ~hit.matched).bit_count() / max(1, leader.matched.bit_count())
         is_topic = is_word or word_count > KEYWORD_COUNT_MAX
         least += TOPIC_SCORE if is_topic else KEYWORDS_SCORE
-        return least + LACKING_KEYWORDS_SCORE * lacking
+        return least + LACKING_SCORE * lacking
 
     def _rivals(
         self, leader: Candidate, others: Sequence[Candidate], prefers: Prefer
@@ -153,19 +152,18 @@ class Recency:
             each
             for each in others
             if (not leader.matched & ~each.matched or (may_lack and reader.is_sentence(each)))
-            and ((each.stated - leader.stated) * prefers > 0 or leader.is_upcoming)
+            and (
+                (each.stated - leader.stated) * prefers > 0 or (leader.is_upcoming and each.matched)
+            )
             and not (each.is_ended or each.is_upcoming or leader.is_ended)
         ]
         own, found = term_set(leader.words if later else b"") - STOP_TERMS, []
         for each in later:
-            lacks_terms = leader.matched & ~each.matched
             other = term_set(each.words) - STOP_TERMS
             changed_max = CHANGED_WORDS_MAX * reader.terms_per_word + len(own & other) // 4
-            if len(own ^ other) > changed_max or not reader.has_names(each, leader):
+            if len(own ^ other) > changed_max:
                 continue
-            if not (own & other or each.closeness >= PARAPHRASE_CLOSENESS_MIN):
-                continue
-            if not (lacks_terms and _is_routine(each, others)):
+            if not (leader.matched & ~each.matched and _is_routine(each, others)):
                 found.append(each)
         return sorted(found, key=lambda each: -prefers * each.stated)
 

@@ -3,6 +3,7 @@
 Each group in the `facts` files has three lines: a question and its answer; a lightly and a freely
 reworded statement that replace the answer; and later statements about something else. The
 `subjects` files have a section for each language, with four questions and answers per subject.
+The `histories` files have such sections with six facts per subject, in the training data's format.
 
 None of the files is training data for the classifier. Do not tune a rule on the held-out files.
 """
@@ -47,10 +48,23 @@ def facts(*, is_held_out: bool = False) -> list[Fact]:
 
 def subjects(*, is_held_out: bool = False) -> dict[str, list[list[list[str]]]]:
     """By language, subject and fact: a question and its answer. Half share few words."""
-    sections = (
-        each.partition("\n") for each in f"\n{_read('subjects', is_held_out)}".split("\n# ")
-    )
-    return {code: _groups(text) for code, _, text in sections if code}
+    return {code: _groups(text) for code, text in _sections("subjects", is_held_out)}
+
+
+def histories(*, is_held_out: bool = False) -> dict[str, list[Fact]]:
+    """By language: several facts about each of its subjects."""
+    found: dict[str, list[Fact]] = {}
+    for code, text in _sections("histories", is_held_out):
+        for line in filter(None, text.splitlines()):
+            question, answer, updates, others = line.split(" || ")
+            fact = Fact(question, answer, updates.split(" | "), others.split(" | "))
+            found.setdefault(code, []).append(fact)
+    return found
+
+
+def _sections(name: str, is_held_out: bool) -> list[tuple[str, str]]:
+    parts = (each.partition("\n") for each in f"\n{_read(name, is_held_out)}".split("\n# "))
+    return [(code, text) for code, _, text in parts if code]
 
 
 def _read(name: str, is_held_out: bool) -> str:

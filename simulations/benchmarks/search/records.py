@@ -45,6 +45,8 @@ _TEMPLATES: Final = (
 )
 SOME_THINGS: Final = tuple(each for _, _, things in _TEMPLATES for each in things[::2])
 """Every other thing of each template, such as brake pads but not brake discs."""
+_MACHINES: Final = ("belt", "fan", "mixer", "lathe", "press")
+_MEASURES: Final = (("speed", "rpm"), ("temperature", "degrees"), ("load", "kg"), ("noise", "dB"))
 _FINDINGS: Final = {
     "pump": "A cracked seal lets water out of the pump in {site}, so we must replace part 4471",
     "boiler": "According to the fitter, scale has nearly blocked the boiler that heats {site}",
@@ -104,3 +106,17 @@ def release_notes() -> Collection:
         [Text(notes[n % 2].format(each)) for n, each in enumerate(versions)],
         [Question(f"What changed in release {x}?", frozenset([n])) for n, x in enumerate(versions)],
     )
+
+
+def limits_and_readings() -> Collection:
+    """A limit of each machine, then its readings. One question asks for the limit, and one for the
+    latest reading."""
+    texts, questions = list[Text](), []
+    for number, (machine, (value, unit)) in enumerate(product(_MACHINES, _MEASURES), 1):
+        subject = f"{value} limit of {machine} {number}"
+        questions.append(Question(f"What is the {subject}?", frozenset([len(texts)])))
+        texts.append(Text(f"The {subject} is 90 {unit}"))
+        texts += [Text(f"{machine.title()} {number} {value} {n} {unit}") for n in range(61, 69)]
+        asked = f"What is the {value} of {machine} {number}?"
+        questions.append(Question(asked, frozenset([len(texts) - 1])))
+    return Collection(texts, questions)

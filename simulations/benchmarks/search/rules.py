@@ -26,7 +26,13 @@ from .question_answering import (
     keyword_flood,
 )
 from .question_sets import Collection, Question, Text
-from .records import SOME_THINGS, release_notes, template_flood, templated_records
+from .records import (
+    SOME_THINGS,
+    limits_and_readings,
+    release_notes,
+    template_flood,
+    templated_records,
+)
 from .short_facts import Figure, short_fact_figures
 
 RECORDS_MIN: Final = 10
@@ -46,9 +52,9 @@ RULES: Final[dict[str, tuple[str, object]]] = {
     "newer first": ("answers.recency.LEADER_COUNT", 0),
     "answer first": ("answers.judging.RIVAL_COUNT", 0),
     "strength by classifier": ("answers.judging.CLOSENESS_MIN", 1_000),
+    "topic network": ("answers.topics.Topics.scores", lambda *given: [None] * len(given[-1])),
     "same template": ("answers.reader.Reader.is_next_record", lambda *_: False),
-    "same names": ("answers.reader.Reader._names", []),
-    "lacking terms": ("answers.recency.LACKING_SCORE", 0),
+    "sibling subjects": ("answers.siblings.Siblings.is_named_in", lambda *_: False),
     "many rivals": ("answers.recency.SCORE_PER_DOUBLING", 0),
     "routine records": ("answers.recency._is_routine", lambda *_: False),
     "questions answer nothing": ("answers.reader.only_asks", lambda *_: False),
@@ -129,12 +135,13 @@ def measure_rules(
         "two, by thing": by_thing,
         "ten, by subject": (ten := Shared(embedder, records, 10)),
     }
-    releases, people = release_notes(), profiles()
+    releases, people, limits = release_notes(), profiles(), limits_and_readings()
     figures: dict[str, Figure] = {
         "lists": partial(_recall, [(ten, records.questions)]),
         "findings": partial(_recall, [(alone, findings)]),
         "lookups": partial(_recall, [(Shared(embedder, releases, 1), releases.questions)], 1),
         "profiles": partial(_recall, [(Shared(embedder, people, 1), people.questions)], 1),
+        "readings": partial(_recall, [(Shared(embedder, limits, 1), limits.questions)], 1),
     }
     figures |= short_fact_figures(embedder, is_held_out=is_held_out)
     targets = _flood_targets(alone, records.questions)

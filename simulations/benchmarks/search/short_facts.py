@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+import re
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from statistics import fmean
+from typing import Final
+from zlib import crc32
 
 from hive.search.embedders.static import Embedder
 from hive.search.languages import ENGLISH, detect
 
-from .facts import Fact, facts, subjects
+from .facts import Fact, facts, histories, subjects
 from .question_answering import Shared
 from .question_sets import Collection, Text
 
@@ -17,26 +20,43 @@ Figure = Callable[[], float]
 Asked = list[tuple[Shared, str, int]]
 """A store, a question, and the number of its answer there."""
 
+_NAME: Final = re.compile(r"\b(?:[A-Z\u0410-\u042f]\w+|\d+)\b")
+
 
 def short_fact_figures(embedder: Embedder, *, is_held_out: bool) -> dict[str, Figure]:
     """Each figure for English and for the other languages. Higher is better."""
     groups, figures = facts(is_held_out=is_held_out), dict[str, Figure]()
     known = _store(embedder, [each.answer for each in groups])
-    languages = subjects(is_held_out=is_held_out)
+    languages, busy = subjects(is_held_out=is_held_out), histories(is_held_out=is_held_out)
     for name, is_english in (("English", True), ("others", False)):
         own = {at: x for at, x in enumerate(groups) if _is_english(x) == is_english}
         with_later = partial(_with_later, known, list(own.values()))
         sets = [each for code, each in languages.items() if (code == ENGLISH) == is_english]
         answerable, new_subject, new_fact = (_asked(embedder, sets, x) for x in _DIVISIONS)
+        kept, changed = _over_time(
+            embedder, [each for code, each in busy.items() if (code == ENGLISH) == is_english]
+        )
+        siblings = [fact for each in sets for fact in _siblings(each)]
         figures |= {
             f"unchanged, {name}": partial(_first, [(known, x.question, n) for n, x in own.items()]),
             f"light updates, {name}": partial(with_later, lambda x: x.updates[:1], True),
             f"free updates, {name}": partial(with_later, lambda x: x.updates[1:], True),
             f"look-alikes, {name}": partial(with_later, lambda x: x.others, False),
+            f"stored question, {name}": partial(with_later, lambda x: [x.question], False),
             f"answer first, {name}": partial(_first, answerable),
             f"answerable, {name}": partial(_has_strength, answerable, True),
             f"unknown subject, {name}": partial(_has_strength, new_subject, False),
             f"unknown fact, {name}": partial(_has_strength, new_fact, False),
+            f"unknown sibling, {name}": partial(
+                _has_strength,
+                [(_store(embedder, x.others), x.question, 0) for x in siblings],
+                False,
+            ),
+            f"later sibling, {name}": partial(
+                _first, [(_store(embedder, [x.answer, *x.others]), x.question, 0) for x in siblings]
+            ),
+            f"busy and unchanged, {name}": partial(_first, kept),
+            f"busy and updated, {name}": partial(_first, changed),
         }
     return figures
 
@@ -65,6 +85,45 @@ def _asked(
             store = _store(embedder, [x for own, _, x in lines if own != part or not part_of])
             asked += [(store, x, at) for at, (own, x, _) in enumerate(lines) if own == part]
     return asked
+
+
+def _over_time(embedder: Embedder, sets: Sequence[list[Fact]]) -> tuple[Asked, Asked]:
+    """Every question in two stores: one without an update of its fact, and one with.
+
+    Each store has all answers of a language. Updates of half of the facts follow, mixed with
+    look-alikes of half of them.
+    """
+    kept, changed = Asked(), Asked()
+    for each in sets:
+        for turn in (0, 1):
+            updates = {
+                at: x.updates[at // 2 % len(x.updates)]
+                for at, x in enumerate(each)
+                if at % 2 == turn
+            }
+            others = [x.others[turn % len(x.others)] for x in each if crc32(x.answer.encode()) % 2]
+            later = sorted([*updates.values(), *others], key=lambda text: crc32(text.encode()))
+            store = _store(embedder, [*(x.answer for x in each), *later])
+            for at, fact in enumerate(each):
+                if at in updates:
+                    changed.append((store, fact.question, len(each) + later.index(updates[at])))
+                else:
+                    kept.append((store, fact.question, at))
+    return kept, changed
+
+
+def _siblings(groups: list[list[list[str]]]) -> Iterator[Fact]:
+    """Facts whose look-alike is their answer with another subject's name or number in it."""
+    names = [
+        [x for x in _NAME.findall(group[0][0]) if all(x in text for line in group for text in line)]
+        for group in groups
+    ]
+    for group, own in zip(groups, names, strict=True):
+        others = [x[-1] for x in names if x and own and x[-1].isdigit() == own[-1].isdigit()]
+        if len(set(others)) > 1:
+            other = others[others.index(own[-1]) - 1]
+            for question, answer in group:
+                yield Fact(question, answer, [], [answer.replace(own[-1], other)])
 
 
 def _is_english(fact: Fact) -> bool:

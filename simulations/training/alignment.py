@@ -1,9 +1,8 @@
-"""Trains the network of `hive.search.answers.classifier`, and writes its weights."""
+"""Trains the network of `hive.search.answers.alignment`, and writes its weights."""
 
 from __future__ import annotations
 
 import multiprocessing
-from functools import cache
 from itertools import pairwise
 from pathlib import Path
 from typing import Final
@@ -14,11 +13,9 @@ import torch
 from torch import Tensor, nn
 from torch.nn.functional import binary_cross_entropy_with_logits, embedding, pad, relu6
 
-from hive.search.answers import classifier
+from hive.search.answers import alignment
 from hive.search.answers.features import (
-    BUCKET_COUNT,
     ENGLISH_PART,
-    LEXICON_PART,
     MATCH_COUNT,
     ONE,
     SIMILARITY_COUNT,
@@ -30,30 +27,24 @@ from hive.search.answers.features import (
 )
 
 from .examples import FACTS, Corpus, Example
+from .inputs import Inputs, dropout, prepare_torch, restore, rounded
 
 WIDTH: Final = 64
 KEY_WIDTH: Final = 32
-BUCKET_WIDTH: Final = 16
 BATCH_SIZE: Final = 128
 LEARNING_RATE: Final = 3e-3
 RESUMING_RATE: Final = 1e-3
 FOREIGN_SHARE: Final = 0.5
 """So many English examples hide their English features, and thereby teach all languages."""
-MASK_COUNT: Final = 8_000_000
 ROUNDING_ERROR_MAX: Final = 0.5
 
 
-class Network(nn.Module):
-    """`classifier.Network` with dropout and without rounding."""
+class Network(Inputs):
+    """`alignment.Alignment` with dropout and without rounding."""
 
     def __init__(self, words: list[Word]) -> None:
-        super().__init__()
-        self._terms, buckets, flags, self._vectors = map(np.array, zip(*words, strict=True))
-        self._terms[0], self._vectors[0] = -1, 0
-        self._buckets, self._flags = torch.tensor(buckets), torch.tensor(flags).float()
-        self.buckets = nn.EmbeddingBag(BUCKET_COUNT, BUCKET_WIDTH, mode="sum")
-        nn.init.zeros_(self.buckets.weight)
-        self.word = nn.Linear(LEXICON_PART.stop + BUCKET_WIDTH + flags.shape[1], WIDTH)
+        super().__init__(words)
+        self.word = nn.Linear(self.input_width, WIDTH)
         self.matches = nn.Linear(TEXT_COUNT * MATCH_COUNT, WIDTH)
         self.first, self.aligned, self.second = (nn.Linear(3 * WIDTH, WIDTH) for _ in range(3))
         self.keys = nn.Linear(WIDTH, KEY_WIDTH)
@@ -67,9 +58,9 @@ class Network(nn.Module):
         lengths = [end - start for start, end in pairwise([*starts, numbers.shape[1]])]
         is_foreign = torch.rand(len(batch)) < FOREIGN_SHARE * self.training
         is_foreign &= torch.tensor([each.is_english for each in batch])
-        vectors = self._vectors[numbers]
+        vectors = self.vectors[numbers]
         vectors[is_foreign.numpy(), :, ENGLISH_PART] = 0
-        pairs = similarities(self._terms[numbers], vectors.astype(np.float32))
+        pairs = similarities(self.terms[numbers], vectors.astype(np.float32))
         matches = torch.from_numpy(best_matches(pairs, starts)) * (2 / ONE)
         texts = torch.eye(TEXT_COUNT).repeat_interleave(torch.tensor(lengths), 0)
         is_word = torch.from_numpy(numbers > 0)[..., None].float()
@@ -85,40 +76,22 @@ class Network(nn.Module):
         context = self.context(torch.cat(maxima(x), 1)).view(-1, TEXT_COUNT, WIDTH)
         asked, old, new = maxima(x + relu6(self.second(_windows(x)) + texts @ context) * is_word)
         summary = torch.cat([asked, old, new, (asked - new).abs(), (old - new).abs()], 1)
-        return self.output(relu6(self.hidden(summary * self._dropout(0.2, *summary.shape))))[:, 0]
+        summary = summary * dropout(0.2 * self.training, *summary.shape)
+        return self.output(relu6(self.hidden(summary)))[:, 0]
 
     def _embedded(self, numbers: Tensor, is_foreign: Tensor) -> Tensor:
         distinct, places = (2 * numbers + is_foreign[:, None]).unique(return_inverse=True)
-        words, is_shown = distinct // 2, 1 - distinct[:, None] % 2
-        meanings = torch.from_numpy(self._vectors[words.numpy(), : LEXICON_PART.stop]).float()
-        meanings[:, ENGLISH_PART] *= is_shown
-        meanings *= self._dropout(0.2, *meanings.shape)
-        meanings *= self._dropout(0.1, len(words), 1) / classifier.MEANING_SCALE
-        rows = self._buckets[words]
-        learned = self.buckets(rows, None, self._dropout(0.5, *rows.shape) * is_shown)
-        features = torch.cat([meanings, 2 * learned, self._flags[words]], 1)
+        features = self.inputs(distinct // 2, 1 - distinct[:, None] % 2, 0.2, 0.1, 0.5)
         return embedding(places, self.word(features))
 
     def _attend(self, x: Tensor, pairs: Tensor, is_word: Tensor, split: int) -> Tensor:
         sizes = [split, x.shape[1] - split]
-        keys = self.keys(x).clamp(-classifier.KEY_MAX, classifier.KEY_MAX).split(sizes, 1)
-        scores = keys[1] @ keys[0].mT / classifier.KEY_SCALE
+        keys = self.keys(x).clamp(-alignment.KEY_MAX, alignment.KEY_MAX).split(sizes, 1)
+        scores = keys[1] @ keys[0].mT / alignment.KEY_SCALE
         scores = scores + torch.tensordot(self.affinity, pairs[:, :, split:, :split] / ONE, 1)
         hidden, values = ((1 - is_word.mT) * 1e4).split(sizes, 2), x.split(sizes, 1)
         of_last = (scores.mT - hidden[1]).softmax(2) @ values[1]
         return torch.cat([of_last, (scores - hidden[0]).softmax(2) @ values[0]], 1)
-
-    def _dropout(self, share: float, height: int, width: int) -> Tensor:
-        """Factors of which this share is 0. A slice of a stored mask is faster than a new one."""
-        if not self.training:
-            return torch.ones(height, width)
-        start = int(torch.randint(MASK_COUNT - height * width, ()))
-        return _mask(share)[start : start + height * width].view(height, width)
-
-
-@cache
-def _mask(share: float) -> Tensor:
-    return (torch.rand(MASK_COUNT) > share) / (1 - share)
 
 
 def _windows(x: Tensor) -> Tensor:
@@ -147,12 +120,9 @@ def fit(network: Network, corpus: Corpus, epochs: int, rate: float, seed: int) -
 
 def save(network: Network, corpus: Corpus, output: Path) -> None:
     """Writes the rounded weights, and checks that the product computes the same scores."""
-    weights = {
-        name: np.rint(each.numpy() * classifier.WEIGHT_SCALE).astype("<i2")
-        for name, each in network.state_dict().items()
-    }
-    np.savez_compressed(output, **weights)
-    shipped, words = classifier.Network(weights), corpus.words
+    weights = rounded(network)
+    np.savez_compressed(output, allow_pickle=False, **weights)
+    shipped, words = alignment.Alignment(weights), corpus.words
     for batch in corpus.batches(BATCH_SIZE)[:4]:
         used = sorted({x for each in batch for text in each.texts for x in text})
         texts = [[[used.index(x) + 1 for x in text] for text in each.texts] for each in batch]
@@ -168,18 +138,14 @@ def save(network: Network, corpus: Corpus, output: Path) -> None:
 @click.option("--workers", type=click.IntRange(1), default=2)
 @click.option("--resume", is_flag=True, help="Start from the shipped weights, at a lower rate.")
 @click.option("--seed", default=0)
-@click.option("--output", type=click.Path(path_type=Path), default=classifier.WEIGHTS)
+@click.option("--output", type=click.Path(path_type=Path), default=alignment.WEIGHTS)
 def main(epochs: int, workers: int, resume: bool, seed: int, output: Path) -> None:
-    """Train the classifier. The workers update shared weights without locks, so runs differ."""
-    torch.manual_seed(seed)
-    torch.set_num_threads(1)
-    torch.set_flush_denormal(True)
+    """Train the alignment network. The workers share weights without locks, so runs differ."""
+    prepare_torch(seed)
     corpus = Corpus(FACTS, seed)
     network = Network(corpus.words).share_memory()
     if resume:
-        with np.load(classifier.WEIGHTS) as weights:
-            scaled = {name: weights[name] / classifier.WEIGHT_SCALE for name in weights}
-        network.load_state_dict({name: torch.tensor(each) for name, each in scaled.items()})
+        restore(network, alignment.WEIGHTS)
     arguments = network, corpus, epochs, RESUMING_RATE if resume else LEARNING_RATE
     processes = [
         multiprocessing.get_context("fork").Process(target=fit, args=(*arguments, x))

@@ -1,0 +1,62 @@
+"""Recognises a text about a sibling of the question's subject: hall 8 for hall 7.
+
+The classifier often misses this, because to it one name is much like another.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from hive.search.answers.features import is_function
+
+
+class Siblings:
+    """The names and numbers of one question. Texts are results of `features.split`."""
+
+    def __init__(self, question: Sequence[str], language: str) -> None:
+        self._question, self._language = question, language
+        self._places = [
+            (word, kind, question[at + step], step)
+            for at, word in enumerate(question)
+            if at and (kind := self._kind(word))
+            for step in (-1, 1)
+            if at + step < len(question) and self._is_content(question[at + step])
+            if kind == "number" or self._kind(question[at + step])
+        ]
+
+    def is_named_in(self, text: Sequence[str]) -> bool:
+        """Whether the text lacks a name or number of the question, and has another in its place.
+
+        A number's place is beside a content word, and a name's beside the rest of that name. So
+        "Project Falcon" is not "Project Eagle", but "Mara moved" may be about "Mara Lind".
+        """
+        for word, kind, neighbour, step in self._places:
+            if _positions(text, word):
+                continue
+            for at in _positions(text, neighbour):
+                is_alike = 0 <= at - step < len(text) and self._kind(text[at - step]) == kind
+                if is_alike and not _positions(self._question, text[at - step]):
+                    return True
+        return False
+
+    def _kind(self, word: str) -> str | None:
+        if word[0].isdigit():
+            return "number"
+        is_name = word[0].isupper() and self._language != "de" and self._is_content(word)
+        return "name" if is_name else None
+
+    def _is_content(self, word: str) -> bool:
+        return word[0].isalnum() and not is_function(word.lower(), self._language)
+
+
+def _positions(text: Sequence[str], word: str) -> list[int]:
+    """Where the text has the word, also with another ending, as an inflected name has."""
+    if word[0].isdigit():
+        return [at for at, each in enumerate(text) if each == word]
+    word = word.lower()
+    start = word[:2]
+    return [
+        at
+        for at, each in enumerate(map(str.lower, text))
+        if each.startswith(start) and each.startswith(word[: min(len(word), len(each)) - 1])
+    ]
