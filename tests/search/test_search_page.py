@@ -332,7 +332,7 @@ def test_the_question_itself_stored_later_stays_behind_its_answer(store, case):
     "case",
     [
         "Who leads Project Eagle?|Project Eagle is led by Ines|Karl now leads Project Falcon",
-        "What is the rent of unit 12?|Unit 12 costs 900 euros|The rent of unit 14 is 950 euros",
+        "What is the rent of unit 12?|Unit 12 rents for 900 euros|The rent of unit 14 is 950 euros",
         "Где живёт Анна Орлова?|Анна Орлова живёт в Туле|Анна Белова живёт в Твери",
     ],
     ids=["name", "number", "ru"],

@@ -22,7 +22,7 @@ WORDS_CACHED_MAX: Final = 4_096
 BATCH_SIZE: Final = 16
 TOPIC_WEIGHT: Final = 12.0
 """What a cosine of 1 is worth, in the alignment network's log odds."""
-UPDATE_TOPIC_WEIGHT: Final = 8.0
+UPDATE_TOPIC_WEIGHT: Final = 9.0
 """The same with an earlier answer. Look-alikes have its topic too, so the cosine says less."""
 TOPIC_NEUTRAL: Final = 0.55
 """The cosine that neither adds nor subtracts."""

@@ -18,9 +18,9 @@ from hive.search.series import MEMBERS_MIN
 RIVAL_COUNT: Final = 15
 RANKING_WEIGHT: Final = 2.0
 """What the backend's best score is worth, in the classifier's log odds."""
-NO_ANSWER_SCORE: Final = -1.5
+NO_ANSWER_SCORE: Final = -2.5
 """A best match that only asks, or is about a sibling, yields to an answer but not to any remark."""
-STRONG_SCORE: Final = 0.5
+STRONG_SCORE: Final = 0.4
 """The least log odds of a strong match."""
 CERTAIN_TERMS_MIN: Final = 3
 """A hit with every query term is not read, unless they are so few that they may only name a

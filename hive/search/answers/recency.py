@@ -26,9 +26,9 @@ PASSING_COUNT_MAX: Final = 4
 """Statements that may pass one hit, so that it stays on the page."""
 CHANGED_WORDS_MAX: Final = 22
 """Two texts may differ in this many content words, and in one more for four that they share."""
-SCORE_MIN: Final = 0.0
+SCORE_MIN: Final = -0.2
 """The classifier's least score for an update, in log odds. The next four add to it."""
-SCORE_PER_DOUBLING: Final = 0.5
+SCORE_PER_DOUBLING: Final = 0.4
 """Among twice as many later statements with its query terms, each is less likely the update."""
 TOPIC_SCORE: Final = 1.5
 """One word, such as "pump", or a longer text that is no question, may not name a single fact."""
