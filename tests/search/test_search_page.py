@@ -174,6 +174,7 @@ def test_only_a_known_invalidation_by_the_same_organisation_demotes(store):
         ("Where does Ann live", "Ann lives in Paris", "Update: Ann now lives in Berlin"),
         ("When is the standup", "The standup is at 9:00", "The standup moved to 10:00 for good"),
         ("Where does Ann live", "Ann lives in Paris", "Ann moved to Berlin"),
+        ("What does Otto study", "Otto studies law", "Otto is now studying history"),
         ("Who leads the audit", "Bob leads the audit", "Carol took over the audit from Bob"),
         ("What is the initial timeout", "The initial timeout is 5 s", "The initial timeout is 9 s"),
         ("What is the command used to deploy", "Deploy command: ship", "Deploy command: release"),
@@ -343,6 +344,12 @@ def test_a_fact_about_a_sibling_is_weak_and_replaces_nothing(store, case):
     store.add(sibling)
     hits = store.hits(question)
     assert [hit.delta_id for hit in hits if hit.is_strong] == [hits[0].delta_id] == [id]
+
+
+def test_the_note_on_a_release_goes_before_better_worded_ones_on_its_siblings(store):
+    store.add(note := "In 2.1.1 the label printer no longer jams on long addresses")
+    store.add(*(f"Release {x} changed little" for x in ("2.1.2", "2.2.1", "1.1.2")))
+    assert store.find("What changed in release 2.1.1?")[0] == note
 
 
 def test_a_fact_with_every_term_is_weak_if_the_terms_only_name_its_subject(store):

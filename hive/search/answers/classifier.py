@@ -22,7 +22,7 @@ WORDS_CACHED_MAX: Final = 4_096
 BATCH_SIZE: Final = 16
 TOPIC_WEIGHT: Final = 12.0
 """What a cosine of 1 is worth, in the alignment network's log odds."""
-UPDATE_TOPIC_WEIGHT: Final = 9.0
+UPDATE_TOPIC_WEIGHT: Final = 6.0
 """The same with an earlier answer. Look-alikes have its topic too, so the cosine says less."""
 TOPIC_NEUTRAL: Final = 0.55
 """The cosine that neither adds nor subtracts."""
@@ -38,7 +38,10 @@ Text = Sequence[str]
 class _Encoded(NamedTuple):
     aligned: alignment.Encoded
     topic: bytes
-    content_term: int | None
+    term: int | None
+    """None unless it is a content word."""
+    is_name: bool
+    """A number counts too."""
 
 
 def answer_scores(question: Text, pairs: Sequence[tuple[Text, Text]], language: str) -> list[float]:
@@ -54,11 +57,15 @@ def answer_scores(question: Text, pairs: Sequence[tuple[Text, Text]], language: 
 
 
 def _scores(words: list[_Encoded], examples: list[list[list[int]]]) -> list[float]:
-    aligned, states, terms = zip(*words, strict=True)
-    hidden = [_without_shared(each, (None, *terms)) for each in examples]
-    cosines = [TOPIC_NEUTRAL if x is None else x for x in _networks()[1].scores(states, hidden)]
+    """The examples are positions in `words`, from 1."""
+    aligner, topic_network = _networks()
+    terms = [None, *(each.term for each in words)]
+    names = {terms[x] for x in examples[0][0] if words[x - 1].is_name}
+    hidden = [_without_shared(each, terms, names) for each in examples]
+    found = topic_network.scores([each.topic for each in words], hidden)
+    cosines = [TOPIC_NEUTRAL if each is None else each for each in found]
     related = [x for x, cosine in zip(examples, cosines, strict=True) if cosine >= TOPIC_MIN]
-    compared = iter(_networks()[0].scores(list(aligned), related) if related else ())
+    compared = iter(aligner.scores([each.aligned for each in words], related) if related else ())
     return [
         (UPDATE_TOPIC_WEIGHT if earlier else TOPIC_WEIGHT) * (cosine - TOPIC_NEUTRAL)
         + (next(compared) if cosine >= TOPIC_MIN else UNREAD_SCORE)
@@ -66,20 +73,30 @@ def _scores(words: list[_Encoded], examples: list[list[list[int]]]) -> list[floa
     ]
 
 
-def _without_shared(texts: list[list[int]], terms: Sequence[int | None]) -> list[list[int]]:
-    """Hides the content words that the last text shares with one of the others."""
-    question, earlier, text = texts
-    shared = {terms[x] for x in question + earlier}.intersection([terms[x] for x in text]) - {None}
+def _without_shared(
+    texts: list[list[int]], terms: list[int | None], names: set[int | None]
+) -> list[list[int]]:
+    """Hides the content words that the last text shares with one of the others.
+
+    If that would leave nothing of the question, its names are taken for the subject, and only they
+    are hidden.
+    """
+    asked, earlier, stated = ({terms[x] for x in each} - {None} for each in texts)
+    shared = (asked | earlier) & stated
+    if asked <= shared:
+        shared = shared & names or shared
     return [[topics.HIDDEN if terms[x] in shared else x for x in each] for each in texts]
 
 
 @lru_cache(maxsize=WORDS_CACHED_MAX)
 def _encoded(written: str, language: str) -> _Encoded:
     """A word after the layers that do not depend on its sentence."""
-    word = read_word(written, language)
-    aligned, topic = _networks()
+    word, (aligner, topic_network) = read_word(written, language), _networks()
     return _Encoded(
-        aligned.encode(word), topic.encode(word), word.term if word.is_content else None
+        aligner.encode(word),
+        topic_network.encode(word),
+        word.term if word.is_content else None,
+        written[0].isdigit() or (written[0].isupper() and language != "de"),
     )
 
 

@@ -7,7 +7,6 @@ that are no question keep the backend's verdict.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Sequence
 from typing import Final
 
@@ -18,8 +17,8 @@ from hive.search.series import MEMBERS_MIN
 RIVAL_COUNT: Final = 15
 RANKING_WEIGHT: Final = 2.0
 """What the backend's best score is worth, in the classifier's log odds."""
-NO_ANSWER_SCORE: Final = -2.5
-"""A best match that only asks, or is about a sibling, yields to an answer but not to any remark."""
+ASKING_SCORE: Final = -2.5
+"""A best match that only asks yields to an answer, but not to any remark."""
 STRONG_SCORE: Final = 0.4
 """The least log odds of a strong match."""
 CERTAIN_TERMS_MIN: Final = 3
@@ -30,7 +29,7 @@ CLOSENESS_MIN: Final = 20
 
 
 def answer_first(reader: Reader, ranked: list[Candidate]) -> Candidate:
-    """The hit that should be first: the best match, or a close rival that answers better."""
+    """The hit that should be first: the best match, or a rival that answers better."""
     best = ranked[0]
     rivals = [
         each
@@ -44,7 +43,7 @@ def answer_first(reader: Reader, ranked: list[Candidate]) -> Candidate:
         return best
     hits = [best, *rivals]
     own, *others = reader.answer_scores(hits)
-    scores = [NO_ANSWER_SCORE if own == -math.inf else own, *others]
+    scores = [ASKING_SCORE if reader.only_asks(best) else own, *others]
     totals = [
         score + RANKING_WEIGHT * each.score / max(1, best.score)
         for each, score in zip(hits, scores, strict=True)

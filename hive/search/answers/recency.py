@@ -26,9 +26,9 @@ PASSING_COUNT_MAX: Final = 4
 """Statements that may pass one hit, so that it stays on the page."""
 CHANGED_WORDS_MAX: Final = 22
 """Two texts may differ in this many content words, and in one more for four that they share."""
-SCORE_MIN: Final = -0.2
+SCORE_MIN: Final = -0.3
 """The classifier's least score for an update, in log odds. The next four add to it."""
-SCORE_PER_DOUBLING: Final = 0.4
+SCORE_PER_DOUBLING: Final = 0.45
 """Among twice as many later statements with its query terms, each is less likely the update."""
 TOPIC_SCORE: Final = 1.5
 """One word, such as "pump", or a longer text that is no question, may not name a single fact."""
@@ -37,7 +37,7 @@ KEYWORDS_SCORE: Final = 0.75
 LACKING_SCORE: Final = 4.0
 """The user chose each keyword to be found. This is for a statement that has none of the earlier
 one's, and in proportion for some."""
-UNRELATED_SCORE: Final = -3.0
+UNRELATED_SCORE: Final = -4.0
 """A hit that scores this low alone, and lacks query terms, need not be compared with another."""
 ROUTINE_COUNT_MIN: Final = 5
 LEADER_CLOSENESS_MIN: Final = 60
