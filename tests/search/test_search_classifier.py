@@ -129,6 +129,8 @@ def test_no_input_makes_a_sum_too_large_for_single_precision(network):
         ("Who leads Project Eagle?", "Eagle is led by Bo", False),
         ("Where does Mara Lind live?", "Mara Holm lives in Ulm", True),
         ("Where does Mara Lind live?", "Mara moved to Berlin", False),
+        ("Where does Mara Lind live?", "Tom Becker lives in Ulm", True),
+        ("Who manages Mara Lind?", "Tom Becker manages Mara", False),
         ("What does hall 7 cost?", "Hall 8 now costs 950 euros", True),
         ("What does hall 7 cost?", "Hall 8 costs as much as hall 7", False),
         ("Was kostet Halle 7?", "Halle 17 kostet 950 Euro", True),

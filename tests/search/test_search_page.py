@@ -352,11 +352,32 @@ def test_the_note_on_a_release_goes_before_better_worded_ones_on_its_siblings(st
     assert store.find("What changed in release 2.1.1?")[0] == note
 
 
-def test_a_fact_with_every_term_is_weak_if_the_terms_only_name_its_subject(store):
-    store.add("The team dinner costs 900 euros")
-    assert not any(hit.is_strong for hit in store.hits("Where is the team dinner?"))
-    store.add("The team dinner is at the Olive Tree restaurant")
-    assert store.hits("Where is the team dinner?")[0].is_strong
+def test_records_that_a_list_question_does_not_ask_for_stay_behind(store):
+    tickets = "export times out, customer Acorn", "login fails on Safari, customer Birch"
+    opened = store.add(*(f"Ticket SUP-{n}: {x}, status open" for n, x in enumerate(tickets, 101)))
+    failed = store.add(*(f"Deploy {n} of checkout failed after 3 minutes" for n in (200, 204)))
+    store.add(*(f"Ticket SUP-{n}: {x}, status closed" for n, x in enumerate(tickets, 111)))
+    store.add("Deploy 207 of checkout succeeded after 10 minutes")
+    for question, ids in (("Which tickets are open?", opened), ("Which deploys failed?", failed)):
+        assert {hit.delta_id for hit in store.hits(question)[:2] if hit.is_strong} == set(ids)
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        "What is the billing service's timeout?|The billing service has a 30 second timeout"
+        "|Deploy 207 of checkout succeeded after 10 minutes",
+        "When does the shop open?|The shop opens at 8|The shop closes at 18",
+        "When does Mia's flight leave?|Mia's flight leaves at 08:10|Mia's flight lands at 11:45",
+        "How much does the licence cost?|The licence costs 900 euros"
+        "|The proposal to raise the licence to 1,200 euros was rejected",
+    ],
+    ids=["no shared word", "opposite", "other end", "rejected"],
+)
+def test_a_later_value_of_the_same_kind_does_not_replace_another_fact(store, case):
+    question, fact, other = case.split("|")
+    store.add(fact, other)
+    assert store.find(question)[0] == fact
 
 
 @pytest.mark.parametrize(

@@ -21,9 +21,8 @@ ASKING_SCORE: Final = -2.5
 """A best match that only asks yields to an answer, but not to any remark."""
 STRONG_SCORE: Final = 0.4
 """The least log odds of a strong match."""
-CERTAIN_TERMS_MIN: Final = 3
-"""A hit with every query term is not read, unless they are so few that they may only name a
-subject, as in "Where is the team dinner?"."""
+CERTAIN_TERMS_MIN: Final = 2
+"""A hit with every query term is not read, unless that is one word and so only names a subject."""
 CLOSENESS_MIN: Final = 20
 """A hit that matches worse is weak without being read."""
 
@@ -35,20 +34,23 @@ def answer_first(reader: Reader, ranked: list[Candidate]) -> Candidate:
         each
         for each in ranked[1:RIVAL_COUNT]
         if each.matched and not (each.is_ended or each.is_upcoming) and reader.is_sentence(each)
+        if not reader.is_other_record(each, best)
     ]
     records = [each for each in rivals if best.has_all_terms and reader.is_next_record(each, best)]
     if len(records) >= MEMBERS_MIN:  # the records of a series are equally good answers
         rivals = [each for each in rivals if each.has_all_terms and each not in records]
     if not (rivals and best.matched):
         return best
-    hits = [best, *rivals]
-    own, *others = reader.answer_scores(hits)
-    scores = [ASKING_SCORE if reader.only_asks(best) else own, *others]
-    totals = [
-        score + RANKING_WEIGHT * each.score / max(1, best.score)
-        for each, score in zip(hits, scores, strict=True)
-    ]
-    return hits[totals.index(max(totals))]
+    own, *scores = reader.answer_scores([best, *rivals])
+    is_asking = reader.only_asks(best)
+    first, highest = best, (ASKING_SCORE if is_asking else own) + RANKING_WEIGHT
+    for each, score in zip(rivals, scores, strict=True):
+        # Where nothing seems to answer, the query's words count.
+        if best.has_all_terms and not (is_asking or each.has_all_terms or score >= STRONG_SCORE):
+            continue
+        if (total := score + RANKING_WEIGHT * each.score / max(1, best.score)) > highest:
+            first, highest = each, total
+    return first
 
 
 def are_strong(reader: Reader, hits: Sequence[Candidate]) -> list[bool]:

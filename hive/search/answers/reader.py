@@ -20,6 +20,8 @@ from hive.search.question import BY_PAIRS, INDEXED_PER_WORD
 
 SENTENCE_WORDS_MAX: Final = 20
 """The classifier was trained on statements of up to this length."""
+HEAD_WORDS: Final = 3
+"""The words that name a record, as in "Ticket SUP-106"."""
 RECORD_SCORE_GAP: Final = 0.8
 """Two records of one kind answer a question about equally well."""
 
@@ -40,6 +42,7 @@ class Reader:
         self._sentence_bytes_max = 4 * SENTENCE_WORDS_MAX * self.terms_per_word
         self._texts: dict[bytes, str] = {}
         self._words: dict[bytes, Text] = {b"": ()}
+        self._heads: dict[bytes, Siblings] = {}
         self._scores: dict[tuple[bytes, bytes], float] = {}
 
     def text(self, hit: Candidate) -> str:
@@ -55,6 +58,17 @@ class Reader:
     def only_asks(self, hit: Candidate) -> bool:
         """Whether the hit is a question, which answers nothing."""
         return only_asks(self.text(hit), self.query)
+
+    def is_other_record(self, hit: Candidate, other: Candidate) -> bool:
+        """Whether the hit lacks query terms of the other, and starts with another id or name.
+
+        For "Which tickets are open?", "Ticket 118 is closed" does not replace "Ticket 106 is open".
+        """
+        if not other.matched & ~hit.matched:
+            return False
+        if (id := other.delta_id) not in self._heads:
+            self._heads[id] = Siblings(self._split(other)[:HEAD_WORDS], self.language)
+        return self._heads[id].is_named_in(self._split(hit))
 
     def is_next_record(self, later: Candidate, earlier: Candidate) -> bool:
         """A shortcut that needs no text: one template, which differs only in a few values.

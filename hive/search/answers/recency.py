@@ -37,6 +37,8 @@ KEYWORDS_SCORE: Final = 0.75
 LACKING_SCORE: Final = 4.0
 """The user chose each keyword to be found. This is for a statement that has none of the earlier
 one's, and in proportion for some."""
+PARAPHRASE_CLOSENESS_MIN: Final = 25
+"""A statement with no query term needs this closeness, or a word of the earlier one."""
 UNRELATED_SCORE: Final = -4.0
 """A hit that scores this low alone, and lacks query terms, need not be compared with another."""
 ROUTINE_COUNT_MIN: Final = 5
@@ -161,7 +163,9 @@ class Recency:
         for each in later:
             other = term_set(each.words) - STOP_TERMS
             changed_max = CHANGED_WORDS_MAX * reader.terms_per_word + len(own & other) // 4
-            if len(own ^ other) > changed_max:
+            if len(own ^ other) > changed_max or reader.is_other_record(each, leader):
+                continue
+            if not (own & other or each.closeness >= PARAPHRASE_CLOSENESS_MIN):
                 continue
             if not (leader.matched & ~each.matched and _is_routine(each, others)):
                 found.append(each)

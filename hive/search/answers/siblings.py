@@ -6,6 +6,7 @@ The classifier often misses this, because to it one name is much like another.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import pairwise
 
 from hive.search.answers.features import is_function
 
@@ -15,6 +16,7 @@ class Siblings:
 
     def __init__(self, question: Sequence[str], language: str) -> None:
         self._question, self._language = question, language
+        self._full_names = self._in_full_names(question)
         self._places = [
             (word, kind, question[at + step], step)
             for at, word in enumerate(question)
@@ -29,7 +31,11 @@ class Siblings:
 
         A number's place is beside a content word, and a name's beside the rest of that name. So
         "Project Falcon" is not "Project Eagle", but "Mara moved" may be about "Mara Lind".
+        Another full name counts anywhere, if the text has no part of the question's.
         """
+        lacks_names = self._full_names and not any(_positions(text, x) for x in self._full_names)
+        if lacks_names and self._in_full_names(text):
+            return True
         for word, kind, neighbour, step in self._places:
             if _positions(text, word):
                 continue
@@ -38,6 +44,11 @@ class Siblings:
                 if is_alike and not _positions(self._question, text[at - step]):
                     return True
         return False
+
+    def _in_full_names(self, text: Sequence[str]) -> list[str]:
+        """The words of names that have two or more."""
+        names = [word if self._kind(word) == "name" else "" for word in text]
+        return [word for pair in pairwise(names) if all(pair) for word in pair]
 
     def _kind(self, word: str) -> str | None:
         if word[0].isdigit():

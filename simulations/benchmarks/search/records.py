@@ -109,8 +109,10 @@ def release_notes() -> Collection:
 
 
 def limits_and_readings() -> Collection:
-    """A limit of each machine, then its readings. One question asks for the limit, and one for the
-    latest reading."""
+    """A limit of each machine, then its readings; and tickets, some of them open.
+
+    The questions ask for each limit, each latest reading, and the open tickets about each machine.
+    """
     texts, questions = list[Text](), []
     for number, (machine, (value, unit)) in enumerate(product(_MACHINES, _MEASURES), 1):
         subject = f"{value} limit of {machine} {number}"
@@ -119,4 +121,9 @@ def limits_and_readings() -> Collection:
         texts += [Text(f"{machine.title()} {number} {value} {n} {unit}") for n in range(61, 69)]
         asked = f"What is the {value} of {machine} {number}?"
         questions.append(Question(asked, frozenset([len(texts) - 1])))
+    for machine in _MACHINES:
+        opened = frozenset(range(len(texts), len(texts) + 2))
+        for state in ("open", "open", "closed", "closed"):
+            texts.append(Text(f"Ticket OPS-{len(texts)}: the {machine} stalls, status {state}"))
+        questions.append(Question(f"Which tickets about the {machine} are open?", opened))
     return Collection(texts, questions)

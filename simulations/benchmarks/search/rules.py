@@ -55,6 +55,7 @@ RULES: Final[dict[str, tuple[str, object]]] = {
     "topic network": ("answers.topics.Topics.scores", lambda *given: [None] * len(given[-1])),
     "same template": ("answers.reader.Reader.is_next_record", lambda *_: False),
     "sibling subjects": ("answers.siblings.Siblings.is_named_in", lambda *_: False),
+    "other records": ("answers.reader.Reader.is_other_record", lambda *_: False),
     "many rivals": ("answers.recency.SCORE_PER_DOUBLING", 0),
     "routine records": ("answers.recency._is_routine", lambda *_: False),
     "questions answer nothing": ("answers.reader.only_asks", lambda *_: False),
@@ -141,7 +142,7 @@ def measure_rules(
         "findings": partial(_recall, [(alone, findings)]),
         "lookups": partial(_recall, [(Shared(embedder, releases, 1), releases.questions)], 1),
         "profiles": partial(_recall, [(Shared(embedder, people, 1), people.questions)], 1),
-        "readings": partial(_recall, [(Shared(embedder, limits, 1), limits.questions)], 1),
+        "machines": partial(_recall, [(Shared(embedder, limits, 1), limits.questions)], 1, 1),
     }
     figures |= short_fact_figures(embedder, is_held_out=is_held_out)
     targets = _flood_targets(alone, records.questions)
