@@ -55,6 +55,7 @@ def test_writes_and_recall_go_on_through_every_fault(home, server, flags, monkey
         "down": "not answer",
         429: "429",
         401: "401",
+        404: "embedder_url",
         500: "500",
         "count": "vectors for",
         "size": "dimensions",

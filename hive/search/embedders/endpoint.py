@@ -95,6 +95,8 @@ def _require_success(response: httpx2.Response) -> None:
         raise ModelUnavailable(
             message, hint="check HIVE_EMBEDDER_KEY or `embedder_key_file`, then restart the node"
         )
+    if status == 404:
+        message += "; check `embedder_model`, and `embedder_url`, which usually ends in /v1"
     error, pause = ModelUnavailable(message), response.headers.get("Retry-After", "")[:9]
     if pause.isdecimal():
         error.retry_after_s = min(int(pause), RETRY_AFTER_S_MAX)
