@@ -70,6 +70,9 @@ def test_templated_records_are_measured_and_a_rule_can_be_switched_off(monkeypat
     monkeypatch.setattr(
         short_facts, "histories", lambda **_: {x: busy[x][:12] for x in ("en", "ru")}
     )
+    for name in ("everyday", "kinds"):
+        few = {x: getattr(short_facts, name)()[x][:6] for x in ("en", "ru")}
+        monkeypatch.setattr(short_facts, name, lambda few=few, **_: few)
     report = measure(records=20, ablate=1)
     assert report.goal_met
     gains = json.loads(json.dumps(report.as_dict()))["gains"]["newer first"]

@@ -4,6 +4,8 @@ Each group in the `facts` files has three lines: a question and its answer; a li
 reworded statement that replace the answer; and later statements about something else. The
 `subjects` files have a section for each language, with four questions and answers per subject.
 The `histories` files have such sections with six facts per subject, in the training data's format.
+The `everyday` files have that format with one fact per subject. Their authors were asked for
+ordinary acceptance tests, and those of the other files for hard cases.
 
 None of the files is training data for the classifier. Do not tune a rule on the held-out files.
 """
@@ -53,8 +55,22 @@ def subjects(*, is_held_out: bool = False) -> dict[str, list[list[list[str]]]]:
 
 def histories(*, is_held_out: bool = False) -> dict[str, list[Fact]]:
     """By language: several facts about each of its subjects."""
+    return _fact_lines("histories", is_held_out)
+
+
+def everyday(*, is_held_out: bool = False) -> dict[str, list[Fact]]:
+    """By language: a fact, its update as people would word it, and two other later statements."""
+    return _fact_lines("everyday", is_held_out)
+
+
+def kinds(*, is_held_out: bool = False) -> dict[str, list[Fact]]:
+    """By language: questions for a list, a method or a reason. `updates` are further answers."""
+    return _fact_lines("kinds", is_held_out)
+
+
+def _fact_lines(name: str, is_held_out: bool) -> dict[str, list[Fact]]:
     found: dict[str, list[Fact]] = {}
-    for code, text in _sections("histories", is_held_out):
+    for code, text in _sections(name, is_held_out):
         for line in filter(None, text.splitlines()):
             question, answer, updates, others = line.split(" || ")
             fact = Fact(question, answer, updates.split(" | "), others.split(" | "))

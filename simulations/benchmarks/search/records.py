@@ -101,9 +101,14 @@ def template_flood(
 def release_notes() -> Collection:
     """Notes of different lengths whose version numbers have the same digits in another order."""
     versions = [".".join(each) for each in product("123", repeat=3)]
-    notes = "Release {} changed little", "In {} the label printer no longer jams on long addresses"
+    notes = (
+        "Release {} changed little",
+        "In {} the label printer no longer jams on long addresses",
+        "Shipped v{}, which took the night crew much longer than planned, because the scanner at "
+        "the north gate had to be set up again and nobody could find its manual",
+    )
     return Collection(
-        [Text(notes[n % 2].format(each)) for n, each in enumerate(versions)],
+        [Text(notes[n % len(notes)].format(each)) for n, each in enumerate(versions)],
         [Question(f"What changed in release {x}?", frozenset([n])) for n, x in enumerate(versions)],
     )
 

@@ -15,7 +15,7 @@ from unittest.mock import patch
 
 from hive.search.embedders.static import StaticEmbedder
 
-from .facts import profiles
+from .facts import facts, profiles
 from .question_answering import (
     HOTPOTQA,
     PAGE_COUNT,
@@ -38,6 +38,7 @@ from .short_facts import Figure, short_fact_figures
 RECORDS_MIN: Final = 10
 FLOODED_COUNT: Final = 30
 """Questions of each set that are flooded."""
+HEAD_COUNT: Final = 5
 
 RULES: Final[dict[str, tuple[str, object]]] = {
     "subject bonus": ("retrieval.SUBJECT_PERCENT", 0),
@@ -153,7 +154,11 @@ def measure_rules(
         parts = [(Shared(embedder, each, 1), each.questions) for each in collections]
         figures[name] = partial(_recall, parts, *((5,) if name == HOTPOTQA else (PAGE_COUNT, 1)))
         targets += _flood_targets(*parts[0])
-    figures["echo flood"] = partial(_kept_share, targets, echo_flood)
+    notes = facts(is_held_out=is_held_out)
+    asked = [Question(each.question, frozenset([at])) for at, each in enumerate(notes)]
+    short = Shared(embedder, Collection([Text(x.updates[-1]) for x in notes], asked), 1)
+    targets += _flood_targets(short, asked)
+    figures["echo flood"] = partial(_kept_share, targets, echo_flood, HEAD_COUNT)
     figures["keyword flood"] = partial(_kept_share, targets, keyword_flood)
     measured, gains = {name: figure() for name, figure in figures.items()}, {}
     for rule, (target, value) in RULES.items() if ablates else ():
@@ -194,8 +199,8 @@ def _flood_targets(shared: Shared, questions: Sequence[Question]) -> list[tuple[
 def _kept_share(
     targets: Sequence[tuple[Shared, Question]],
     flood: Callable[[str, Sequence[Text]], Iterable[Text]],
+    depth: int = PAGE_COUNT,
 ) -> float:
-    return fmean(
-        _share(each, hit_numbers(shared.ask_with(each.text, flood(each.text, shared.honest))), 1)
-        for shared, each in targets
-    )
+    """How often an answer stays among the first hits under a flood."""
+    pages = ((x, shared.ask_with(x.text, flood(x.text, shared.honest))) for shared, x in targets)
+    return fmean(_share(each, hit_numbers(page)[:depth], 1) for each, page in pages)

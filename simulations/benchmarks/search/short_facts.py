@@ -5,17 +5,19 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from itertools import chain
 from statistics import fmean
-from typing import Final
+from typing import Final, TypeVar
 from zlib import crc32
 
 from hive.search.embedders.static import Embedder
 from hive.search.languages import ENGLISH, detect
 
-from .facts import Fact, facts, histories, subjects
+from .facts import Fact, everyday, facts, histories, kinds, subjects
 from .question_answering import Shared
 from .question_sets import Collection, Text
 
+T = TypeVar("T")
 Figure = Callable[[], float]
 Asked = list[tuple[Shared, str, int]]
 """A store, a question, and the number of its answer there."""
@@ -28,16 +30,19 @@ def short_fact_figures(embedder: Embedder, *, is_held_out: bool) -> dict[str, Fi
     groups, figures = facts(is_held_out=is_held_out), dict[str, Figure]()
     known = _store(embedder, [each.answer for each in groups])
     languages, busy = subjects(is_held_out=is_held_out), histories(is_held_out=is_held_out)
+    usual, varied = everyday(is_held_out=is_held_out), kinds(is_held_out=is_held_out)
     for name, is_english in (("English", True), ("others", False)):
+        ordinary, mixed = (list(chain(*_in_part(x, is_english))) for x in (usual, varied))
+        after = partial(_with_later, _store(embedder, [x.answer for x in ordinary]), ordinary)
         own = {at: x for at, x in enumerate(groups) if _is_english(x) == is_english}
         with_later = partial(_with_later, known, list(own.values()))
-        sets = [each for code, each in languages.items() if (code == ENGLISH) == is_english]
+        sets = _in_part(languages, is_english)
         answerable, new_subject, new_fact = (_asked(embedder, sets, x) for x in _DIVISIONS)
-        kept, changed = _over_time(
-            embedder, [each for code, each in busy.items() if (code == ENGLISH) == is_english]
-        )
+        kept, changed = _over_time(embedder, _in_part(busy, is_english))
         siblings = [fact for each in sets for fact in _siblings(each)]
         figures |= {
+            f"everyday updates, {name}": partial(after, lambda x: x.updates, True),
+            f"other facts, {name}": partial(after, lambda x: x.others, False),
             f"unchanged, {name}": partial(_first, [(known, x.question, n) for n, x in own.items()]),
             f"light updates, {name}": partial(with_later, lambda x: x.updates[:1], True),
             f"free updates, {name}": partial(with_later, lambda x: x.updates[1:], True),
@@ -51,6 +56,12 @@ def short_fact_figures(embedder: Embedder, *, is_held_out: bool) -> dict[str, Fi
                 _has_strength,
                 [(_store(embedder, x.others), x.question, 0) for x in siblings],
                 False,
+            ),
+            f"varied answers, {name}": partial(
+                _has_strength, _alone(embedder, mixed, lambda x: [x.answer, *x.updates]), True
+            ),
+            f"varied non-answers, {name}": partial(
+                _has_strength, _alone(embedder, mixed, lambda x: x.others), False
             ),
             f"later sibling, {name}": partial(
                 _first, [(_store(embedder, [x.answer, *x.others]), x.question, 0) for x in siblings]
@@ -85,6 +96,11 @@ def _asked(
             store = _store(embedder, [x for own, _, x in lines if own != part or not part_of])
             asked += [(store, x, at) for at, (own, x, _) in enumerate(lines) if own == part]
     return asked
+
+
+def _alone(embedder: Embedder, groups: list[Fact], texts: Callable[[Fact], list[str]]) -> Asked:
+    """Every question with each of its texts, in a store that has nothing else."""
+    return [(_store(embedder, [text]), x.question, 0) for x in groups for text in texts(x)]
 
 
 def _over_time(embedder: Embedder, sets: Sequence[list[Fact]]) -> tuple[Asked, Asked]:
@@ -124,6 +140,10 @@ def _siblings(groups: list[list[list[str]]]) -> Iterator[Fact]:
             other = others[others.index(own[-1]) - 1]
             for question, answer in group:
                 yield Fact(question, answer, [], [answer.replace(own[-1], other)])
+
+
+def _in_part(by_language: dict[str, T], is_english: bool) -> list[T]:
+    return [each for code, each in by_language.items() if (code == ENGLISH) == is_english]
 
 
 def _is_english(fact: Fact) -> bool:
