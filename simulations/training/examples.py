@@ -7,7 +7,10 @@ field.
 The files in `typical` word changes as people usually do. Those in `hard` avoid the usual signals:
 their updates often name no change, and their look-alikes do. In `subjects`, the lines between two
 blank lines are different facts about one subject, so none answers the question of another.
-`styles` has the same form, for terse notes, tickets, logs, reasons and instructions.
+`styles` has the same form, for terse notes, tickets, logs, reasons and instructions;
+`everyday` for changes as people report them; and `profiles` for the most common facts of a person.
+In `kinds`, questions ask for a list, a method or any fact, so the third field has further answers,
+which replace nothing.
 `frames.toml` has ways to ask that fit any subject or question.
 """
 
@@ -29,12 +32,14 @@ from hive.search.answers.topics import HIDDEN
 from hive.search.languages import ENGLISH, detect
 
 FACTS: Final = Path(__file__).with_name("facts")
-BY_SUBJECT: Final = ("subjects", "styles")
-REPEATS: Final = {"common": 8, "styles": 3}
+BY_SUBJECT: Final = ("subjects", "styles", "everyday", "profiles")
+REPEATS: Final = {"common": 8, "styles": 3, "everyday": 2, "kinds": 3, "profiles": 8}
 """`common.txt` has the most usual changes, and the examples of the manual and the tests."""
 LOWER_CASE_SHARE: Final = 0.08
 OTHER_UPDATE_COUNT: Final = 3
 """In a store, most later statements about a subject change another fact than the one asked for."""
+CHECK_SHARE: Final = 0.07
+"""So many questions ask whether the earlier statement is true, and so contain the old value."""
 OPEN_STEP: Final = 12
 """So many questions of a batch come with one open question."""
 SHARED_HIDDEN_SHARE: Final = 0.7
@@ -92,6 +97,7 @@ class Group(NamedTuple):
     """The words before and after the gap of each frame in its language, by kind."""
     related: list[Group]
     """All facts about its subject, if the file gives them."""
+    has_one_answer: bool = True
 
 
 def read_lines(file: Path) -> Iterator[list[list[str]]]:
@@ -117,13 +123,14 @@ class Corpus:
         self._frames = tomllib.loads((FACTS / "frames.toml").read_text(encoding="utf-8"))
         self._frames_in = cache(self._read_frames)
         for file in sorted(folder.rglob("*.txt")):
-            related: list[Group] = []
+            related, folder_name = list[Group](), file.parent.name
             for fields in read_lines(file):
-                if not fields or file.parent.name not in BY_SUBJECT:
+                if not fields or folder_name not in BY_SUBJECT:
                     related = []
                 if fields:
-                    related.append(group := self._group(fields, file.stem, related))
-                    repeats = REPEATS.get(file.stem) or REPEATS.get(file.parent.name, 1)
+                    group = self._group(fields, file.stem, related)
+                    related.append(group := group._replace(has_one_answer=folder_name != "kinds"))
+                    repeats = REPEATS.get(file.stem) or REPEATS.get(folder_name, 1)
                     self.groups[file.stem] += [group] * repeats
         self._mentions: dict[int, list[tuple[Group, Text]]] = defaultdict(list)
         for group in chain(*self.groups.values()):
@@ -141,7 +148,9 @@ class Corpus:
             Example(texts, is_answer, language == ENGLISH)
             for language, peers in self.groups.items()
             for group in peers
-            for texts, is_answer in self._draw(group, peers)
+            for texts, is_answer in (
+                self._draw(group, peers) if group.has_one_answer else self._draw_alone(group)
+            )
         ]
         lengths = np.array([list(map(len, each.texts)) for each in found])
         # Without noise, a batch would often have one label or one language.
@@ -194,6 +203,8 @@ class Corpus:
             subject = subject | self._content(query, earlier) & self._content(answer)
         if query and group.frames and self._chance(0.06):
             query = self._framed(query, group, "polite")
+        elif query and group.frames and answer is not group.answer and self._chance(CHECK_SHARE):
+            query = self._checking(group)
         return [
             [HIDDEN if self.words[x].term in subject else x for x in text]
             for text in (query, earlier, answer, self._pick(group.others or [[]]))
@@ -278,6 +289,8 @@ class Corpus:
             query = group.queries[0 if self._chance(0.55) else -1]
             if group.frames and self._chance(0.06):
                 query = self._framed(query, group, "polite")
+            elif group.frames and earlier in ([], group.answer) and self._chance(CHECK_SHARE):
+                query = self._checking(group)
             yield (query, earlier, self._vary_now(later, group, is_answer)), is_answer
         if group.frames and group.subject and len(group.related) > 1 and self._chance(0.3):
             query = self._framed(group.subject, group, "open")
@@ -285,6 +298,17 @@ class Corpus:
                 is_about = self._content(group.subject) <= self._content(text)
                 if is_about or text is not group.answer:
                     yield (query, [], text), is_about
+
+    def _draw_alone(self, group: Group) -> Iterator[tuple[tuple[Text, Text, Text], bool]]:
+        """Examples without an earlier text."""
+        wrong = [*group.others, *self._unrelated(group)]
+        for is_answer, texts in ((True, [group.answer, *group.updates]), (False, wrong)):
+            yield from (((self._pick(group.queries), [], text), is_answer) for text in texts)
+
+    def _checking(self, group: Group) -> Text:
+        """The answer as a question: "Is it true that Ida lives in Graz?"."""
+        words = [x for x in group.answer if self.words[x].is_content or self._chance(0.85)]
+        return self._framed(words, group, "check")
 
     def _framed(self, text: Text, group: Group, kind: str) -> Text:
         start, end = self._pick(group.frames[kind])
