@@ -59,7 +59,7 @@ class _Page:
         complete = {self._key(each): each for each in reversed(found) if each.copies}
         # A hit that moved down has its score lowered to fit the order.
         scores = accumulate((each.score for each in page), min)
-        strengths = self._recency.are_strong(page)
+        strengths = self._recency.are_strong(page, found)
         if complete:
             page = [complete.get(self._key(each), each) for each in page]
         return list(map(self._credited, page, scores, strengths))

@@ -324,7 +324,7 @@ class Corpus:
         # The most that words and vectors give.
         tier = SCORE_SCALE * (own + SIMILARITY_GAIN * vectors) // (own + vectors)
         if words.query.identifier_count:
-            scores[words.identifiers == words.query.identifier_count] += tier // 2
+            scores[words.identifiers == words.query.identifier_count] += 3 * tier // 4
         if words.query.is_literal:
             scores[words.has_all] += tier
 

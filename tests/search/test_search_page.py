@@ -423,6 +423,71 @@ def test_records_that_lack_only_the_verb_of_a_list_question_stay_strong(store):
     assert {hit.delta_id for hit in hits if hit.is_strong} == set(ids)
 
 
+def test_a_later_note_on_another_version_does_not_replace_the_one_asked_for(store):
+    notes = [f"In {x} the label printer no longer jams" for x in ("1.1.2", "2.1.2", "1.3.2")]
+    store.add(*notes)
+    assert store.find("What changed in release 1.1.2?")[0] == notes[0]
+
+
+@pytest.mark.parametrize("question", ["Is the gate code 4711?", "Is the gate code still 4711?"])
+def test_an_update_wins_although_the_question_has_the_old_value(store, question):
+    store.add("The gate code is 4711", new := "The gate code was changed to 9022")
+    assert store.find(question)[0] == new
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        "Who coaches the Falcons?|Pete Marsh coaches the Falcons"
+        "|The Falcons have a new trainer, Asha Bell",
+        "Где живёт Пётр Ильич?|Пётр Ильич живёт в Туле|Петру Ильичу пришлось переехать в Сочи",
+    ],
+    ids=["value first", "inflected name"],
+)
+def test_another_name_in_an_update_need_not_be_another_subject(store, case):
+    question, old, new = case.split("|")
+    store.add(old, new)
+    assert store.find(question)[:2] == [new, old]
+
+
+@pytest.mark.parametrize(
+    "prompt",
+    [
+        "I am writing the weekly summary and must check one detail before I send it to everybody. "
+        "Where does Marta live? Please answer briefly.",
+        "Quick one, since nobody in the chat could tell me and the wiki seems to be out of date: "
+        "where does Marta live?",
+        "I have a parcel here for Marta. Where does she live? Please answer in one line.",
+    ],
+    ids=["middle", "after a colon", "pronoun"],
+)
+def test_an_update_wins_for_the_question_in_a_long_prompt(store, prompt):
+    old, new = "Marta lives in Lisbon", "Marta moved to Rotterdam last month"
+    store.add(old, "Marta took the minutes")
+    assert store.find(prompt)[0] == old
+    store.add(new, "Bo lives in Rome now")
+    assert store.find(prompt)[:2] == [new, old]
+
+
+def test_an_update_about_another_person_does_not_win(store):
+    store.add(fact := "Ines starts work at 8", "Wim begins work at 10 these days")
+    assert store.find("When does Ines start work?")[0] == fact
+
+
+def test_every_query_term_is_not_enough_for_a_strong_match(store):
+    question = "Where is the team dinner?"
+    store.add("The team dinner starts at 19:00")
+    assert not any(hit.is_strong for hit in store.hits(question))
+    answer = store.add("The team dinner is at Casa Verde")
+    assert [hit.delta_id for hit in store.hits(question) if hit.is_strong] == answer
+
+
+def test_the_note_on_the_version_asked_for_is_first_although_others_have_more_terms(store):
+    store.add(note := "Shipped v1.2.3, which took the night crew" + " much longer than planned" * 6)
+    store.add(*(f"Release {x} changed little" for x in ("1.2.1", "1.3.1", "2.2.1")))
+    assert store.find("What changed in release 1.2.3?")[0] == note
+
+
 def test_an_update_may_shorten_a_name_but_not_change_a_number(store):
     store.add("Mara Lind lives in Paris", moved := "Mara moved to Berlin")
     assert store.find("Where does Mara Lind live?")[0] == moved

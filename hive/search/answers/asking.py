@@ -1,4 +1,4 @@
-"""Recognises memories that only ask a question, and so state nothing."""
+"""Finds the question in a long prompt, and recognises memories that only ask one."""
 
 from __future__ import annotations
 
@@ -9,14 +9,25 @@ from hive.search.analysis import QUESTION_WORDS, STOP_TERMS, STOP_WORDS, stem_te
 from hive.search.answers.features import split
 
 _DIRECT_QUESTION: Final = re.compile(r"(?:[^.!?;\n\u3002]|\.(?=\w))*[?\uff1f\u061f]\s*")
+_SENTENCE_BREAK: Final = re.compile(
+    r"(?<=[!?:])\s+|(?<=[\w)]{4}\.)\s+|(?<=\b[a-z]{2}\.)\s+|(?<=\b[a-z]{3}\.)\s+"
+    r"|\n|(?<=[\u3002\uff01\uff1a\uff1f])"
+)
+_QUESTION_MARKS: Final = ("?", "\uff1f", "\u061f")
 _ABBREVIATION: Final = re.compile(r"\b\w{1,4}\. ")
 _ASKING_WORD: Final = re.compile(rf" ({'|'.join(sorted(QUESTION_WORDS))}|if|whether) ")
 _CLAUSE_BREAK: Final = re.compile(r"[,.:;!?]\s+\S")
 
 
+def question_in(prompt: str) -> str:
+    """The prompt's only sentence that ends in a question mark, or else the whole prompt."""
+    asking = [x for x in _SENTENCE_BREAK.split(prompt) if x.rstrip().endswith(_QUESTION_MARKS)]
+    return asking[0].strip() if len(asking) == 1 else prompt
+
+
 def only_asks(text: str, question: str) -> bool:
     """Whether the text is one question, or has the whole topic inside an indirect English one."""
-    if text.rstrip().endswith(("?", "\uff1f", "\u061f")):
+    if text.rstrip().endswith(_QUESTION_MARKS):
         for abbreviation in _ABBREVIATION.findall(question):  # "Dr." ends no sentence
             text = text.replace(abbreviation, " ")
         return _DIRECT_QUESTION.fullmatch(text) is not None

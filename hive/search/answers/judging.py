@@ -19,10 +19,10 @@ RANKING_WEIGHT: Final = 2.0
 """What the backend's best score is worth, in the classifier's log odds."""
 ASKING_SCORE: Final = -2.5
 """A best match that only asks yields to an answer, but not to any remark."""
-STRONG_SCORE: Final = 0.4
+STRONG_SCORE: Final = 0.5
 """The least log odds of a strong match."""
-CERTAIN_TERMS_MIN: Final = 2
-"""A hit with every query term is not read, unless that is one word and so only names a subject."""
+ALL_TERMS_SCORE: Final = -2.0
+"""The same for a hit with every query term, unless that is one word and so only names a subject."""
 CLOSENESS_MIN: Final = 20
 """A hit that matches worse is weak without being read."""
 
@@ -53,14 +53,24 @@ def answer_first(reader: Reader, ranked: list[Candidate]) -> Candidate:
     return first
 
 
-def are_strong(reader: Reader, hits: Sequence[Candidate]) -> list[bool]:
-    """Whether each hit is a strong match. The other hits play no part in its verdict."""
+def are_strong(reader: Reader, hits: Sequence[Candidate], found: Sequence[Candidate]) -> list[bool]:
+    """Whether each hit is a strong match.
+
+    If several of all that were `found` have every query term, they are a list and are not read.
+    """
+    is_list = sum(map(_has_all_terms, found)) >= MEMBERS_MIN
     doubtful = [
         each
         for each in hits
         if each.matched and each.closeness >= CLOSENESS_MIN and reader.is_sentence(each)
-        if not (each.has_all_terms and each.matched.bit_count() >= CERTAIN_TERMS_MIN)
+        if not (is_list and _has_all_terms(each))
     ]
-    scores = zip(doubtful, reader.answer_scores(doubtful), strict=True)
-    verdicts = {each.delta_id: score >= STRONG_SCORE for each, score in scores}
+    verdicts = {
+        each.delta_id: score >= (ALL_TERMS_SCORE if _has_all_terms(each) else STRONG_SCORE)
+        for each, score in zip(doubtful, reader.answer_scores(doubtful), strict=True)
+    }
     return [verdicts.get(each.delta_id, each.is_strong) for each in hits]
+
+
+def _has_all_terms(hit: Candidate) -> bool:
+    return hit.has_all_terms and hit.matched.bit_count() > 1

@@ -9,14 +9,15 @@ from functools import cached_property
 from typing import Final
 
 from hive.memory.queries.ranking import Candidate
-from hive.search.analysis import STOP_TERMS, is_question, terms
-from hive.search.answers.asking import only_asks
+from hive.search.analysis import STOP_TERMS, is_question, stem_terms, terms
+from hive.search.answers.asking import only_asks, question_in
 from hive.search.answers.classifier import Text, answer_scores
 from hive.search.answers.features import split
 from hive.search.answers.siblings import Siblings
 from hive.search.dates import READ_CHARACTERS_MAX
 from hive.search.languages import ENGLISH, detect
 from hive.search.question import BY_PAIRS, INDEXED_PER_WORD
+from hive.search.series import term_set
 
 SENTENCE_WORDS_MAX: Final = 20
 """The classifier was trained on statements of up to this length."""
@@ -25,6 +26,7 @@ HEAD_WORDS: Final = 3
 RECORD_SCORE_GAP: Final = 0.8
 """Two records of one kind answer a question about equally well."""
 
+_DIGIT: Final = re.compile(r"\d")
 _SENTENCE_END: Final = re.compile(r"(?<=[\w)]{4}[.!?])\s|[\n\u3002]")
 
 Pair = tuple[Candidate | None, Candidate]
@@ -35,14 +37,17 @@ class Reader:
     """One query. A text is fetched only when it is needed."""
 
     def __init__(self, query: str, text_of: Callable[[bytes], str]) -> None:
-        self.query, self._text_of = query[:READ_CHARACTERS_MAX], text_of
+        self._text_of = text_of
+        self._prompt = prompt = query[:READ_CHARACTERS_MAX]
+        self.is_short_question = is_question(prompt) and len(prompt.split()) <= SENTENCE_WORDS_MAX
+        self.query = prompt if self.is_short_question else question_in(prompt)
+        """What the classifier reads."""
         self.is_question = is_question(self.query)
-        self.language, self._languages = detect(self.query)
+        self.language, self._languages = detect(prompt)
         self.terms_per_word = INDEXED_PER_WORD if self.language in BY_PAIRS else 1
         self._sentence_bytes_max = 4 * SENTENCE_WORDS_MAX * self.terms_per_word
         self._texts: dict[bytes, str] = {}
         self._words: dict[bytes, Text] = {b"": ()}
-        self._heads: dict[bytes, Siblings] = {}
         self._scores: dict[tuple[bytes, bytes], float] = {}
 
     def text(self, hit: Candidate) -> str:
@@ -60,15 +65,21 @@ class Reader:
         return only_asks(self.text(hit), self.query)
 
     def is_other_record(self, hit: Candidate, other: Candidate) -> bool:
-        """Whether the hit lacks query terms of the other, and starts with another id or name.
+        """Whether the hit lacks query terms of the other, and so is about another subject.
 
-        For "Which tickets are open?", "Ticket 118 is closed" does not replace "Ticket 106 is open".
+        A subject is named by the prompt around the question, or by the name or id that starts a
+        text. For "Which tickets are open?", "Ticket 118 is closed" does not replace "Ticket 106 is
+        open".
         """
         if not other.matched & ~hit.matched:
             return False
-        if (id := other.delta_id) not in self._heads:
-            self._heads[id] = Siblings(self._split(other)[:HEAD_WORDS], self.language)
-        return self._heads[id].is_named_in(self._split(hit))
+        if self._context and not self._context & term_set(other.words) <= term_set(hit.words):
+            return True
+        if self._siblings.changes_subject(self._split(other), self._split(hit)):
+            return True
+        if not (ids := self._ids(other)) or len(self._split(other)) <= HEAD_WORDS:
+            return False  # in "PIN is 4711" the number is the value
+        return bool(self._ids(hit).difference(self._question)) and not ids <= set(self._split(hit))
 
     def is_next_record(self, later: Candidate, earlier: Candidate) -> bool:
         """A shortcut that needs no text: one template, which differs only in a few values.
@@ -119,12 +130,21 @@ class Reader:
         return frozenset(terms(self.query).tolist())
 
     @cached_property
+    def _context(self) -> frozenset[int]:
+        """The terms that the prompt has only outside its question."""
+        around = self._prompt.replace(self.query, "")
+        return frozenset(stem_terms(around)) - self._terms - STOP_TERMS if around else frozenset()
+
+    @cached_property
     def _question(self) -> Text:
         return split(self.query)
 
     @cached_property
     def _siblings(self) -> Siblings:
         return Siblings(self._question, self.language)
+
+    def _ids(self, hit: Candidate) -> set[str]:
+        return set(filter(_DIGIT.search, self._split(hit)[:HEAD_WORDS]))
 
     def _is_no_answer(self, hit: Candidate) -> bool:
         is_sibling = not hit.has_all_terms and self._siblings.is_named_in(self._split(hit))

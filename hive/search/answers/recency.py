@@ -26,9 +26,9 @@ PASSING_COUNT_MAX: Final = 4
 """Statements that may pass one hit, so that it stays on the page."""
 CHANGED_WORDS_MAX: Final = 22
 """Two texts may differ in this many content words, and in one more for four that they share."""
-SCORE_MIN: Final = -0.3
+SCORE_MIN: Final = 0.2
 """The classifier's least score for an update, in log odds. The next four add to it."""
-SCORE_PER_DOUBLING: Final = 0.45
+SCORE_PER_DOUBLING: Final = 0.4
 """Among twice as many later statements with its query terms, each is less likely the update."""
 TOPIC_SCORE: Final = 1.5
 """One word, such as "pump", or a longer text that is no question, may not name a single fact."""
@@ -81,15 +81,16 @@ class Recency:
             placed += [*passing, leader]
         return [*placed, *head, *ranked[COMPARED_COUNT:]]
 
-    def are_strong(self, hits: list[Candidate]) -> list[bool]:
+    def are_strong(self, hits: list[Candidate], found: list[Candidate]) -> list[bool]:
         """Whether each hit is a strong match, or has passed one.
 
         A caller that wants strong hits only must not get the outdated statement alone.
         """
         judged = hits + [self._passed.get(each.delta_id, each) for each in hits]
         strong = [each.is_strong for each in judged]
-        if self._seeks_answer:
-            strong = are_strong(self._reader, judged)
+        # Without its prompt, "Where does she live?" cannot tell whose home is a strong match.
+        if self._seeks_answer and self._reader.is_short_question:
+            strong = are_strong(self._reader, judged, found)
         return [strong[at] or strong[at + len(hits)] for at in range(len(hits))]
 
     def _with_answer_first(self, ranked: list[Candidate]) -> list[Candidate]:

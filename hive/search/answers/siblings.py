@@ -16,6 +16,7 @@ class Siblings:
 
     def __init__(self, question: Sequence[str], language: str) -> None:
         self._question, self._language = question, language
+        self._names = [word for word in question if self._kind(word) == "name"]
         self._full_names = self._in_full_names(question)
         self._places = [
             (word, kind, question[at + step], step)
@@ -45,6 +46,17 @@ class Siblings:
                     return True
         return False
 
+    def changes_subject(self, earlier: Sequence[str], later: Sequence[str]) -> bool:
+        """Whether the earlier text starts with a name of the question, and the later with another.
+
+        A later text with any of the question's names may be about it: "Hugo took over from Ida".
+        """
+        if not any(self._kind(word) == "name" for word in later[:1]):
+            return False
+        if not any(_positions(earlier[:1], name) for name in self._names):
+            return False
+        return not any(_positions(later, name) for name in self._names)
+
     def _in_full_names(self, text: Sequence[str]) -> list[str]:
         """The words of names that have two or more."""
         names = [word if self._kind(word) == "name" else "" for word in text]
@@ -64,10 +76,15 @@ def _positions(text: Sequence[str], word: str) -> list[int]:
     """Where the text has the word, also with another ending, as an inflected name has."""
     if word[0].isdigit():
         return [at for at, each in enumerate(text) if each == word]
-    word = word.lower()
+    word = _plain(word)
     start = word[:2]
     return [
         at
-        for at, each in enumerate(map(str.lower, text))
+        for at, each in enumerate(map(_plain, text))
         if each.startswith(start) and each.startswith(word[: min(len(word), len(each)) - 1])
     ]
+
+
+def _plain(word: str) -> str:
+    """In lower case. A Russian name may lose the dots of its yo when it is inflected."""
+    return word.lower().replace("\u0451", "\u0435")
