@@ -30,9 +30,15 @@ CLOSENESS_MIN: Final = 20
 def answer_first(reader: Reader, ranked: list[Candidate]) -> Candidate:
     """The hit that should be first: the best match, or a rival that answers better."""
     best = ranked[0]
+    # The classifier cannot compare a long text, but a strong one is better than a sibling's note.
+    head = ranked[:RIVAL_COUNT]
+    others = (x for x in head if not (reader.is_sentence(x) and reader.names_sibling(x)))
+    other = next(others, best)
+    if other.is_strong and not (other.is_ended or other.is_upcoming or reader.is_sentence(other)):
+        return other
     rivals = [
         each
-        for each in ranked[1:RIVAL_COUNT]
+        for each in head[1:]
         if each.matched and not (each.is_ended or each.is_upcoming) and reader.is_sentence(each)
         if not reader.is_other_record(each, best)
     ]

@@ -64,6 +64,10 @@ class Reader:
         """Whether the hit is a question, which answers nothing."""
         return only_asks(self.text(hit), self.query)
 
+    def names_sibling(self, hit: Candidate) -> bool:
+        """Whether the hit has another name or number in the place of the question's."""
+        return not hit.has_all_terms and self._siblings.is_named_in(self._split(hit))
+
     def is_other_record(self, hit: Candidate, other: Candidate) -> bool:
         """Whether the hit lacks query terms of the other, and so is about another subject.
 
@@ -115,7 +119,7 @@ class Reader:
                 # Two long texts agree in this sentence, or only a symbol changed: "-$500".
                 is_changed = old.words == new.words and self.text(old) != self.text(new)
                 self._scores[key] = math.inf if is_changed else -math.inf
-            elif later and self._question and not self._is_no_answer(new):
+            elif later and self._question and not (self.names_sibling(new) or self.only_asks(new)):
                 wanted[key] = earlier, later
             else:
                 self._scores[key] = -math.inf
@@ -145,10 +149,6 @@ class Reader:
 
     def _ids(self, hit: Candidate) -> set[str]:
         return set(filter(_DIGIT.search, self._split(hit)[:HEAD_WORDS]))
-
-    def _is_no_answer(self, hit: Candidate) -> bool:
-        is_sibling = not hit.has_all_terms and self._siblings.is_named_in(self._split(hit))
-        return is_sibling or self.only_asks(hit)
 
     def _language_with(self, hit: Candidate) -> str:
         """A short query may not show its language. Then the first hit that is read decides."""
