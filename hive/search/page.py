@@ -39,14 +39,16 @@ class _Page:
     """Implements `flooding.Ranker`."""
 
     def __init__(self, ask: Ask, query: Query, text_of: TextOf) -> None:
-        self._ask, self._query, self._recency = ask, query, Recency(query, text_of)
+        self._ask, self._query = ask, query
         self.size = min(query.count, FIRST_PAGE_COUNT)
         self.depth = max(query.count, FIRST_PAGE_COUNT) + SPARE_COUNT
         self.is_exact = True
         self._key: Callable[[Candidate], object] = _STATEMENT if query.folds else _MEMORY
+        self._found = self.candidates(query.filter.orgs)
+        self._recency = Recency(query, text_of, self._found)
 
     def hits(self) -> list[Candidate]:
-        found = self.candidates(self._query.filter.orgs)
+        found = self._found
         ranked = self.arranged(found)
         if len({each.org for each in found}) > 1:
             shared, wanted = FloodGuard(self, self._query.text).share(found, ranked)

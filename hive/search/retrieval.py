@@ -426,6 +426,7 @@ class Retrieval:
                     hlc,
                     is_upcoming[n] and not is_dated,
                     has_all_terms=mask == question.all_terms,
+                    is_dated=is_dated,
                 )
             )
         return found

@@ -469,6 +469,60 @@ def test_an_update_wins_for_the_question_in_a_long_prompt(store, prompt):
     assert store.find(prompt)[:2] == [new, old]
 
 
+@pytest.mark.parametrize(
+    "case",
+    [
+        "Is the minimum order still 50 units?|The minimum order is 50 units"
+        "|Minimum order lowered to 20 units",
+        "Le loyer du bureau est-il de 2000 euros ?|Le loyer du bureau est de 2000 euros"
+        "|Le loyer du bureau passe à 2300 euros",
+    ],
+    ids=["en", "fr"],
+)
+def test_a_yes_or_no_question_gets_the_new_value_as_a_strong_hit(store, case):
+    question, old, new = case.split("|")
+    ids = store.add(old, new)
+    first = store.hits(question)[0]
+    assert (first.delta_id, first.is_strong) == (ids[1], True)
+
+
+def test_a_yes_or_no_question_is_not_answered_by_a_sibling(store):
+    store.add(fact := "Project Eagle is on track", "Project Falcon is no longer on track")
+    assert store.find("Is Project Eagle on track?")[0] == fact
+
+
+@pytest.mark.parametrize("date", ["on Friday", "in May"])
+@pytest.mark.parametrize(
+    "case",
+    [
+        "What is the guest wifi password {}?|The guest wifi password is maple42"
+        "|Guest wifi password reset to otter77|The guest wifi is slow",
+        "Who manages the billing team {}?|Priya Nair manages the billing team"
+        "|Tom Weller has taken over the billing team from Priya|The billing team had lunch",
+    ],
+    ids=["coming", "past"],
+)
+def test_a_doubtful_date_that_selects_nothing_changes_nothing(store, case, date):
+    question, *texts = case.split("|")
+    ids = [store.add(x, created_at_ms=ms(f"2026-01-1{n}"))[0] for n, x in enumerate(texts)]
+    hits = store.hits(question.format(date))
+    assert [hit.delta_id for hit in hits if hit.is_strong] == [ids[1], ids[0]]
+
+
+def test_a_weekday_that_a_memory_names_still_selects_it(store):
+    store.add(friday := "Bo is on call on Friday", "Ann is on call on Monday")
+    assert store.find("Who is on call on Friday?")[0] == friday
+
+
+def test_a_long_prompt_gets_a_strong_hit_only_about_its_subject(store):
+    opening = "I am preparing a short handover note for a colleague who starts soon."
+    ids = store.add("The minimum order is 50 units", "Bo lives in Rome")
+    hits = store.hits(f"{opening} What is the minimum order? Please cite your source.")
+    assert [hit.delta_id for hit in hits if hit.is_strong] == ids[:1]
+    hits = store.hits(f"{opening} Her name is Marta. Where does she live? Please cite your source.")
+    assert not any(hit.is_strong for hit in hits)
+
+
 def test_an_update_about_another_person_does_not_win(store):
     store.add(fact := "Ines starts work at 8", "Wim begins work at 10 these days")
     assert store.find("When does Ines start work?")[0] == fact

@@ -90,6 +90,8 @@ class Candidate(NamedTuple):
     is_other_kind: bool = False
     """Similar memories fill the result page, and this is the best match that differs from them."""
     has_all_terms: bool = False
+    is_dated: bool = False
+    """It belongs to a period that the question names."""
 
     @property
     def ids(self) -> list[bytes]:

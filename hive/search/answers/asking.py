@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from itertools import pairwise
 from typing import Final
 
 from hive.search.analysis import QUESTION_WORDS, STOP_TERMS, STOP_WORDS, stem_terms
@@ -23,6 +24,12 @@ def question_in(prompt: str) -> str:
     """The prompt's only sentence that ends in a question mark, or else the whole prompt."""
     asking = [x for x in _SENTENCE_BREAK.split(prompt) if x.rstrip().endswith(_QUESTION_MARKS)]
     return asking[0].strip() if len(asking) == 1 else prompt
+
+
+def has_name(text: str) -> bool:
+    """Whether it has a digit, or a capital inside a sentence."""
+    inner = (word for before, word in pairwise(text.split()) if before[-1] not in ".!?:")
+    return any(map(str.isdigit, text)) or any(len(x) > 1 and x.istitle() for x in inner)
 
 
 def only_asks(text: str, question: str) -> bool:

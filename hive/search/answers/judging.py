@@ -23,8 +23,6 @@ STRONG_SCORE: Final = 0.5
 """The least log odds of a strong match."""
 ALL_TERMS_SCORE: Final = -2.0
 """The same for a hit with every query term, unless that is one word and so only names a subject."""
-CLOSENESS_MIN: Final = 20
-"""A hit that matches worse is weak without being read."""
 
 
 def answer_first(reader: Reader, ranked: list[Candidate]) -> Candidate:
@@ -65,12 +63,7 @@ def are_strong(reader: Reader, hits: Sequence[Candidate], found: Sequence[Candid
     If several of all that were `found` have every query term, they are a list and are not read.
     """
     is_list = sum(map(_has_all_terms, found)) >= MEMBERS_MIN
-    doubtful = [
-        each
-        for each in hits
-        if each.matched and each.closeness >= CLOSENESS_MIN and reader.is_sentence(each)
-        if not (is_list and _has_all_terms(each))
-    ]
+    doubtful = [x for x in hits if reader.can_judge(x) and not (is_list and _has_all_terms(x))]
     verdicts = {
         each.delta_id: score >= (ALL_TERMS_SCORE if _has_all_terms(each) else STRONG_SCORE)
         for each, score in zip(doubtful, reader.answer_scores(doubtful), strict=True)

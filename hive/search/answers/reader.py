@@ -10,9 +10,9 @@ from typing import Final
 
 from hive.memory.queries.ranking import Candidate
 from hive.search.analysis import STOP_TERMS, is_question, stem_terms, terms
-from hive.search.answers.asking import only_asks, question_in
+from hive.search.answers.asking import has_name, only_asks, question_in
 from hive.search.answers.classifier import Text, answer_scores
-from hive.search.answers.features import split
+from hive.search.answers.features import is_function, split
 from hive.search.answers.siblings import Siblings
 from hive.search.dates import READ_CHARACTERS_MAX
 from hive.search.languages import ENGLISH, detect
@@ -21,6 +21,8 @@ from hive.search.series import term_set
 
 SENTENCE_WORDS_MAX: Final = 20
 """The classifier was trained on statements of up to this length."""
+CLOSENESS_MIN: Final = 20
+"""A hit that matches worse is weak without being read."""
 HEAD_WORDS: Final = 3
 """The words that name a record, as in "Ticket SUP-106"."""
 RECORD_SCORE_GAP: Final = 0.8
@@ -37,11 +39,16 @@ class Reader:
     """One query. A text is fetched only when it is needed."""
 
     def __init__(self, query: str, text_of: Callable[[bytes], str]) -> None:
-        self._text_of = text_of
-        self._prompt = prompt = query[:READ_CHARACTERS_MAX]
-        self.is_short_question = is_question(prompt) and len(prompt.split()) <= SENTENCE_WORDS_MAX
-        self.query = prompt if self.is_short_question else question_in(prompt)
+        prompt, self._text_of = query[:READ_CHARACTERS_MAX], text_of
+        self.query = question_in(prompt)
         """What the classifier reads."""
+        self._around = prompt.replace(self.query, "")
+        if (
+            is_question(prompt)
+            and len(prompt.split()) <= SENTENCE_WORDS_MAX
+            and has_name(self._around)
+        ):
+            self.query, self._around = prompt, ""  # "About Project Eagle: what is the budget?"
         self.is_question = is_question(self.query)
         self.language, self._languages = detect(prompt)
         self.terms_per_word = INDEXED_PER_WORD if self.language in BY_PAIRS else 1
@@ -67,6 +74,23 @@ class Reader:
     def names_sibling(self, hit: Candidate) -> bool:
         """Whether the hit has another name or number in the place of the question's."""
         return not hit.has_all_terms and self._siblings.is_named_in(self._split(hit))
+
+    def can_judge(self, hit: Candidate) -> bool:
+        """Whether the classifier can tell from the question alone that the hit answers it.
+
+        For "I have a parcel for Marta. Where does she live?" it would accept "Bo lives in Rome".
+        So with a longer prompt, the hit must start with one of the prompt's words.
+        """
+        if not (hit.matched and self.is_sentence(hit)):
+            return False
+        if not self._around:
+            return hit.closeness >= CLOSENESS_MIN
+        first = next((x for x in self._split(hit) if not is_function(x.lower(), self.language)), "")
+        return not (self._terms | self._context).isdisjoint(terms(first).tolist())
+
+    def is_checked(self, hit: Candidate) -> bool:
+        """Whether the question asks if the hit is true. Its names and numbers may be old values."""
+        return self.is_question and self._siblings.is_checked(self._split(hit))
 
     def is_other_record(self, hit: Candidate, other: Candidate) -> bool:
         """Whether the hit lacks query terms of the other, and so is about another subject.
@@ -119,7 +143,7 @@ class Reader:
                 # Two long texts agree in this sentence, or only a symbol changed: "-$500".
                 is_changed = old.words == new.words and self.text(old) != self.text(new)
                 self._scores[key] = math.inf if is_changed else -math.inf
-            elif later and self._question and not (self.names_sibling(new) or self.only_asks(new)):
+            elif later and self._question and not self._is_no_answer(new, old):
                 wanted[key] = earlier, later
             else:
                 self._scores[key] = -math.inf
@@ -136,8 +160,9 @@ class Reader:
     @cached_property
     def _context(self) -> frozenset[int]:
         """The terms that the prompt has only outside its question."""
-        around = self._prompt.replace(self.query, "")
-        return frozenset(stem_terms(around)) - self._terms - STOP_TERMS if around else frozenset()
+        if not self._around:
+            return frozenset()
+        return frozenset(stem_terms(self._around)) - self._terms - STOP_TERMS
 
     @cached_property
     def _question(self) -> Text:
@@ -146,6 +171,12 @@ class Reader:
     @cached_property
     def _siblings(self) -> Siblings:
         return Siblings(self._question, self.language)
+
+    def _is_no_answer(self, hit: Candidate, earlier: Candidate | None) -> bool:
+        is_sibling = self.names_sibling(hit)
+        if is_sibling and earlier and self.is_checked(earlier):  # only its start names a subject
+            is_sibling = self._siblings.is_named_in(self._split(hit)[:HEAD_WORDS])
+        return is_sibling or self.only_asks(hit)
 
     def _ids(self, hit: Candidate) -> set[str]:
         return set(filter(_DIGIT.search, self._split(hit)[:HEAD_WORDS]))

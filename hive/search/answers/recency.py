@@ -11,12 +11,13 @@ from itertools import islice
 from typing import Final
 
 from hive.memory.queries.ranking import Candidate
-from hive.search.analysis import KEYWORD_COUNT_MAX, STOP_TERMS
+from hive.search.analysis import KEYWORD_COUNT_MAX, STOP_TERMS, stem_terms
 from hive.search.answers.judging import answer_first, are_strong
 from hive.search.answers.reader import SENTENCE_WORDS_MAX, Pair, Reader
 from hive.search.backend import Query
-from hive.search.dates import Prefer, preference, read_dates
+from hive.search.dates import Period, Prefer, preference, read_dates, without_dates
 from hive.search.question import reference_ms
+from hive.search.retrieval import CLOSE_PERCENT
 from hive.search.series import alike, term_set
 
 COMPARED_COUNT: Final = 30
@@ -49,12 +50,16 @@ LEADER_CLOSENESS_MIN: Final = 60
 class Recency:
     """The rules for one query."""
 
-    def __init__(self, query: Query, text_of: Callable[[bytes], str]) -> None:
-        self._reader = reader = Reader(query.text, text_of)
+    def __init__(
+        self, query: Query, text_of: Callable[[bytes], str], found: list[Candidate]
+    ) -> None:
+        text, now_ms = query.text, reference_ms(query)
+        periods = read_dates(text, now_ms)
+        if periods and _selects_nothing(periods, text, found):
+            text, periods = without_dates(text, periods), []
+        self._reader = reader = Reader(text, text_of)
         self._passed: dict[bytes, Candidate] = {}
         """The hit that each one was moved in front of."""
-        now_ms = reference_ms(query)
-        periods = read_dates(query.text, now_ms)
         self.names_past_period = any(each.until_ms < now_ms for each in periods)
         # The classifier does not see when a memory was written.
         self._seeks_answer = reader.is_question and not (periods or query.is_keyword)
@@ -88,8 +93,7 @@ class Recency:
         """
         judged = hits + [self._passed.get(each.delta_id, each) for each in hits]
         strong = [each.is_strong for each in judged]
-        # Without its prompt, "Where does she live?" cannot tell whose home is a strong match.
-        if self._seeks_answer and self._reader.is_short_question:
+        if self._seeks_answer:
             strong = are_strong(self._reader, judged, found)
         return [strong[at] or strong[at + len(hits)] for at in range(len(hits))]
 
@@ -111,7 +115,8 @@ class Recency:
         records: list[Candidate] = []
         pairs: dict[bytes, Pair] = {}
         for each in rivals:
-            if leader.matched & ~each.matched and reader.known_score(each) < UNRELATED_SCORE:
+            is_unrelated = reader.known_score(each) < UNRELATED_SCORE
+            if leader.matched & ~each.matched and is_unrelated and not reader.is_checked(leader):
                 continue
             is_reversed = leader.is_upcoming or (
                 prefers is Prefer.OLDER and each.matched == leader.matched
@@ -171,6 +176,15 @@ class Recency:
             if not (leader.matched & ~each.matched and _is_routine(each, others)):
                 found.append(each)
         return sorted(found, key=lambda each: -prefers * each.stated)
+
+
+def _selects_nothing(periods: list[Period], question: str, found: list[Candidate]) -> bool:
+    """Whether the dates are doubtful, and no good match is from such a period or mentions it."""
+    if preference(question) is not Prefer.NEWER or not all(x.is_doubtful for x in periods):
+        return False
+    words = set(stem_terms(" ".join(each.text.split()[-1] for each in periods)))
+    good = (x for x in found if 100 * x.score >= CLOSE_PERCENT * found[0].score)
+    return not any(each.is_dated or words & term_set(each.words) for each in good)
 
 
 def _is_routine(hit: Candidate, hits: Sequence[Candidate]) -> bool:

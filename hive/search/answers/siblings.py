@@ -46,6 +46,10 @@ class Siblings:
                     return True
         return False
 
+    def is_checked(self, text: Sequence[str]) -> bool:
+        """Whether the question has the whole statement, and so asks whether it is true."""
+        return all(_positions(self._question, word) for word in text if self._is_content(word))
+
     def changes_subject(self, earlier: Sequence[str], later: Sequence[str]) -> bool:
         """Whether the earlier text starts with a name of the question, and the later with another.
 

@@ -52,7 +52,7 @@ RULES: Final[dict[str, tuple[str, object]]] = {
     "rarity vector": ("retrieval.rarity_vector", lambda question, *_: question.vector),
     "newer first": ("answers.recency.LEADER_COUNT", 0),
     "answer first": ("answers.judging.RIVAL_COUNT", 0),
-    "strength by classifier": ("answers.judging.CLOSENESS_MIN", 1_000),
+    "strength by classifier": ("answers.reader.Reader.can_judge", lambda *_: False),
     "topic network": ("answers.topics.Topics.scores", lambda *given: [None] * len(given[-1])),
     "same template": ("answers.reader.Reader.is_next_record", lambda *_: False),
     "sibling subjects": ("answers.siblings.Siblings.is_named_in", lambda *_: False),
