@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from hive.errors import ConfigError
 from hive.search.answers import alignment, classifier, layers, lexicon, topics
-from hive.search.answers.asking import only_asks
+from hive.search.answers.asking import only_asks, question_in
 from hive.search.answers.features import LEXICON_PART, ONE, read_word, split
 from hive.search.answers.recency import SCORE_MIN
 from hive.search.answers.siblings import Siblings
@@ -211,3 +211,18 @@ def test_a_fact_about_the_same_subject_is_an_example_of_a_wrong_answer(tmp_path)
     (batch,) = Corpus(tmp_path, seed=0).batches(99)
     alone = {(len(x.texts[0]), len(x.texts[2]), x.is_answer) for x in batch if not x.texts[1]}
     assert alone == {(4, 2, True), (4, 4, False), (5, 4, True), (5, 2, False)}
+
+
+@pytest.mark.parametrize(
+    ("prompt", "question"),
+    [
+        ("I must check it. Where does Mrs. Lind live? Be brief.", "Where does Mrs. Lind live?"),
+        ("One thing: what is the max. load of crane 2?", "what is the max. load of crane 2?"),
+        ("我在写报告。王伟住在哪里？请简短回答。", "王伟住在哪里？"),
+        ("Where is Bo? Where is Ann?", "Where is Bo? Where is Ann?"),
+        ("Find the gate code. Be brief.", "Find the gate code. Be brief."),
+    ],
+    ids=["title", "abbreviation", "no spaces", "two questions", "none"],
+)
+def test_the_only_question_of_a_prompt_is_found(prompt, question):
+    assert question_in(prompt) == question

@@ -11,8 +11,9 @@ from hive.search.answers.features import split
 
 _DIRECT_QUESTION: Final = re.compile(r"(?:[^.!?;\n\u3002]|\.(?=\w))*[?\uff1f\u061f]\s*")
 _SENTENCE_BREAK: Final = re.compile(
-    r"(?<=[!?:])\s+|(?<=[\w)]{4}\.)\s+|(?<=\b[a-z]{2}\.)\s+|(?<=\b[a-z]{3}\.)\s+"
-    r"|\n|(?<=[\u3002\uff01\uff1a\uff1f])"
+    r"(?<=[!?:])\s+|\n|(?<=[\u3002\uff01\uff1a\uff1f])"
+    # Not after "Dr.", nor in "max. load".
+    r"|(?:(?<=[\w)]{4}\.)|(?<=\b[a-z]{2}\.)|(?<=\b[a-z]{3}\.))\s+(?![a-z\d\s])"
 )
 _QUESTION_MARKS: Final = ("?", "\uff1f", "\u061f")
 _ABBREVIATION: Final = re.compile(r"\b\w{1,4}\. ")

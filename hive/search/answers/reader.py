@@ -21,6 +21,7 @@ from hive.search.series import term_set
 
 SENTENCE_WORDS_MAX: Final = 20
 """The classifier was trained on statements of up to this length."""
+QUESTION_WORDS_MIN: Final = 4
 CLOSENESS_MIN: Final = 20
 """A hit that matches worse is weak without being read."""
 HEAD_WORDS: Final = 3
@@ -43,12 +44,10 @@ class Reader:
         self.query = question_in(prompt)
         """What the classifier reads."""
         self._around = prompt.replace(self.query, "")
-        if (
-            is_question(prompt)
-            and len(prompt.split()) <= SENTENCE_WORDS_MAX
-            and has_name(self._around)
-        ):
-            self.query, self._around = prompt, ""  # "About Project Eagle: what is the budget?"
+        # A short prompt may be one question: "About Project Eagle: what is the budget?"
+        needs_context = has_name(self._around) or len(self.query.split()) < QUESTION_WORDS_MIN
+        if needs_context and is_question(prompt) and len(prompt.split()) <= SENTENCE_WORDS_MAX:
+            self.query, self._around = prompt, ""
         self.is_question = is_question(self.query)
         self.language, self._languages = detect(prompt)
         self.terms_per_word = INDEXED_PER_WORD if self.language in BY_PAIRS else 1
