@@ -161,10 +161,13 @@ def init(
     if founder is None or federation is None:
         passphrase = session.new_passphrase()
         made = initialise(
-            session.home, agent_name=agent, bootstrap=bootstrap, passphrase=passphrase, **founding
+            session.home,
+            agent_name=agent,
+            bootstrap=bootstrap,
+            passphrase=passphrase,
+            upgraded=is_upgraded,
+            **founding,
         )
-        if is_upgraded:
-            upgrade_new_home(session, passphrase)
         if bootstrap:
             session.say(
                 "Note: this is a new federation, so --bootstrap reaches only nodes that join it. "

@@ -36,6 +36,11 @@ def propose_upgrade(untrusted_proposal: bytes) -> SignedCharter:
     root = read_ceremony(untrusted_proposal)[0]
     if not isinstance(root, RootRecord) or root.number:
         raise MalformedFrame("only a founding can include an upgrade", hint=ODD)
+    return founding_upgrade(root)
+
+
+def founding_upgrade(root: RootRecord) -> SignedCharter:
+    """The unsigned charter that starts the federation of this first root on the current formats."""
     unsigned = sign_record(root)
     charter = Charter(
         action=UPGRADE_ACTION,

@@ -337,8 +337,12 @@ def initialise(
     advertise: str = "",
     bootstrap: tuple[str, ...] = (),
     custody: str = "",
+    upgraded: bool = False,
 ) -> Made:
-    """Starts a federation of one organisation in a new folder; a failure leaves nothing."""
+    """Starts a federation of one organisation in a new folder; a failure leaves nothing.
+
+    `upgraded` selects the current formats, as `hive init --upgraded` does.
+    """
     owned = namespaces or (org_name, COMMONS)
     require_org(org_name, owned, assertions)
     require_agent_name(agent_name)
@@ -368,7 +372,8 @@ def initialise(
         )
         made = laptop_federation(plan)
         settings = replace(settings, federation=made.root.id.hex(), namespace=owned[0])
-        settle(Home(path), settings, made.records)
+        meta = _current_formats(made.records, keyring, plan.now_ms) if upgraded else []
+        settle(Home(path), settings, made.records, meta)
     return Made(
         path=path,
         federation=settings.federation,
@@ -379,6 +384,18 @@ def initialise(
         namespaces=owned,
         custody_class=keyring.custody_class,
     )
+
+
+def _current_formats(records: Sequence[bytes], keyring: FileKeyring, now_ms: int) -> list[PutMeta]:
+    """The writes that start a new federation on the current formats, signed with its root key."""
+    # Every command imports this module, and these imports load most of the protocol.
+    from hive.federation.file import read_envelopes
+    from hive.federation.founding_upgrade import founding_upgrade
+    from hive.protocol.consensus.upgrades import founding_writes
+
+    founded = read_envelopes(records, now_ms)
+    charter = founding_upgrade(founded.root.record).signed(keyring.signer(ROOT))
+    return founding_writes(charter, founded.state)
 
 
 def make_datagram_key(keyring: FileKeyring) -> bytes:

@@ -19,6 +19,7 @@ from hive.protocol.consensus.entries import Certified, Command, Entry, Id, Name,
 from hive.protocol.consensus.quorum import Configuration
 from hive.protocol.consensus.storage import PREFIX, Storage
 from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.ports import PutMeta
 from hive.protocol.state.formats import Formats
 from hive.trust.verification.state import TrustState
 from hive.wire.codec import Array, Flag, Integer, Octets
@@ -83,6 +84,11 @@ class _UpgradedPosition(Record):
 
     protocol: Number
     position: Position
+
+
+def first_position(protocol: int) -> PutMeta:
+    """The write that marks a new store, which has no log yet, as needing `protocol`."""
+    return PutMeta(PREFIX + "position", _UpgradedPosition(protocol, Position()).to_body())
 
 
 class Ledger:

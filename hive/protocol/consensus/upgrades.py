@@ -34,12 +34,14 @@ from typing import Final, Protocol
 from hive.protocol.consensus.application import Application, Applied, Outcome, Validation
 from hive.protocol.consensus.charter import SignedCharter, verify_upgrade
 from hive.protocol.consensus.entries import Command
-from hive.protocol.consensus.ledger import Ledger
+from hive.protocol.consensus.ledger import Ledger, first_position
 from hive.protocol.consensus.members import Members
 from hive.protocol.consensus.reconfiguration import Reconfiguration
 from hive.protocol.consensus.requests import Requests
-from hive.protocol.consensus.storage import Storage
+from hive.protocol.consensus.storage import PREFIX, Storage
 from hive.protocol.core import Core
+from hive.protocol.ports import PutMeta
+from hive.trust.verification.state import TrustState
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import RecordId, peer_id
 from hive.wire.version import EXTENSIONS, NEW_FORMATS, OWN
@@ -56,6 +58,12 @@ class _Log(Protocol):
 
     @property
     def is_leader(self) -> bool: ...
+
+
+def founding_writes(untrusted: SignedCharter, trust: TrustState) -> list[PutMeta]:
+    """What `Upgrades.adopt` would store, for a new home whose node has never run."""
+    verify_upgrade(untrusted, trust)
+    return [PutMeta(PREFIX + CHARTER_NAME, untrusted.to_body()), first_position(NEW_FORMATS)]
 
 
 class Upgrades(Application):
