@@ -4,6 +4,7 @@ A page's `sh` and `python` blocks run in order, as one script, in an empty folde
 A `text` block right after one of them is its output, with standard error, and is compared.
 Its `bash` and `py` blocks are only checked, not run. A page that contains `SLOW` runs in the slow
 tier. A page that contains `<!-- docs-test: then NAME.md -->` continues with that page's blocks.
+A block right after `RETRY` is repeated until it succeeds and prints what the page shows.
 """
 
 from __future__ import annotations
@@ -33,9 +34,8 @@ CONTINUATIONS = {page.parent / name for page, text in PAGES.items() for name in 
 FENCE = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.DOTALL | re.MULTILINE)
 TIMEOUT_S = 400
 MARK = "@shown-output@"
-ID_OR_TIME = re.compile(
-    r"\b(?:[0-9a-f]{8,}|\d{4}-\d\d-\d\dT[\d:.]+Z|[\d.]+(?= (?:CPU )?m?s\b))\b|(?<=127\.0\.0\.1:)\d+"
-)
+RETRY = "<!-- docs-test: retry -->"
+RETRY_S = 120
 
 
 def blocks(page, *languages):
@@ -57,9 +57,27 @@ def _steps(page):
             is_shown = (
                 after and after[1] == "text" and not text[block.end() : after.start()].strip()
             )
-            yield code, textwrap.dedent(after[2]) if is_shown else None
+            shown = textwrap.dedent(after[2]) if is_shown else None
+            is_retried = text[: block.start()].rstrip().endswith(RETRY)
+            yield retried(code, shown) if is_retried else code, shown
     for name in THEN.findall(text):
         yield from _steps(page.parent / name)
+
+
+def retried(code, shown, within_s=RETRY_S):
+    """Repeats `code` in a subshell until it succeeds and prints `shown`; prints the last output."""
+    compare = [sys.executable, "-IS", str(Path(__file__).with_name("docs_output.py")), shown]
+    is_expected = "true" if shown is None else f'{shlex.join(compare)} "$_output"'
+    # Not an `until` loop, because bash ignores `set -e` inside a condition.
+    return f"""
+_deadline=$((SECONDS + {within_s}))
+while true; do
+    set +e; _output=$(set -e; exec 2>&1; eval {shlex.quote(code)}); _status=$?; set -e
+    if ((_status == 0)) && {is_expected} || ((SECONDS >= _deadline)); then break; fi
+    sleep 0.3
+done
+printf '%s\\n' "$_output"
+test $_status = 0"""
 
 
 def script(page):
@@ -73,16 +91,6 @@ def shown_and_real(page, output):
     """Pairs each output that the page shows with what `script(page)` printed in its place."""
     shown = [each for _, each in _steps(page) if each is not None]
     return list(zip(shown, output.split(f"{MARK}\n")[1::2], strict=True))
-
-
-def is_same_output(shown, real):
-    """Ids and times may differ, and a line `...` stands for any lines."""
-    shown, real = (
-        "".join(f"{x.rstrip()}\n" for x in ID_OR_TIME.sub("#", text).strip("\n").splitlines())
-        for text in (shown, real)
-    )
-    parts = re.split(r"(?m)^ *\.\.\.\n", shown)
-    return re.fullmatch(r"(?:.*\n)*".join(map(re.escape, parts)), real) is not None
 
 
 class Shell:

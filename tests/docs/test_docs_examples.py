@@ -5,13 +5,14 @@ from __future__ import annotations
 import json
 
 import pytest
+from docs_output import is_same_output
 from docs_pages import (
     CONTINUATIONS,
     PAGES,
     ROOT,
     SLOW,
     Shell,
-    is_same_output,
+    retried,
     script,
     shown_and_real,
 )
@@ -74,6 +75,18 @@ def test_only_ids_times_and_marked_gaps_may_differ_from_the_shown_output():
     assert not is_same_output(shown, real.replace("seven", "six"))
     assert not is_same_output(shown, real + "hive may not know the answer\n")
     assert is_same_output("...\n" + shown, "two\nlines\n" + real)
+
+
+def test_progress_lines_are_not_compared():
+    slow = "Still searching; it is safe to interrupt.\nWaiting for holders to answer...\n"
+    assert is_same_output("Pump seven\n", f"{slow}Pump seven\n")
+    assert not is_same_output("Pump seven\n", slow)
+
+
+def test_a_retried_block_runs_until_it_succeeds_and_prints_the_shown_output(tmp_path):
+    shell = Shell(tmp_path)
+    assert shell.output(retried("printf x >>tries\ngrep xx tries", "xxx\n")) == "xxx\n"
+    assert shell.run(retried("false\ntrue", None, within_s=0)).returncode == 1
 
 
 @pytest.mark.integration
