@@ -10,6 +10,8 @@ from typing import Any, Final
 
 import click
 
+from hive.system import VERSION
+
 from .common.command import SETTINGS
 from .common.output import open_streams
 
@@ -164,7 +166,7 @@ def _show_all(ctx: click.Context, option: click.Parameter, is_given: bool) -> No
     context_settings=SETTINGS,
     epilog='\b\nExample:\n  hive init && hive remember "Water boils at 100 °C" && hive recall boil',
 )
-@click.version_option(package_name="hive")
+@click.version_option(VERSION)
 @click.option(
     "--help-all",
     is_flag=True,

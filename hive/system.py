@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
+VERSION: Final = "0.6.0"
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
 _AT_FDCWD: Final = -100
 _STATX_BTIME: Final = 0x800
@@ -79,9 +80,4 @@ def resident_bytes() -> int:
 
 def version() -> str:
     """The installed version of hive."""
-    from importlib import metadata
-
-    try:
-        return metadata.version("hive")
-    except metadata.PackageNotFoundError:  # run from a source tree
-        return "unknown"
+    return VERSION

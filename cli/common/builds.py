@@ -1,6 +1,6 @@
 """Whether a running node has the code that is installed now. A node outlives an upgrade.
 
-Releases can share a version number, so a build is identified by its source files.
+Checkouts between two releases share a version number, so a build is identified by its source files.
 """
 
 from __future__ import annotations

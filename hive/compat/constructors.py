@@ -88,7 +88,7 @@ def view(
     gate: WriteGate | None = None,
     **rest: Any,
 ) -> None:
-    """Release 13ec74d had no `org` and `holders`; they follow from the trust records."""
+    """Release 0.1 had no `org` and `holders`; they follow from the trust records."""
     own = _Location(region, lambda: org or rest["trust"].org_of(rest["writer_record"]()))
     access = _access(own, rest["trust"], law, gate or WriteGate(PolicyTable()))
     access.holders = holders or access.holders

@@ -1,4 +1,4 @@
-"""`Extension`, the component interface of release dcc2cc0, which routed results by name."""
+"""`Extension`, the component interface of release 0.2, which routed results by name."""
 
 from __future__ import annotations
 

@@ -33,7 +33,7 @@ def store_failed(self: Component, token: Token, now: Now) -> Effects:
 
 
 def authoring_stored(self: Authoring, flight: Token, now: Now | None = None) -> Effects:
-    """Release 13ec74d passed no time."""
+    """Release 0.1 passed no time."""
     return Authoring.stored(self, flight, now or self.core.now or NO_TIME)
 
 

@@ -1,4 +1,4 @@
-"""The simulator's checks as release 13ec74d called them."""
+"""The simulator's checks as release 0.1 called them."""
 
 from __future__ import annotations
 

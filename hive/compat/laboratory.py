@@ -19,4 +19,4 @@ PARTS: Final = {
     "replication": "replication",
     "statements": "statements",
 }
-"""The paths of the machines with timers in a peer of release dcc2cc0."""
+"""The paths of the machines with timers in a peer of release 0.2."""

@@ -53,7 +53,7 @@ def _law_allows(judgement: Judgement, view: View) -> Verdict | None:
 
 
 class _OlderPort:
-    """Completes a `LawPort` of release 13ec74d, which knew nothing of holders."""
+    """Completes a `LawPort` of release 0.1, which knew nothing of holders."""
 
     def __init__(self, port: object) -> None:
         self._port = port

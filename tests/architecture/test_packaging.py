@@ -8,6 +8,7 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 from hive.client import hatch_build
+from hive.system import VERSION
 from tests.architecture.source_tree import PRODUCT, PYPROJECT, ROOT, sources
 
 PIN = re.compile(r"^([a-z0-9._-]+)==(\S+)(?: *\\\n +--hash=sha256:[0-9a-f]{64})+$", re.MULTILINE)
@@ -58,7 +59,7 @@ def test_build_pins_agree_with_the_others():
 def test_the_client_distribution_imports_only_its_declared_dependencies():
     """Whatever the client imports at its top level is shipped with it, so it must stay light."""
     project = tomllib.loads((ROOT / "hive/client/pyproject.toml").read_text())["project"]
-    assert project["version"] == PYPROJECT["project"]["version"]
+    assert project["version"] == VERSION
     allowed = {Requirement(line).name for line in project["dependencies"]}
     allowed |= {"hive_client", *sys.stdlib_module_names}
     for name, text in hatch_build.sources(ROOT / "hive").items():

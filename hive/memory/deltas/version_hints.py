@@ -10,7 +10,7 @@ first 8 bytes of the id of the memory's first version, and the first 4 bytes of 
 version that introduced its text, or zeros for a new text. An update that expires also names the
 first version as replaced.
 
-Updates by 7acadb5 and earlier have no hints. Such an update keeps a text if the two texts are equal
+Updates before release 0.4 have no hints. Such an update keeps a text if the two texts are equal
 or, once the earlier one is erased, if its `created_at_ms` is the time at which an earlier version
 was signed.
 

@@ -7,7 +7,7 @@ The collecting node keeps requests in the store's metadata entry `org-requests`.
 former member's request is answered with `org-departed`, which holds its revocation.
 
 Automatic renewal sends `org-renewal-query` and `org-renewal-answer` inside the same signed
-messages. Release 7acadb5 refuses the query as an invalid vote, without a penalty. The metadata
+messages. Release 0.3 refuses the query as an invalid vote, without a penalty. The metadata
 entry `root-promise` names the node for which this one has signed a new root.
 """
 

@@ -16,8 +16,8 @@ to four recalls, and includes indexing the writes.
 Writes: clients write over HTTP to one of two nodes of an organisation, with governance on. One
 client uses `local`, one `quorum:2`, and then 32 make each new agent's first `quorum:2` write. CPU
 time and LMDB commits are summed over both nodes until seven seconds after the last write. The goals
-are 0.9, 0.85 and 0.6 of the CPU time of release 7acadb5, and 0.5 commits for a first write. The
-goals for calls are relative to release dcc2cc0.
+are 0.9, 0.85 and 0.6 of the CPU time of release 0.3, and 0.5 commits for a first write. The
+goals for calls are relative to release 0.2.
 
 The peers are optional. For chromadb, install version 1.5.9 in a virtual environment and set
 `HIVE_BENCH_CHROMADB_PYTHON` to its interpreter. For `--hypercore hypercore`, run `npm install
