@@ -36,6 +36,7 @@ class Facades:
         self.records = Records(peer)
         self.render = Renderer(core)
         self.retention = Retention(peer)
+        self.roster = peer.governance.log.roster
         self.seals = Seals(peer)
         self.statistics = Statistics(peer)
         self.storage = Storage(driver)

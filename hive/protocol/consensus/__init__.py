@@ -7,7 +7,8 @@ storage, ledger         the certified log on disk, and the state built from it
 voter, requests, sync   a node as voter, as client and as replica
 log                     the three roles composed into one sans-I/O machine
 application             the interface of state machines on top of the log
-members, reconfiguration        built in: the roster, and voter changes
+members, reconfiguration        built in: the list of nodes, and voter changes
+roster                  that list with local records and revocations: who belongs, and who has left
 upgrades                built in: the oldest protocol that may take part
 anchors, anchoring, finality    built in: which part of the past is final
 roots/                  anchors as one Merkle root per node and interval, after the upgrade

@@ -22,6 +22,7 @@ from hive.protocol.consensus.members import Members
 from hive.protocol.consensus.raft import Role
 from hive.protocol.consensus.reconfiguration import Reconfiguration
 from hive.protocol.consensus.requests import Requests
+from hive.protocol.consensus.roster import NodeRoster
 from hive.protocol.consensus.storage import Output, SignRequest, Storage
 from hive.protocol.consensus.sync import Sync
 from hive.protocol.consensus.upgrades import Upgrades
@@ -57,6 +58,7 @@ class GovernanceLog:
         self.entry = self.ledger.entry
         self.voter: VoterRole | None = None
         self.members = Members(core, config, self.ledger, self.requests)
+        self.roster = NodeRoster(core, self.members)
         self.reconfiguration = Reconfiguration(core, config, self.ledger, self.requests)
         self.upgrades = Upgrades(core, self.ledger, self.members, self.reconfiguration, self)
         for application in (self.members, self.reconfiguration, self.upgrades, Probe()):

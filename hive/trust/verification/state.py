@@ -37,7 +37,7 @@ from hive.trust.records import (
     SessionRecord,
     kind_of,
 )
-from hive.trust.revocation import ROTATED, RevocationIndex
+from hive.trust.revocation import ROTATED, RevocationIndex, Subject
 from hive.trust.roots import RootHistory
 from hive.trust.seals.paged_seals import SealPage, SealPages
 from hive.trust.verdicts import (
@@ -613,6 +613,10 @@ class TrustState:
     def revocations_of(self, chain: Chain) -> list[RecordId]:
         """Every revocation of an identity in the chain."""
         return self._revocations.all_reaching(chain.org, chain.subjects)
+
+    def revocations_of_node(self, org: bytes, node: bytes, generation: int) -> list[RecordId]:
+        """The revocations that name a node itself. They can be found without its record."""
+        return self._revocations.all_reaching(org, (Subject(NodeRecord.LABEL, node, generation),))
 
     def revocation_ids(self) -> tuple[RecordId, ...]:
         """The ids of all revocations, sorted."""
