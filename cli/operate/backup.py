@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-import shutil
 from pathlib import Path
 from typing import Any
 
 import click
-
-from hive import system
-from hive.importers.marks import marks_file
 
 from ..common.backups import BACKUP_FD, staging
 from ..common.command import command
@@ -59,15 +55,8 @@ def backup(
 
 
 def _back_up(session: Session, directory: Path, allow_damage: bool) -> dict[str, Any]:
-    from hive.node.home import Home
+    from hive.node.inventory.files import backing_up_files
 
-    marks = marks_file(session.home)
-    # Read the import history first, so that the backup has every memory that it lists.
-    imported = marks.read_bytes() if system.exists(marks) else b""
     options = {"allow_damage": True} if allow_damage else {}  # unknown to an older node
-    done = session.call("backup", path=str(directory.absolute()), **options)
-    shutil.copyfile(session.home / "config.toml", directory / "config.toml")
-    (directory / marks.name).write_bytes(imported)
-    for each in Home(session.home).originals:
-        shutil.copyfile(each, directory / each.name)
-    return done
+    with backing_up_files(session.home, directory):
+        return session.call("backup", path=str(directory.absolute()), **options)

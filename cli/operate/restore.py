@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack
 from functools import partial
@@ -45,7 +44,7 @@ def restore(
     In an empty home the settings are restored too; recover the keys with `hive keys recover`.
     Importing the same files again adds what the backup lacks, except for forgotten memories.
     """
-    from hive.node.home import Home
+    from hive.node.inventory.files import restore_missing_files
     from hive.node.restoring import stage_backup, swap_in_staged
 
     home = session.home
@@ -60,21 +59,11 @@ def restore(
                 home, plain, session.say, allow_damage=allow_damage, compare=compare
             )
         old = swap_in_staged(home)
-        _copy_if_missing(plain / "config.toml", home / "config.toml")
-        _copy_if_missing(plain / marks_file(home).name, marks_file(home))
-        for each in Home(plain).originals:
-            _copy_if_missing(each, home / each.name)
+        restore_missing_files(plain, home)
     if old:
         session.say(f"The previous store was moved to {old}.")
     data = {"home": str(home), "deltas": contents.delta_count, "bytes": contents.file_bytes}
     session.emit(data, outline(data))
-
-
-def _copy_if_missing(kept: Path, wanted: Path) -> None:
-    """Copies a file from the backup unless the home already has it."""
-    if kept.exists() and not wanted.exists():
-        wanted.parent.mkdir(mode=0o700, exist_ok=True)
-        shutil.copyfile(kept, wanted)
 
 
 def _allow_reimport(marks_file: Path, newer: LmdbStore | None, fresh: Path) -> None:

@@ -234,6 +234,8 @@ def _described(plan: Plan, switch: Switch, network: NodeConfig) -> str:
             f"organisations' entries ({survey['foreign_count']:,}) are deleted here. Policies, "
             "including their limits on reading, do not move."
         )
+    if lost := survey.get("dropped"):
+        lines += ["These are dropped:", *(f"  {each}" for each in lost)]
     if count := survey["pending_count"]:
         lines.append(f"Writes that await approval ({count}) are lost: see `hive policy pending`.")
     if COMMONS in aliases:

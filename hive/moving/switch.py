@@ -24,23 +24,12 @@ from hive import system
 from hive.custody.keyfile import write_private
 from hive.errors import ConfigError, StateError
 from hive.node.home import Home
+from hive.node.inventory.files import files_that_are
+from hive.node.inventory.items import Move
 from hive.node.layout import CONFIG_FILE, MOVE_FOLDER
 
 KEPT_FOLDER: Final = "before-move"
 """The old keys and settings. They hold no memory."""
-_OLD_STATE: Final = (
-    "store",
-    "store.compact",
-    "recall",
-    "graph",
-    "peers",
-    "leaf.der",
-    "agents.sqlite*",
-    "idempotency.sqlite*",
-    "tokens.sqlite*",
-    "tokens.json",
-)
-"""What belongs to the old federation. Anything else in the home is the user's, and stays."""
 
 
 class Switch:
@@ -87,20 +76,25 @@ class Switch:
         """Completes a committed switch, from wherever it was interrupted."""
         home = self.old.path
         if self.new.exists:
-            if self.old.keys.exists():
-                _rename(self.old.keys, self._kept / self.old.keys.name)
-            for each in self.old.originals:  # of an earlier move
+            for each in files_that_are(home, Move.ARCHIVED):
                 _rename(each, self._kept / each.name)
-            for pattern in (*_OLD_STATE, *(each.name for each in self.new.path.iterdir())):
-                for each in home.glob(pattern):
-                    _remove(each)
+            for each in files_that_are(home, Move.CONVERTED, Move.REBUILT, Move.DROPPED):
+                _remove(each)
             _sync(home)
             _rename(self.new.path, self._ready.path)
         if self._ready.exists:
-            for each in sorted(self._ready.path.iterdir(), key=lambda x: x.name == CONFIG_FILE):
-                _rename(each, home / each.name)
+            _merge(self._ready.path, home)
         if self.folder.exists():
             shutil.rmtree(self.folder)
+
+
+def _merge(source: Path, target: Path) -> None:
+    """Moves what `target` lacks, the settings last. What it still has is kept, or the user's."""
+    for each in sorted(source.iterdir(), key=lambda x: x.name == CONFIG_FILE):
+        if not (target / each.name).exists():
+            _rename(each, target / each.name)
+        elif each.is_dir():
+            _merge(each, target / each.name)
 
 
 def _remove(path: Path) -> None:

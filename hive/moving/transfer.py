@@ -32,6 +32,8 @@ from hive.node import config, views
 from hive.node.config import NodeConfig
 from hive.node.home import ORIGINALS, Home
 from hive.node.identity.records import compact
+from hive.node.inventory.items import Move
+from hive.node.inventory.stored import meta_that_is
 from hive.node.logs import Log
 from hive.node.node import Node, running
 from hive.trust.capability import covers_namespace
@@ -85,11 +87,13 @@ async def transfer(
                 for each in inventory.survey["agents"]
                 if each["name"] in plan.agents
             }
+            kept = list(meta_that_is(old.store, Move.KEPT))
+            await trio.to_thread.run_sync(new.store.apply, kept)
             fetched = _outside_interest(old, new, plan)
         if fetched:
             await trio.to_thread.run_sync(compact, switch.new, fetched)
         await _copy_tokens(switch.old.path, switch.new.path, agents, plan)
-        _keep_revoked_writes(left, switch.new)
+        _keep_revoked_writes(left, switch.old, switch.new)
         _keep_originals(old, inventory, switch.new)
         _keep_import_marks(old, plan, agents)
         switch.commit()  # while the old store is locked, so that no write is left behind
@@ -145,15 +149,16 @@ async def _without_revoked(
     )
 
 
-def _keep_revoked_writes(left: Sequence[Delta], new: Home) -> None:
+def _keep_revoked_writes(left: Sequence[Delta], old: Home, new: Home) -> None:
     """Saves them as text, because only a deliberate erasure may destroy it (P17)."""
     new.revoked_writes.unlink(missing_ok=True)
     rows = (
         {"namespace": each.header.namespace, **views.body_view(views.body_of(each))}
         for each in left
     )
-    if lines := "".join(json.dumps(each) + "\n" for each in rows):
-        write_private(new.revoked_writes, lines.encode())
+    earlier = old.revoked_writes.read_bytes() if old.revoked_writes.exists() else b""
+    if lines := earlier + "".join(json.dumps(each) + "\n" for each in rows).encode():
+        write_private(new.revoked_writes, lines)
 
 
 def _outside_interest(old: Node, new: Node, plan: Plan) -> tuple[str, ...]:

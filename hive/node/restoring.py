@@ -10,12 +10,21 @@ from typing import Final
 from hive.errors import HiveError, StateError
 from hive.node.home import Home
 from hive.node.identity.records import REVOCATIONS_KEPT, is_copied
+from hive.node.inventory.files import files_that_are
+from hive.node.inventory.items import Restore
+from hive.node.inventory.stored import lost_in_restore
 from hive.node.orgs.last_contact import CONTACT_META
 from hive.node.text_places import carried_over
 from hive.node.workloads.rule_store import RULES_META
 from hive.protocol.ports import PutMeta
 from hive.protocol.state.confirmation import CONFIRMATION_META
-from hive.store.backups.backup import Contents, blaming_backup, restore, verify_backup
+from hive.store.backups.backup import (
+    Contents,
+    blaming_backup,
+    opened_backup,
+    restore,
+    verify_backup,
+)
 from hive.store.errors import OutOfMemory
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig
 
@@ -32,7 +41,7 @@ def stage_backup(
     compare: Callable[[LmdbStore | None, Path], None] = lambda newer, staged: None,
 ) -> Contents:
     """Restores beside the store of the home at `path`, and carries over that store's forgets,
-    revocations and outbox. `compare` gets both stores before the older one is closed."""
+    revocations, outbox and subject cases. `compare` gets both stores while they are open."""
     home, staged = Home(path), path / STAGED
     federation = (home.settings().federation or None) if home.exists else None
     with blaming_backup():
@@ -40,6 +49,7 @@ def stage_backup(
     shutil.rmtree(staged, ignore_errors=True)
     newer = _newer(path / "store", backup, say)
     try:
+        _announce_losses(newer, backup, say)
         contents = restore(
             backup,
             staged,
@@ -54,6 +64,20 @@ def stage_backup(
         if newer is not None:
             newer.close()
     return contents
+
+
+def _announce_losses(newer: LmdbStore | None, backup: Path, say: Callable[[str], None]) -> None:
+    if newer is None:
+        say(
+            "This home has no readable store, so it gets back only what the backup and its peers "
+            "have. Later queued writes, subject cases and claims are lost."
+        )
+        return
+    with opened_backup(backup) as older:
+        lost = lost_in_restore(newer, older)
+    if lost:
+        heading = "The restore drops the later changes to these, unless a peer sends them again:"
+        say("\n  ".join([heading, *lost]))
 
 
 def _keep_restrictions(
@@ -78,8 +102,8 @@ def _keep_restrictions(
 def swap_in_staged(path: Path) -> Path | None:
     """Makes the staged store the home's store. Returns where the previous one is, if any."""
     store, old = path / "store", _free_name(path / PREVIOUS)
-    # Remove the search index first, because it refers to the old store's rows.
-    shutil.rmtree(path / "recall", ignore_errors=True)
+    for index in files_that_are(path, Restore.REBUILT):  # first: they refer to the old store's rows
+        shutil.rmtree(index, ignore_errors=True)
     if store.exists():
         store.rename(old)
     (path / STAGED).rename(store)  # keep the two renames adjacent: between them there is no store

@@ -1,7 +1,7 @@
-"""The one list of the places in which a node can hold a memory's text.
+"""Erases, searches and reports each place in which a node can hold a memory's text.
 
 Forgets, subject requests, erasure passes, receipts, backups and restores work from `PLACES`,
-through `hive.node.erasure.places`. Whatever keeps text anywhere else needs an entry here.
+through `hive.node.erasure.places`. A class here counts once `hive.node.inventory` names it.
 """
 
 from __future__ import annotations
@@ -17,6 +17,9 @@ from hive.node.approvals.held_review import HeldReview, Reviewing
 from hive.node.coordination.claim_names import ClaimNames
 from hive.node.erasure.places import Place, Places
 from hive.node.home import Home
+from hive.node.inventory.declarations import INVENTORY
+from hive.node.inventory.items import Restore
+from hive.node.inventory.stored import meta_that_is
 from hive.node.outbox.families import Families
 from hive.node.outbox.queue import Outbox
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
@@ -182,17 +185,8 @@ class OldStores(_NodePlace):
         return Progress.OLD_STORE if self.has_remnants() else Progress.ERASED
 
 
-PLACES: Final = (
-    Logs,
-    CutOffEntries,
-    QueuedWrites,
-    HeldDrafts,
-    Indexes,
-    IdempotencyCache,
-    Claims,
-    Postgres,
-    OldStores,
-)
+_BY_NAME: Final = {place.__name__: place for place in _NodePlace.__subclasses__()}
+PLACES: Final = tuple(dict.fromkeys(_BY_NAME[item.place] for item in INVENTORY if item.place))
 
 
 def places_of(node: Holding) -> Places:
@@ -200,6 +194,7 @@ def places_of(node: Holding) -> Places:
 
 
 def carried_over(newer: LmdbReader, restored: LmdbReader) -> Iterator[Write]:
-    """What all places take from the store that a restore replaces."""
+    """What a restore takes from the store that it replaces."""
+    yield from meta_that_is(newer, Restore.KEPT)
     for place in PLACES:
         yield from place.carried_over(newer, restored)

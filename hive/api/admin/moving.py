@@ -30,6 +30,7 @@ from hive.node.coordination.requests import is_coordinated
 from hive.node.coordination.table import key_of
 from hive.node.home import ROOT
 from hive.node.identity.agent_table import AgentFilter
+from hive.node.inventory.stored import lost_in_move
 from hive.node.monitoring.recovery import unconfirmed_members
 from hive.node.node import Node
 from hive.node.outbox.families import Families
@@ -60,6 +61,7 @@ class Survey(TypedDict):
     regions: Annotated[NotRequired[list[str]], "The organisation's regions; empty means all."]
     recall_days: Annotated[NotRequired[int], "The offline window that the node's record states."]
     is_issuer: Annotated[NotRequired[bool], "The node holds the organisation's issuer key."]
+    dropped: Annotated[NotRequired[list[str]], "What this home has that a move does not keep."]
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,6 +159,7 @@ async def take_inventory(call: Call) -> Inventory:
         regions=list(orgs[-1].regions),
         recall_days=recall_days(own.record) if own else RECALL_DAYS,
         is_issuer=issuer.is_open or issuer.closed is not None,
+        dropped=lost_in_move(node.home.path, node.store),
         pending_count=sum(
             bool(bodies) and id not in carried for id, _, bodies in node.approvals.held_writes()
         ),

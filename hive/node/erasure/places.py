@@ -1,4 +1,4 @@
-"""The interface of a place that can hold a memory's text. `hive.node.text_places` lists them."""
+"""The interface of a place that can hold a memory's text. `hive.node.inventory` lists them."""
 
 from __future__ import annotations
 

@@ -1,0 +1,67 @@
+"""The form of an entry in the inventory. The values of the enums are the manual's words."""
+
+from __future__ import annotations
+
+from enum import Enum
+from typing import NamedTuple
+
+
+class Backup(Enum):
+    COPIED = "copied"
+    """A file is copied byte for byte under its base name, so it must not be a live database."""
+    LEFT_OUT = "left out"
+
+
+class Restore(Enum):
+    KEPT = "kept"
+    """The home's files and meta values stay. Those that it lacks come from the backup."""
+    MERGED = "merged"
+    """Its own code combines the two stores: see `Place.carried_over`."""
+    REBUILT = "rebuilt"
+    """The node derives it again. Files are deleted, and meta values are the backup's."""
+    REVERTED = "**reverted**"
+    """Changes since the backup are lost, and the restore says so first."""
+
+
+class Move(Enum):
+    KEPT = "kept"
+    """Files stay, and meta values are copied into the new store."""
+    CONVERTED = "converted"
+    """`hive.moving` writes it again for the new federation."""
+    ARCHIVED = "archived"
+    """It goes to `before-move/`, and the new home has its own."""
+    REBUILT = "rebuilt"
+    """It is deleted, and the new node makes its own."""
+    DROPPED = "**dropped**"
+    """It is lost, and the move says so first."""
+    REFUSED = "refused"
+    """A home that has any cannot move."""
+
+
+class Erasure(Enum):
+    NO_TEXT = "has no text"
+    """It holds no memory's text, key or source."""
+    ERASED = "erased"
+    MANUAL = "delete it yourself"
+    """The node signs no erasure receipt while it exists."""
+
+
+class Item(NamedTuple):
+    """One kind of state. All names are shell patterns."""
+
+    contents: str
+    """A noun phrase for the manual, and for the message that it is dropped."""
+    backup: Backup
+    restore: Restore
+    move: Move
+    erasure: Erasure
+    files: tuple[str, ...] = ()
+    """Paths below the home. A folder includes its files, and an SQLite file its tables."""
+    tables: tuple[str, ...] = ()
+    """Tables of the store."""
+    meta: tuple[str, ...] = ()
+    """Names in the store's table `meta`. A `*` may only come last."""
+    namespaces: tuple[str, ...] = ()
+    """Namespaces in which the node itself writes."""
+    place: str = ""
+    """For an item with text: the class in `hive.node.text_places` that erases or reports it."""
