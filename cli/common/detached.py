@@ -58,6 +58,7 @@ def start(
         stderr=descriptor_log,
         pass_fds=passed,
         env=environment,
+        cwd=session.home if for_mcp else None,  # it outlives the project that started it
         start_new_session=True,
     )
     for each in (*passed, descriptor_log):

@@ -1,15 +1,9 @@
-"""The input and output of hosts' hooks, and which memories a conversation already has."""
+"""The input and output of hosts' hooks."""
 
 from __future__ import annotations
 
-import fcntl
-import hashlib
 import json
-import os
 import re
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from pathlib import Path
 from typing import Any, BinaryIO, Final, NamedTuple
 
 from hive.errors import ConfigError
@@ -17,6 +11,9 @@ from hive.node.layout import CONFIG_FILE
 
 from ..common.session import Session
 from . import briefing
+from .given import given_ids
+from .hosts import INSTALLABLE
+from .senders import possible_senders
 
 START_EVENT, PROMPT_EVENT, END_EVENT = "SessionStart", "UserPromptSubmit", "SessionEnd"
 START_TOKENS, PROMPT_TOKENS = 1_500, 500
@@ -25,8 +22,6 @@ PROMPT_END_LENGTH: Final = 2_000
 """Of a longer prompt, the node gets this many characters from each end."""
 OUTPUT_LENGTH_MAX: Final = 10_000
 """Above it, Claude Code and Cursor give the model only a preview or a path."""
-KEPT_S: Final = 30 * 86_400
-"""How long the ids of an idle conversation are kept."""
 _CURSOR_EVENTS: Final = ("sessionStart", "beforeSubmitPrompt")
 _HOOK_CONTEXT: Final = re.compile(r"\A<hook_context>[^<]*</hook_context>")
 """`gemini -p` puts the output of the first hook in front of the prompt."""
@@ -41,6 +36,8 @@ class Event(NamedTuple):
     folder: str = ""
     transcript: str = ""
     has_lost_context: bool = False
+    senders: frozenset[str] = frozenset(INSTALLABLE)
+    """The hosts that may have sent it."""
 
 
 def read_event(stream: BinaryIO) -> Event:
@@ -65,6 +62,7 @@ def read_event(stream: BinaryIO) -> Event:
         given.get("cwd", ""),
         given.get("transcript_path", ""),
         given.get("source") in ("clear", "compact"),
+        possible_senders(event),
     )
 
 
@@ -81,9 +79,9 @@ def memories_for(
     found = briefing.fetch(session, agent, url, budget_tokens, **asked)
     if event.prompt is None:  # first, or each resumed session would get the next best memories
         found = briefing.fitting(found, query, budget_tokens, title)
-    if not (found or event.has_lost_context):
+    if not (url or (session.home / CONFIG_FILE).exists()):
         return ""
-    with _given_ids(session, agent, event) as given:
+    with given_ids(session, agent, event) as given:
         found = [each for each in found if each["id"] not in given]
         found = briefing.fitting(found, query, budget_tokens, title)
         given += [each["id"] for each in found]
@@ -97,36 +95,3 @@ def output_for(event: Event, text: str) -> dict[str, Any]:
     if event.name in _CURSOR_EVENTS:
         return {"additional_context": text} | ({} if event.prompt is None else {"continue": True})
     return {"hookSpecificOutput": {"hookEventName": event.name, "additionalContext": text}}
-
-
-@contextmanager
-def _given_ids(session: Session, agent: str, event: Event) -> Iterator[list[str]]:
-    """The ids that the conversation got, under a lock. Those that the caller adds are saved."""
-    if not event.conversation:
-        yield []
-        return
-    folder = session.home / "mcp" / "conversations"
-    if not (session.home / CONFIG_FILE).exists():  # with --url
-        folder = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "hive/hooks")
-    name = hashlib.sha256(json.dumps([agent, event.conversation]).encode()).hexdigest()[:32]
-    try:
-        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        file = (folder / name).open("a+", encoding="ascii", errors="replace")
-    except OSError as error:
-        session.say(f"warning: memories may be repeated: {error}")
-        yield []
-        return
-    with file:
-        fcntl.flock(file, fcntl.LOCK_EX)
-        if event.has_lost_context:
-            file.truncate(0)
-        file.seek(0)
-        count = len(given := file.read().split())
-        yield given
-        file.write("".join(f"{id}\n" for id in given[count:]))
-    if not count:
-        idle_s = (folder / name).stat().st_mtime - KEPT_S
-        for each in folder.iterdir():
-            with suppress(FileNotFoundError):  # another hook was first
-                if each.stat().st_mtime < idle_s:
-                    each.unlink()

@@ -93,6 +93,8 @@ def settings(host: str, command: list[str], env: dict[str, str]) -> tuple[dict[s
     server = {"command": command[0], "args": command[1:], **({"env": env} if env else {})}
     data: dict[str, Any] = {"mcpServers": {"hive": server}}
     if host == "claude-code":
+        if "--project" in command:  # installed; otherwise the model must first search for the tools
+            data["mcpServers"]["hive"] = server | {"alwaysLoad": True}
         variables = [f"--env={name}={value}" for name, value in env.items()]
         # The default scope is the current project, which suits only a project's namespace.
         add = ["claude", "mcp", "add", "--scope", "local" if "--namespace" in command else "user"]

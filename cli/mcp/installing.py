@@ -54,7 +54,7 @@ class Setup(NamedTuple):
 
 def edit(setup: Setup, *, undo: bool) -> list[SettingsFile]:
     """The files that must change, edited and not yet saved."""
-    paths = _paths(setup.host)
+    paths = settings_paths(setup.host)
     files = {path: SettingsFile(path) for path in paths}
     servers, hooks = (files[path] for path in paths)
     saved = SettingsFile(setup.home / "mcp" / f"replaced-{setup.host}.json")
@@ -84,7 +84,7 @@ def edit(setup: Setup, *, undo: bool) -> list[SettingsFile]:
     return [each for each in (saved, *files.values()) if each.after() != each.before]
 
 
-def _paths(host: str) -> tuple[Path, Path]:
+def settings_paths(host: str) -> tuple[Path, Path]:
     """The files of the server and of the hooks."""
 
     def folder(variable: str, default: str = "") -> Path:

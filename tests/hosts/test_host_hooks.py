@@ -8,7 +8,9 @@ from pathlib import Path
 import pytest
 
 from cli.mcp import briefing
+from cli.mcp.given import PROMPT_COUNT_MAX
 from cli.mcp.hooks import Event, read_event
+from cli.mcp.installing import Setup, edit
 from hive.node.layout import control_socket
 from tests.cli.shell import Laptop
 
@@ -143,3 +145,53 @@ def test_a_hook_gives_up_on_a_node_that_does_not_answer(tmp_path, monkeypatch):
     with socket.create_server(str(path), family=socket.AF_UNIX):
         done = Laptop(tmp_path).type("mcp", "hook", stdin=TASK)
     assert (done.exit_code, "in time" in done.stderr) == (1, True)
+
+
+def test_a_withdrawn_prompt_does_not_use_up_its_memory(project):
+    def after(*entries):
+        with path.open("a") as file:
+            file.writelines(f"{json.dumps(each)}\n" for each in entries)
+        return project.hook(TASK, session_id=project.namespace, transcript_path=str(path))
+
+    project.remember(CSV)
+    path, answer = project.folder / "session.jsonl", {"type": "assistant"}
+    assert after(answer) == after({"type": "user"}) == [CSV]
+    assert after(answer, {"text": "[Request interrupted by user]"}) == [CSV]
+    assert not any(after(answer) for _ in range(PROMPT_COUNT_MAX))
+    assert after(answer) == [CSV]  # a rewind leaves no trace
+
+
+def test_an_installed_hook_answers_only_its_own_host(project):
+    def install(host, undo=False):
+        for each in edit(Setup(host, Path(project.home), "me"), undo=undo):
+            each.save(each.after())
+
+    def answered():
+        words = "mcp", "hook", f"--home={project.home}", "--agent=me", f"--project={project.folder}"
+        outputs = {host: project.type(*words, stdin=json.dumps(x)) for host, x in events.items()}
+        assert {each.exit_code for each in outputs.values()} == {0}
+        return [host for host, done in outputs.items() if CSV in done.stdout]
+
+    events = {
+        "claude-code": {"hook_event_name": "SessionStart"},
+        "cursor": {"hook_event_name": "sessionStart", "cursor_version": "3.20"},
+        "gemini": {"hook_event_name": "BeforeAgent", "prompt": TASK},
+        "vscode": {"hookEventName": "SessionStart"},
+        "vscode 2": {"hook_event_name": "UserPromptSubmit", "prompt": TASK, "timestamp": "2026"},
+    }
+    project.remember(CSV)
+    assert answered() == list(events)  # written by hand
+    install("claude-code")
+    assert answered() == ["claude-code"]
+    install("cursor")
+    assert answered() == ["claude-code", "cursor"]
+    install("cursor", undo=True)
+    assert answered() == ["claude-code"]
+
+
+def test_variables_of_the_shell_do_not_disable_an_installed_hook(project, monkeypatch):
+    project.remember(CSV)
+    monkeypatch.setenv("HIVE_TOKEN", "for another program")
+    monkeypatch.setenv("HIVE_URL", "jdbc:hive2://warehouse.invalid")
+    words = "mcp", "hook", f"--home={project.home}", "--agent=me", f"--project={project.folder}"
+    assert CSV in project.type(*words, stdin=TASK).stdout
