@@ -2,7 +2,7 @@
 
 Usage: python -m tests.compatibility.make_fixtures COMMIT [PART...]
 
-The parts are files (the default), adapters, life_cycle, outbox and keys.
+The parts are files (the default), adapters, life_cycle, outbox, keys and hosts.
 
 It needs a Postgres with pgvector on PATH, and a package index for the agent frameworks. The keys in
 the archives are made here and protect nothing.
@@ -24,7 +24,14 @@ from unittest.mock import patch
 from hive.client.client import connect
 from hive.node.home import Home
 from hive.testbed.loopback import free_addresses
-from tests.compatibility import key_states, life_cycle_states, outbox_states, surface, walkthrough
+from tests.compatibility import (
+    host_states,
+    key_states,
+    life_cycle_states,
+    outbox_states,
+    surface,
+    walkthrough,
+)
 from tests.compatibility.release import (
     FIXTURES,
     PROTOCOL_6,
@@ -90,7 +97,7 @@ def files(commit, code):
     save(commit, "json_keys", shapes)
 
     shutil.copytree(code / "examples", "examples")
-    for folder in ("second", "restored", "corp", "early.backup", "tasks", "roamer"):
+    for folder in ("second", "restored", "corp", "early.backup", "tasks", "roamer", "desk"):
         shutil.rmtree(folder, ignore_errors=True)
     return expected
 
@@ -160,6 +167,7 @@ PARTS = {
     "life_cycle": lambda commit, code: life_cycle_states.store(),
     "outbox": lambda commit, code: outbox_states.store(),
     "keys": lambda commit, code: key_states.store(),
+    "hosts": lambda commit, code: host_states.store(),
 }
 
 

@@ -20,8 +20,8 @@ from hive.transport.tls.contexts import TlsContexts
 from tests.forking import forking_hive
 
 PROTOCOL_4, PROTOCOL_5, PROTOCOL_6, PROTOCOL_7 = "13ec74d", "dfe5b32", "dcc2cc0", "7acadb5"
-PROTOCOL_8 = "a1652421"
-RELEASES = {PROTOCOL_4: 4, PROTOCOL_6: 6, PROTOCOL_7: 7, PROTOCOL_8: 8}
+PROTOCOL_8, PROTOCOL_9 = "a1652421", "10863273"
+RELEASES = {PROTOCOL_4: 4, PROTOCOL_6: 6, PROTOCOL_7: 7, PROTOCOL_8: 8, PROTOCOL_9: 9}
 """The pinned commits, oldest first, with the newest wire protocol of each."""
 ROOT = Path(__file__).parents[2]
 FIXTURES = Path(__file__).parent / "fixtures"

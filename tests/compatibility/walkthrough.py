@@ -14,7 +14,14 @@ import httpx2
 from click.testing import CliRunner
 
 from hive.testbed.loopback import free_addresses
-from tests.compatibility.release import PROTOCOL_4, PROTOCOL_6, PROTOCOL_7, PROTOCOL_8, eventually
+from tests.compatibility.release import (
+    PROTOCOL_4,
+    PROTOCOL_6,
+    PROTOCOL_7,
+    PROTOCOL_8,
+    PROTOCOL_9,
+    eventually,
+)
 
 PASSPHRASE = "correct horse battery staple"
 
@@ -288,11 +295,22 @@ outbox list --home roamer
 outbox retry --home roamer
 outbox discard {id} --home roamer
 """
+
+# `host_states.py` covers `hive mcp install` and the hooks, which need a HOME of their own.
+CLAIM_LISTS = """
+init --home desk --org org --listen {a} --upgraded
+up --home desk --detach
+claim task-21 --home desk
+claim --list --home desk
+claim task-21 --end --home desk
+down --home desk
+"""
 SESSIONS = {
     PROTOCOL_4: FEDERATION,
     PROTOCOL_6: GOVERNED,
     PROTOCOL_7: UPGRADED,
     PROTOCOL_8: CLAIMS_AND_OUTBOX,
+    PROTOCOL_9: CLAIM_LISTS,
 }
 WORKLOAD_RULE = (
     "--issuer spiffe://example.org --keys ../keys.json --audience hive --allow org=recall"
