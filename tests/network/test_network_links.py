@@ -3,12 +3,13 @@
 The tests assert outcomes and counts, so a busy machine only makes them take longer.
 """
 
+import itertools
 import re
 import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 import pytest
 from network_federation import DELAY_US, PORT, federation, places
@@ -114,7 +115,7 @@ def test_large_memories_cross_a_line_of_256_kbit(hosts):
     before = bytes_to(hosts, hosts["corp-1"])
     counts = catch_up(hosts, 20, LARGE_BYTES, kbit_per_s={"2": 256})
     assert counts["asks_timed_out"] == 0
-    assert bytes_to(hosts, hosts["corp-1"]) - before < 2 * 20 * LARGE_BYTES
+    assert 20 * LARGE_BYTES < bytes_to(hosts, hosts["corp-1"]) - before < 2 * 20 * LARGE_BYTES
 
 
 def test_a_bulk_write_over_a_slow_line_fails_no_claim_and_crosses_it_once(hosts):
@@ -138,7 +139,7 @@ def test_a_bulk_write_over_a_slow_line_fails_no_claim_and_crosses_it_once(hosts)
         finally:
             has_arrived.set()
         assert min(counts) >= 3
-    assert bytes_to(hosts, slow) - before < 1.5 * 90 * LARGE_BYTES
+    assert 90 * LARGE_BYTES < bytes_to(hosts, slow) - before < 1.5 * 90 * LARGE_BYTES
 
 
 def test_many_busy_prefixes_keep_their_orderers(hosts):
@@ -156,7 +157,7 @@ def test_many_busy_prefixes_keep_their_orderers(hosts):
     assert {name: replicas[0] for name, replicas in orderers(hosts).items()} == before
 
 
-def test_a_node_without_a_route_to_the_orderer_names_it(hosts):
+def test_the_orderer_moves_to_the_node_that_both_others_reach(hosts):
     pair, namespace = [hosts["acme-1"], hosts["corp-1"]], TASKS[0]
     pair[0].call("claim", name="cut", namespace=namespace)
     if orderers(hosts)[namespace][0] == "bell-1":
@@ -165,10 +166,15 @@ def test_a_node_without_a_route_to_the_orderer_names_it(hosts):
     hosts.everywhere(lambda _: len(orderers(hosts)[namespace]) == 2, "one is left out", pair[:1])
     replicas = orderers(hosts)[namespace]
     (left_out,) = (host for host in pair if host.name not in replicas)
-    with pytest.raises(QuorumNotMet, match=f"cannot reach the orderer {replicas[0]}"):
-        left_out.call("claim", name="lost", namespace=namespace)
-    findings = {each["code"]: each["detail"] for each in left_out.call("doctor")["findings"]}
-    assert replicas[0] in findings["claims_stalled"]
+    (third,) = (host for host in hosts.running if host not in pair)
+
+    def claims(host):
+        with suppress(QuorumNotMet):  # until the node has noticed that its link is dead
+            return host.call("claim", name=f"task {next(numbers)}", namespace=namespace)
+
+    numbers = itertools.count()
+    hosts.everywhere(claims, "claimed", [left_out], LONG_S)
+    assert left_out.call("governance_status")["orderers"][namespace][0] == third.name
 
 
 def test_partners_behind_nats_get_each_others_receipts(namespaces, launcher, tmp_path):

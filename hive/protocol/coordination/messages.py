@@ -79,6 +79,14 @@ class OrderRequest(Record):
     changes: Annotated[tuple[Change, ...], Many(CHANGE_COUNT_MAX)]
 
 
+def handover_request(prefix: str, term: int) -> OrderRequest:
+    """Says that a holder has no link to this term's orderer.
+
+    It is a read of no key, so that a node before release 0.6 accepts it and changes nothing.
+    """
+    return OrderRequest(prefix, term, 1, int(Verb.READ), ())
+
+
 @record("order-reply", 1, bytes_max=_FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class OrderReply(Record):

@@ -14,6 +14,11 @@ orderer replaces it, but until then it plays its part, because its table may be 
 Slowness must not end a term. A replica that still hears the orderer refuses a backup's probe, like
 Raft's pre-vote. A backup that holds up the others is left out, and stays out for a while.
 
+The orderer must be reachable, which only the other holders can tell. One without a link to it sends
+a *handover request* to another holder. If that one has links to all replicas, it passes the request
+on to the orderer and takes over; the orderer first makes it a backup if necessary. The role comes
+to rest at a node that all can reach, because then nobody asks.
+
 A node cannot tell a restart from a revert of its disk. It is *intact* only if it joined the lease's
 session in this process. A candidate that is not needs another replica of the lease to confirm that
 its table is not behind.
@@ -34,6 +39,7 @@ from hive.protocol.coordination.messages import (
     Replicated,
     Step,
     Verb,
+    handover_request,
 )
 from hive.protocol.coordination.orderer import LOCK_GRACE_US, Batch, Orderer
 from hive.protocol.coordination.table import PAGE_COUNT, Position, Table
@@ -57,6 +63,11 @@ PROBE_US: Final = SECOND_US // 2
 PROBE_COUNT_MAX: Final = 8
 DISK_PAUSE_US: Final = 10 * SECOND_US
 """How long a node stays out after a failed write, so that the others replace it."""
+HANDOVER_PAUSE_US: Final = 30 * SECOND_US
+"""A node that handed over does not take the role back on request for this long. So a third node
+gets its turn, and the role moves rarely if no node can be reached by all."""
+RECRUIT_PAUSE_US: Final = 5 * SECOND_US
+"""A backup that was added for a handover has this long to take over before another is added."""
 _EMPTY: Final = dict.fromkeys(range(PAGE_COUNT), b"")
 
 
@@ -99,6 +110,9 @@ class Replica:
         self._timer_us: int | None = None
         """The orderer's next heartbeat, or another node's next step towards a campaign."""
         self._paused_until_us = self._led_until_us = 0
+        self._takes_over_from_us = self._recruits_from_us = 0
+        self._chosen_backups: list[PeerId] = []
+        """If set, the next step is a campaign with these backups, without probes."""
         self._is_probing = False
         self._alive: dict[PeerId, None] = {}
         """Who has answered lately. An answer that is late for one campaign counts in the next."""
@@ -139,7 +153,12 @@ class Replica:
 
     def submit(self, sender: PeerId, request: OrderRequest, now: Now) -> None:
         self.needed(now)
-        if self.orderer and request.term == self.lease.term:
+        if request == handover_request(self.prefix, self.lease.term):
+            if self.orderer:
+                self._hand_over(sender, now)
+            else:
+                self._offer_to_take_over(request, now)
+        elif self.orderer and request.term == self.lease.term:
             self.orderer.submit(sender, request)
 
     def advance(self, now: Now) -> None:
@@ -161,6 +180,10 @@ class Replica:
             return self._transfer is None
         if self.orderer:
             return self._order(self.orderer, is_due, now)
+        if self._chosen_backups:
+            self.probed, self._alive = self._chosen_backups, dict.fromkeys(self._chosen_backups)
+            self._campaign(now)
+            return True
         if self._is_probing and (is_due or self._are_probes_answered(now)):
             self._campaign(now)
             return True
@@ -176,7 +199,7 @@ class Replica:
     def _stand_by(self, now: Now) -> None:
         """Stops ordering or campaigning. The senders of unanswered requests repeat them."""
         self.orderer = self._transfer = self._purpose = None
-        self._is_probing, self._alive = False, {}
+        self._is_probing, self._alive, self._chosen_backups = False, {}, []
         self._timer_us = now.monotonic_us + SILENCE_US + self._core.stream.bits(20)
 
     # The orderer.
@@ -258,6 +281,33 @@ class Replica:
             self._reconfigure(confirmed, now)
         else:
             self._stand_by(now)
+
+    # A handover.
+
+    def _offer_to_take_over(self, request: OrderRequest, now: Now) -> None:
+        replicas, others = self.lease.peers, self.backups()
+        is_paused = now.monotonic_us < max(self._takes_over_from_us, self._paused_until_us)
+        if is_paused or not replicas or replicas[0] == self._own:
+            return
+        is_linked = all(each in self._core.connected for each in others)
+        if not is_linked or self._own not in self._host.storing(self.prefix):
+            return
+        if self._own in replicas:
+            if self._session != self.lease.session or self._transfer:
+                return  # a campaign is already under way
+            self._stand_by(now)
+            self._chosen_backups = others
+        self._host.post(replicas[0], self.prefix, request)
+
+    def _hand_over(self, successor: PeerId, now: Now) -> None:
+        """Stops ordering, and campaigns again if the successor does not take over."""
+        if successor in self.lease.peers:
+            self._takes_over_from_us = now.monotonic_us + HANDOVER_PAUSE_US
+            self._stand_by(now)
+        elif self._recruits_from_us <= now.monotonic_us:
+            self._recruits_from_us = now.monotonic_us + RECRUIT_PAUSE_US
+            self._stand_by(now)
+            self._chosen_backups = [successor, *self.backups()]
 
     # A candidate.
 

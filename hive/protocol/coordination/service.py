@@ -7,6 +7,7 @@ replica that knows of the end confirms no more. So any one of them answers reads
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import field
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
@@ -26,6 +27,7 @@ from hive.protocol.coordination.messages import (
     Replicated,
     Status,
     Verb,
+    handover_request,
 )
 from hive.protocol.coordination.replica import SOLO, Replica
 from hive.protocol.coordination.table import Entry, Table, pack, unpack
@@ -43,6 +45,8 @@ from hive.wire.version import COORDINATION
 
 TIMEOUT_US: Final = 15 * SECOND_US
 DELAYS: Final = Delays(SECOND_US // 4, SECOND_US)
+LINK_WAIT_US: Final = 4 * SECOND_US
+"""How long a request waits for a link to the orderer before it asks for a handover."""
 REQUEST_COUNT_MAX: Final = 1_024
 CLOSED_TERM: Final = 0
 """The term of a read of a closed table. No orderer has it, and no other read can get its answer."""
@@ -78,6 +82,12 @@ class _Pending:
     retry: Retry
     asked: dict[int, PeerId]
     """The orderer of each term in which the request was sent."""
+    asked_replicas: list[PeerId] = field(default_factory=list)
+    """The replicas of a closed table that were asked. Any of them may answer late."""
+
+    @property
+    def recipients(self) -> list[PeerId]:
+        return [*self.asked.values(), *self.asked_replicas]
 
 
 class Coordination(Component):
@@ -258,7 +268,8 @@ class Coordination(Component):
         if not (reached := [x for x in replicas if x == own or x in self.core.connected]):
             return
         peer = reached[(pending.retry.attempt_count - 1) % len(reached)]
-        pending.asked[-replicas.index(peer)] = peer  # any of them may answer late
+        if peer not in pending.asked_replicas:
+            pending.asked_replicas.append(peer)
         request = OrderRequest(
             order.prefix, CLOSED_TERM, order.nonce, int(Verb.READ), order.changes
         )
@@ -281,21 +292,35 @@ class Coordination(Component):
         elif orderer in self.core.connected:
             pending.asked[term] = orderer
             self.post(orderer, order.prefix, request)
+        elif orderer != own:
+            self._ask_for_handover(replica.lease, pending, now)
         if pending.retry.attempt_count > 1 or term not in pending.asked:
             replica.needed(now)
 
+    def _ask_for_handover(self, lease: Lease, pending: _Pending, now: Now) -> None:
+        """Asks a linked backup to become the orderer, or another holder if that does not help."""
+        waited_us = now.monotonic_us - pending.ends_us + TIMEOUT_US
+        if waited_us < LINK_WAIT_US:
+            return
+        linked = [x for x in self.storing(lease.prefix) if x in self.core.connected]
+        backups = [x for x in linked if x in lease.peers]
+        if candidates := backups if backups and waited_us < 2 * LINK_WAIT_US else linked:
+            peer = candidates[self.core.stream.below(len(candidates))]
+            self.post(peer, lease.prefix, handover_request(lease.prefix, lease.term))
+
     def _answered(self, sender: PeerId, reply: OrderReply) -> None:
         pending = self._pending.get((reply.nonce, reply.verb))
-        if pending is None or sender not in pending.asked.values():
+        if pending is None or sender not in pending.recipients:
             return
         entries = tuple(unpack(reply.entries))
         if any(each.revision >= ANY_REVISION for each in entries):
             return
         if [x.key for x in entries] == [x.key for x in pending.order.changes]:
             self.core.stalls.advanced(Work.CLAIMS, pending.order.prefix)
-            if self.core.now and len(pending.asked) == 1 and reply.verb != Verb.LOCK:
+            is_uncertain = len(pending.recipients) > 1
+            if self.core.now and not is_uncertain and reply.verb != Verb.LOCK:
                 self._answer_time.add(self.core.now.monotonic_us - pending.ends_us + TIMEOUT_US)
-            self._finish(pending, Ordered(Status(reply.status), entries, len(pending.asked) > 1))
+            self._finish(pending, Ordered(Status(reply.status), entries, is_uncertain))
 
     def _time_out(self, pending: _Pending, now: Now) -> None:
         core, prefix = self.core, pending.order.prefix
@@ -319,7 +344,7 @@ class Coordination(Component):
                 ),
             )
         self._finish(
-            pending, Ordered(Status.UNAVAILABLE, (), bool(pending.asked), is_orderer_silent)
+            pending, Ordered(Status.UNAVAILABLE, (), bool(pending.recipients), is_orderer_silent)
         )
 
     def _finish(self, pending: _Pending, answer: Ordered) -> None:

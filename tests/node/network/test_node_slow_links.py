@@ -9,6 +9,7 @@ import trio
 from hive.errors import NotYetDurable, QuorumNotMet, Refused
 from hive.memory.proofs.storage_receipts import SignedReceipt, verify_acknowledgement
 from hive.node import config
+from hive.protocol.coordination.replica import Replica
 from hive.protocol.erasure.receipts import ErasureQuery, ErasureReport, Progress
 from hive.protocol.receipt_relay import ReceiptRelay, RelayedAnswer, RelayedRequest
 from hive.wire.ids import DeltaId
@@ -135,7 +136,7 @@ def test_a_backup_that_is_too_slow_is_left_out_and_does_not_depose_the_orderer(t
         assert len(leases) <= 2
 
 
-def test_a_node_cut_off_from_the_orderer_names_it_until_the_route_returns(three):
+def test_a_node_cut_off_from_the_orderer_names_it_until_the_route_returns(three, monkeypatch):
     @three
     async def _(world):
         await world.call(ACME, "claim", name="first", namespace=NAMESPACE)
@@ -143,6 +144,8 @@ def test_a_node_cut_off_from_the_orderer_names_it_until_the_route_returns(three)
         await world.advance(35)
         orderer = lease(world).replicas[0].name  # either may have won the race
         (node,) = {ACME, CORA} - {orderer}
+        # Like a node of an earlier release, the third one does not take over.
+        monkeypatch.setattr(Replica, "_offer_to_take_over", lambda *_: None)
         claim = partial(world.call, node, "claim", name="task", namespace=NAMESPACE)
         with pytest.raises(QuorumNotMet, match=f"cannot reach the orderer {orderer}") as raised:
             await claim()
