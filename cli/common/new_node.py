@@ -25,6 +25,11 @@ PRIVATE_WAIT_S: Final = 12
 """How long to wait for the other issuers once private writes work: over one statement interval."""
 READY_WAIT_S: Final = 45
 COMPARE_WAIT_S: Final = 2
+OLD_FORMATS_COST: Final = (
+    "Note: this federation uses the old formats, so older releases can join, but a modified node "
+    "can backdate writes to avoid a policy, and the governance log is never pruned. "
+    "`hive upgrade` switches."
+)
 _OVERRIDES: Final = ("HIVE_LISTEN", "HIVE_ALSO_LISTEN", "HIVE_UDP_PORT", "HIVE_TLS_PORT")
 
 LISTEN = click.option(

@@ -17,6 +17,7 @@ from ..common.new_node import (
     DRY_RUN,
     INTO,
     LISTEN,
+    OLD_FORMATS_COST,
     OUTBOX,
     UP,
     UPGRADED,
@@ -168,6 +169,8 @@ def init(
             upgraded=is_upgraded,
             **founding,
         )
+        if not is_upgraded:
+            session.say(OLD_FORMATS_COST)
         if bootstrap:
             session.say(
                 "Note: this is a new federation, so --bootstrap reaches only nodes that join it. "

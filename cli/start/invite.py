@@ -11,14 +11,17 @@ import click
 
 from ..common.command import command
 from ..common.files import write_once
-from ..common.flags import refuse_flags, warn_ignored
+from ..common.flags import refuse_flags, typed_flags, warn_ignored
 from ..common.grants import allow_option, assertion_option, hours_option
 from ..common.inputs import CELL, NAMESPACE, NEW_FILE
-from ..common.new_node import is_loopback
+from ..common.new_node import OLD_FORMATS_COST, is_loopback
+from ..common.output import table
 from ..common.session import Session
+from ..common.times import moment
 
-_FOR_NODES = ("--zone", "--cell", "--writer")
+_FOR_NODES = ("--zone", "--cell", "--writer", "--uses")
 _FOR_ORGS = ("--namespace", "--share", "--share-nothing", "--nodes")
+_FOR_NEW_INVITES = (*_FOR_NODES, *_FOR_ORGS, "--region", "--allow", "--assertion", "--hours", "-o")
 _WITHOUT_EFFECT = {
     "node": _FOR_ORGS,
     "agent": (*_FOR_NODES, *_FOR_ORGS),
@@ -27,7 +30,7 @@ _WITHOUT_EFFECT = {
 
 
 @command("invite", example="hive invite berlin --writer")
-@click.argument("name", type=NAMESPACE)
+@click.argument("name", type=NAMESPACE, required=False)
 @click.option(
     "--kind",
     type=click.Choice(("node", "agent", "org")),
@@ -39,6 +42,13 @@ _WITHOUT_EFFECT = {
     "--writer",
     is_flag=True,
     help="Let the node issue agents within --allow (default: everything), and join with one.",
+)
+@click.option(
+    "--uses",
+    type=click.IntRange(1, 1_000),
+    default=1,
+    show_default=True,
+    help="How many nodes may join with this invite.",
 )
 @click.option(
     "-n",
@@ -78,9 +88,11 @@ _WITHOUT_EFFECT = {
 @click.option(
     "-o", "--output", type=NEW_FILE, help="Write the invite to this file.  [default: stdout]"
 )
+@click.option("--list", "is_list", is_flag=True, help="List this node's open invites instead.")
+@click.option("--cancel", is_flag=True, help="Cancel the open invite for NAME instead.")
 def invite(
     session: Session,
-    name: str,
+    name: str | None,
     kind: str,
     region: str,
     zone: str,
@@ -94,16 +106,34 @@ def invite(
     shared: tuple[str, ...] = (),
     share_nothing: bool = False,
     nodes: int = 64,
+    uses: int = 1,
+    is_list: bool = False,
+    cancel: bool = False,
 ) -> None:
-    """Create a single-use invite for a node, an agent or an organisation.
+    """Invite nodes, an agent or an organisation; list or cancel invites.
 
     Treat the invite like a password: anyone who has it can use it until it expires. Inviting the
     same name again cancels the earlier invite. This node must be running. Unless the invite or
     `hive join` sets a cell, a new node joins this node's cell, or another in the same cluster if
     that cell is full.
 
+    An invite works once, unless --uses admits several nodes with the same rights. They are named
+    NAME-1, NAME-2 and so on, or ask for a name of their own.
+
     An invited organisation also needs `hive org approve` from the root's holders.
     """
+    only_kind = kind if typed_flags("--kind") else None
+    if is_list:
+        refuse_flags("with --list", "--cancel", *_FOR_NEW_INVITES)
+        _list(session, name, only_kind)
+        return
+    if name is None:
+        raise click.UsageError("Missing argument 'NAME'.")
+    if cancel:
+        refuse_flags("with --cancel", *_FOR_NEW_INVITES)
+        done = session.call("invite_cancel", name=name, kind=only_kind)
+        session.emit(done, f"Cancelled the invite for {name}. Members that joined with it stay.")
+        return
     refuse_flags(f"with --kind {kind}", *_WITHOUT_EFFECT[kind])
     if kind == "agent":
         warn_ignored("with --kind agent", "--region")
@@ -134,6 +164,8 @@ def invite(
         )
     else:
         only_new: dict[str, Any] = {"writer": True} if writer else {}  # an older node refuses it
+        if uses > 1:
+            only_new["uses"] = uses
         made = session.call_node(
             "invite",
             name=name,
@@ -157,6 +189,8 @@ def invite(
             if common
             else f"{name} will share no namespace with you; see --share."
         )
+        if made.get("upgraded") is False:  # an older node does not say
+            session.say(OLD_FORMATS_COST)
         session.say(
             f"Next: {name} runs `hive join INVITE --listen HOST:PORT --up` and tells you its "
             "fingerprint."
@@ -178,3 +212,19 @@ def invite(
             "Note: this invite works only on this machine. For others, set `listen` and "
             "`advertise` in config.toml, restart the node and invite again."
         )
+
+
+def _list(session: Session, name: str | None, kind: str | None) -> None:
+    listed = session.call("invite_list")["invites"]
+    found = [x for x in listed if name in (None, x["name"]) and kind in (None, x["kind"])]
+    rows = [
+        (
+            each["name"],
+            each["kind"],
+            f"{each['used']} of {each['uses']}",
+            moment(each["expires_ms"]),
+        )
+        for each in found
+    ]
+    text = table([("NAME", "KIND", "USED", "EXPIRES"), *rows]) if rows else "No open invites."
+    session.emit({"invites": found}, text)

@@ -135,8 +135,8 @@ def join(
 ) -> None:
     """Create a node's home and join a federation with an invite.
 
-    INVITE is the text or file from `hive invite`, or `-` for stdin. It can be used once, and the
-    inviting node must be running. Keys are generated here and stay here.
+    INVITE is the text or file from `hive invite`, or `-` for stdin. The inviting node must be
+    running. Keys are generated here and stay here. A service should use `hive up --join` instead.
 
     With an organisation's invite, this prints a fingerprint and waits for the root's holders to
     approve it. After an interruption, run the same command again.
@@ -231,7 +231,11 @@ def _enrol(
 
     warn_ignored("with a node's invite, which needs no approval", "--no-wait")
     check_listen(
-        session, node.listen, read_node_invite(text).addresses, is_up=is_up, proxy=node.proxy
+        session,
+        node.listen,
+        read_node_invite(text, session.home).addresses,
+        is_up=is_up,
+        proxy=node.proxy,
     )
     passphrase = ask_passphrase()
     made = enrol(

@@ -33,6 +33,7 @@ TOPICS: Final = (
     "admin.postgres",
     "admin.keys",
     "admin.trust",
+    "admin.invites",
     "admin.orgs",
     "admin.departures",
     "admin.tokens",

@@ -18,7 +18,7 @@ from hive.trust.capability import (
     NAMESPACE_BYTES_MAX,
     REGION_COUNT_MAX,
 )
-from hive.trust.crypto.armour import unarmour
+from hive.trust.crypto.armour import armour, unarmour
 from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
 from hive.trust.identity.invite import (
@@ -26,7 +26,9 @@ from hive.trust.identity.invite import (
     ANSWER_BYTES_MAX,
     INVITE,
     SECRET_BYTES,
+    Invite,
     invite_id,
+    read_invite,
     split_checkpoint,
 )
 from hive.trust.records import RECORD_BYTES_MAX
@@ -59,6 +61,14 @@ def checkpoint_of(untrusted: str) -> bytes:
     """The governance checkpoint in an invite of any form; empty if it has none."""
     kind, body = _read_line(untrusted)
     return split_checkpoint(body if kind else unarmour(INVITE, untrusted.encode()))[1]
+
+
+def parse_invite(untrusted: str) -> Invite | OrgInvite:
+    """An invite of any kind and form, even an expired one. Raises `MalformedFrame`."""
+    kind, body = read_token(untrusted)
+    if kind == ORG:
+        return OrgInvite.from_body_untrusted(body)
+    return read_invite(armour(INVITE, body) if kind else untrusted.encode(), now_ms=0)
 
 
 def _read_line(untrusted: str) -> tuple[str, bytes]:

@@ -27,7 +27,8 @@ from hive.protocol.membership.messages import Statement
 from hive.protocol.receipt_relay import ReceiptRelay
 from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.envelope import parse_untrusted, sign_record
-from hive.trust.identity.invite import EnrolmentAnswer, EnrolmentRequest, Invite, LedgerEntry
+from hive.trust.identity.invite import EnrolmentAnswer, EnrolmentRequest, Invite
+from hive.trust.identity.invite_ledger import LedgerEntry
 from hive.trust.records import TRUST_RECORDS
 from hive.trust.roots import Partial, Proposal
 from hive.wire.codec import (

@@ -57,6 +57,7 @@ async def invite(
     hours: int,
     *,
     writer: bool = False,
+    uses: int = 1,
 ) -> View:
     """An invite, kept in the ledger before it is shown; an empty zone or cell binds nobody."""
     if kind not in ("node", "agent"):
@@ -88,6 +89,7 @@ async def invite(
         capabilities=wanted,
         addresses=node.networking.addresses.invite_addresses,
         hours=hours,
+        uses=uses,
     )
     await commit_in_order(node.store, [ledger])
     if kind == "node":
@@ -99,8 +101,9 @@ async def invite(
         "name": name,
         "kind": kind,
         "hours": hours,
+        "uses": uses,
         "addresses": addresses,
-        "is_name_in_use": _is_in_use(node, name),
+        "is_name_in_use": uses == 1 and _is_in_use(node, name),
     }
 
 

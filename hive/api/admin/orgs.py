@@ -115,6 +115,7 @@ async def org_invite(
         "namespaces": list(owned),
         "shared": list(invite.shared),
         "addresses": list(invite.addresses),
+        "upgraded": node.governance.is_upgraded,
     }
 
 
@@ -160,10 +161,10 @@ async def org_requests(call: Call, at: At = "", closed: bool = False) -> View:
         sponsor = node.identity.org_requests.ledger.org_name
         if entry.request and closed and not entry.is_open:
             shown.append(_view(node, Located(entry.request, sponsor)))
-        elif entry.invite and not entry.request and (closed or entry.is_open):
+        elif (invite := entry.unused_invite) and (closed or entry.is_open):
             state = "invited" if entry.is_open else EXPIRED
-            view = {"name": entry.invite.name, "kind": JOIN, "state": state, "sponsor": sponsor}
-            shown.append({**view, "expires_ms": entry.invite.not_after_ms})
+            view = {"name": invite.name, "kind": JOIN, "state": state, "sponsor": sponsor}
+            shown.append({**view, "expires_ms": invite.not_after_ms})
     return {"requests": shown, "unanswered": silent}
 
 

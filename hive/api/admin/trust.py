@@ -32,6 +32,7 @@ from hive.node.views import View
 from hive.protocol.ports import PutMeta
 from hive.trust.crypto.keys import ED25519, P256, SEED_BYTES, PublicKey
 from hive.trust.envelope import parse_untrusted
+from hive.trust.identity.invite_ledger import USES_MAX
 from hive.wire.ids import Inception
 
 Grants = Annotated[Sequence[Mapping[str, Any]], "Each with prefix, actions, regions, assertions."]
@@ -73,10 +74,11 @@ async def invite(
     zone: str = "",
     cell: str = "",
     writer: Annotated[bool, "Let the node issue agents, and join with one."] = False,
+    uses: Annotated[int, Range(1, USES_MAX), "How many nodes may join with it."] = 1,
 ) -> View:
     """Create an invite for a new node or agent."""
     return await identities.invite(
-        call.node, kind, name, region, zone, cell, capabilities, hours, writer=writer
+        call.node, kind, name, region, zone, cell, capabilities, hours, writer=writer, uses=uses
     )
 
 

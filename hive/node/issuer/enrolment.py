@@ -22,7 +22,7 @@ from hive.custody.keyfile import read_private, write_private
 from hive.custody.passphrase import Passphrase
 from hive.errors import ConfigError, MalformedFrame, NotPermitted, StateError, TransportError
 from hive.federation.file import remedy_of
-from hive.federation.invites import ORG, WRITER, checkpoint_of, read_token
+from hive.federation.invites import WRITER, OrgInvite, checkpoint_of, parse_invite, read_token
 from hive.node import clocks
 from hive.node.config import proxy_before_home
 from hive.node.home import (
@@ -45,18 +45,16 @@ from hive.protocol.consensus.history.checkpoint import start_from
 from hive.protocol.policy.vouching import ENFORCES_POLICIES, READS_NEW_FORMATS
 from hive.transport.tls.proxy import Proxy
 from hive.trust.capability import ISSUE_AGENT, without_assertions
-from hive.trust.crypto.armour import armour
 from hive.trust.crypto.boxes import NONCE_BYTES
 from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.identity.invite import (
-    INVITE,
     EnrolmentAnswer,
     EnrolmentRequest,
     Invite,
     open_answer,
     open_request,
     prove_possession,
-    read_invite,
+    require_unexpired,
     seal_request,
 )
 from hive.trust.identity.issuing import NodePlace, issue_agent
@@ -89,19 +87,19 @@ def join(
 ) -> Made:
     """Creates a home and enrols its node with the invite.
 
-    The invite's name overrides `name`. If neither the invite nor `cell` names a cell, the inviter
+    A single-use invite's name overrides `name`. With a reusable invite, the inviter numbers a name
+    that is missing or taken. If neither the invite nor `cell` names a cell, the inviter
     chooses one that has room. With an invite made by `--writer`, or an `agent_name`, the node
     issues its first agent. `proxy` is used for the request and saved as the node's setting.
     `run` performs the request; in a worker thread of trio, pass `trio.from_thread.run`.
     """
-    invite = read_node_invite(invite_text)
-    name, meta = invite.name or name, start_from(checkpoint_of(invite_text))
-    if read_token(invite_text)[0] == WRITER:
-        agent_name = agent_name or re.sub("[./]", "-", name[:51]) + "-agent"
-    _require_fitting(invite, name, NodePlace(region, zone, cell), agent_name)
-    settings = first_settings(name, agent_name, listen, advertise, invite.addresses)
+    invite = read_node_invite(invite_text, path)
+    meta = start_from(checkpoint_of(invite_text))
+    has_agent = bool(agent_name) or read_token(invite_text)[0] == WRITER
+    _require_fitting(invite, invite.name or name, NodePlace(region, zone, cell), has_agent)
+    settings = first_settings(invite.name or name, agent_name, listen, advertise, invite.addresses)
     settings, via = replace(settings, proxy=proxy), proxy_before_home(proxy)
-    if custody and not agent_name:
+    if custody and not has_agent:
         hint = "omit --custody, or ask for an invite made with --writer"
         raise ConfigError("this node joins without an agent, and its own key is a file", hint=hint)
     require_ready(custody)
@@ -113,18 +111,26 @@ def join(
     records, federation, leaf = run(enrol, path / LETTER_FILE, invite, request, via)
     node = cast("Signed[NodeRecord]", parse_untrusted(records[-1]))
     made, prefixes = node.record, tuple[str, ...]()
-    if agent_name:
+    if has_agent:
+        agent_name = agent_name or _default_agent(made.name)
+        keyring.ensure(AGENT_PREFIX + agent_name, custody)
         agent = _first_agent(keyring, node, agent_name)
         records += (agent.to_bytes(),)
         prefixes = tuple(dict.fromkeys(each.prefix for each in agent.record.capabilities))
-    settings = replace(settings, federation=federation.hex(), namespace=next(iter(prefixes), ""))
+    settings = replace(
+        settings,
+        name=made.name,
+        agent=agent_name,
+        federation=federation.hex(),
+        namespace=next(iter(prefixes), ""),
+    )
     write_private(home.leaf, leaf)
     settle(home, settings, records, meta)
     (path / LETTER_FILE).unlink()
     return Made(
         path=path,
         federation=settings.federation,
-        name=request.name,
+        name=made.name,
         org=invite.org,
         place=NodePlace(made.region, made.zone, made.cell),
         agent=agent_name,
@@ -133,16 +139,29 @@ def join(
     )
 
 
-def read_node_invite(untrusted: str) -> Invite:
-    """An unexpired invite for a node, from its one-line or its armoured form."""
-    kind, body = read_token(untrusted)
-    if kind == ORG:
+def read_node_invite(untrusted: str, home: Path | None = None) -> Invite:
+    """An unexpired invite for a node, from its one-line or its armoured form.
+
+    It may have expired if `home` has sent a request with it: only the answer may have been lost.
+    """
+    invite = parse_invite(untrusted)
+    if isinstance(invite, OrgInvite):
         raise StateError("this invite is for an organisation", hint="use `hive join`")
-    text = armour(INVITE, body) if kind == WRITER else untrusted.encode()
-    invite = read_invite(text, clocks.read().wall_us // 1_000)
+    if home is None or not _earlier_letter(home / LETTER_FILE, invite):
+        _require_unexpired(invite)
     if invite.kind != "node":
         raise StateError("this invite is for an agent", hint="use `hive agent join` on a node")
     return invite
+
+
+def _require_unexpired(invite: Invite) -> None:
+    require_unexpired(invite.not_after_ms, clocks.read().wall_us // 1_000)
+
+
+def _default_agent(node_name: str) -> str:
+    """NODE-agent. A long name keeps its end, where the nodes of a reusable invite differ."""
+    short = node_name if len(node_name) <= 51 else node_name[:45] + node_name[-6:]
+    return re.sub("[./]", "-", short) + "-agent"
 
 
 def _first_agent(keyring: FileKeyring, node: Signed[NodeRecord], name: str) -> Signed[AgentRecord]:
@@ -159,10 +178,10 @@ def _first_agent(keyring: FileKeyring, node: Signed[NodeRecord], name: str) -> S
     )
 
 
-def _require_fitting(invite: Invite, name: str, place: NodePlace, agent_name: str) -> None:
+def _require_fitting(invite: Invite, name: str, place: NodePlace, has_agent: bool) -> None:
     """Raises `ConfigError`, before anything is written, for what the invite does not allow."""
     require_place(NodePlace(invite.region, place.zone or ZONE, place.cell or CELL))
-    if agent_name and not any(each.actions & ISSUE_AGENT for each in invite.capabilities):
+    if has_agent and not any(each.actions & ISSUE_AGENT for each in invite.capabilities):
         hint = f"omit --agent, or ask for `hive invite {name} --writer`"
         raise ConfigError("the invite does not let this node issue agents", hint=hint)
     for what, wanted, bound in (
@@ -185,7 +204,11 @@ async def enrol(
     The request stays in the file `letter` until the caller removes it.
     """
     message = EnrolmentLetter(_letter(letter, invite, request))
-    reply = await ask_inviter(invite.addresses, message, proxy)
+    try:
+        reply = await ask_inviter(invite.addresses, message, proxy)
+    except TransportError:
+        _require_unexpired(invite)
+        raise
     records, federation = _verified(invite, _opened(invite, reply))
     return records, federation, reply.leaf
 
@@ -201,19 +224,27 @@ def _letter(path: Path, invite: Invite, request: EnrolmentRequest) -> bytes:
 
     The earlier answer may have been lost, and a different request would count as a second use.
     """
-    mark = digest("hive/join", invite.secret)
-    kept = read_private(path) if path.exists() else b""
-    if kept[:DIGEST_BYTES] == mark:
-        sent = open_request(invite.secret, kept[DIGEST_BYTES:])
-        for what in ("name", "zone", "cell"):
+    if earlier := _earlier_letter(path, invite):
+        sent = open_request(invite.secret, earlier)
+        for what in ("zone", "cell") if invite.name else ("name", "zone", "cell"):
             if (before := getattr(sent, what)) != getattr(request, what):
                 option = f"with --{what} {before}" if before else f"without --{what}"
                 hint = "repeat that, or ask for a new invite"
                 raise ConfigError(f"this invite was already tried {option}", hint=hint)
-        return kept[DIGEST_BYTES:]
+        return earlier
     sealed = seal_request(invite.secret, request, clocks.entropy(NONCE_BYTES))
-    write_private(path, mark + sealed)
+    write_private(path, _letter_mark(invite) + sealed)
     return sealed
+
+
+def _earlier_letter(path: Path, invite: Invite) -> bytes:
+    """The request that the file holds for this invite; empty if it holds none."""
+    kept = read_private(path) if path.exists() else b""
+    return kept[DIGEST_BYTES:] if kept[:DIGEST_BYTES] == _letter_mark(invite) else b""
+
+
+def _letter_mark(invite: Invite) -> bytes:
+    return digest("hive/join", invite.secret)
 
 
 def _node_request(
@@ -261,15 +292,17 @@ async def ask_inviter(
 
 def _opened(invite: Invite, reply: EnrolmentReply) -> EnrolmentAnswer:
     if not reply.sealed:
+        _require_unexpired(invite)
         raise NotPermitted(
-            "the inviting node refused: the invite is unknown, already used or expired",
-            hint="ask for a new invite; each works once, and only the newest for a name",
+            "the inviting node refused: it does not know the invite",
+            hint="ask for a new invite. A restored node forgets its invites, and releases before "
+            "0.6 give this answer for one that was already used or replaced",
         )
     answer = open_answer(invite.secret, reply.sealed)
     if answer.refusal:
-        raise NotPermitted(
-            f"the inviting node refused: {answer.refusal}", hint="contact that node's operator"
-        )
+        is_spent = answer.refusal.startswith("the invite ")
+        hint = "ask for a new invite" if is_spent else "contact that node's operator"
+        raise NotPermitted(f"the inviting node refused: {answer.refusal}", hint=hint)
     return answer
 
 

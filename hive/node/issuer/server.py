@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
+import trio
+
 from hive.errors import MalformedFrame
 from hive.node import signing
 from hive.node.committing import commit_in_order
@@ -28,6 +30,7 @@ from hive.protocol.limits.bounded import BoundedMap
 from hive.store.lmdb.store import LmdbStore
 from hive.transport.frames import FrameStream
 from hive.trust.envelope import page_envelopes, parse_untrusted
+from hive.trust.identity.invite import named_invite
 from hive.trust.records import PagedRevocation
 from hive.trust.revocation import ROTATED
 from hive.trust.seals.head_tree import HeadPage, PagedHeads
@@ -39,6 +42,8 @@ COLLECT_S: Final = 2
 COLLECT_S_MAX: Final = 30
 """The same for a large seal, within the life of an anonymous stream."""
 UPLOAD_COUNT_MAX: Final = 4
+PEER_WAIT_S: Final = 3
+"""How long a reusable invite waits at an issuer that has met no peer since it started."""
 
 
 class IssuerServer:
@@ -63,6 +68,8 @@ class IssuerServer:
         self._store = store
         self._admit = admit
         self._log = log
+        self._enrolling = trio.Lock()
+        """Held until a new record is admitted, so that concurrent joins keep to the node quota."""
 
     async def serve(self, stream: FrameStream, untrusted: bytes) -> bool:
         """Answers an issuer request on an anonymous stream. Returns False for any other frame."""
@@ -174,12 +181,17 @@ class IssuerServer:
         await stream.send(reply.to_body())
 
     async def _enrol(self, stream: FrameStream, letter: EnrolmentLetter) -> None:
-        reply, ledger, record = await signing.run(self._issuer_service.enrol, letter)
-        self._log_refusals("enrolment_refused")
-        if ledger is not None:
-            await commit_in_order(self._store, [ledger])
-        if record:
-            await self._admit([record])
+        service = self._issuer_service
+        if self._heads and service.invites.is_reusable(named_invite(letter.sealed)):
+            # After a snapshot revert, only the peers' records show the later uses.
+            await self._heads.await_peers(PEER_WAIT_S)
+        async with self._enrolling:
+            reply, ledger, record = await signing.run(service.enrol, letter)
+            self._log_refusals("enrolment_refused")
+            if ledger is not None:
+                await commit_in_order(self._store, [ledger])
+            if record:
+                await self._admit([record])
         await stream.send(reply.to_body())
 
     def _log_refusals(self, event: str) -> None:

@@ -1,7 +1,10 @@
 """Enrols nodes and agents and renews their records, on a node with an issuer key.
 
-Requests are authenticated by the invite's secret or by the key being renewed. An invite is
-single-use, and its use is durable before the reply. New records pass the normal admission checks.
+Requests are authenticated by the invite's secret or by the key being renewed. Each use of an
+invite is durable before the reply. New records pass the normal admission checks.
+
+The issuer enforces its organisation's node quota when it invites or enrols a node. It does not
+refuse a renewal or a restored home for it, because that node may hold the only copy of a write.
 
 The key may be in a device: on the event loop, call the methods that sign through `signing.run`.
 """
@@ -11,15 +14,16 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Final
 
 from hive.custody.device import DeviceSigner
 from hive.custody.file import StoredKey
 from hive.custody.signer import CustodyUnavailable
 from hive.errors import HiveError, MalformedFrame, NotPermitted, StateError
-from hive.federation.file import what_rests_under
+from hive.federation.file import current_orgs, what_rests_under
 from hive.node import clocks, signing
+from hive.node.home import require_record_name
 from hive.node.issuer.agent_signer import ended_issuer, require_same_parent
 from hive.node.issuer.co_owners import with_co_owners
 from hive.node.issuer.messages import (
@@ -35,8 +39,10 @@ from hive.node.issuer.messages import (
     RenewalReply,
 )
 from hive.node.issuer.rate_limit import IssuanceLimit, IssuanceLimitConfig
+from hive.node.issuer.use_tags import last_use, with_use
 from hive.node.placement import ZONE, cell_for, require_place
 from hive.node.signers import Signers
+from hive.protocol.consensus.roster import NodeRoster
 from hive.protocol.core import OwnNode
 from hive.protocol.policy.vouching import Vouching
 from hive.protocol.ports import PutMeta, StoreReader, noted
@@ -49,13 +55,11 @@ from hive.trust.identity.clones import backends_of_clone, source_revocation, wit
 from hive.trust.identity.invite import (
     EnrolmentAnswer,
     EnrolmentRequest,
-    Honoured,
     Invite,
-    InviteLedger,
-    InviteReason,
     seal_answer,
     write_invite,
 )
+from hive.trust.identity.invite_ledger import ENTRY_COUNT_MAX, Honoured, InviteLedger
 from hive.trust.identity.issuing import (
     NodePlace,
     issue_agent,
@@ -86,7 +90,8 @@ DEVICE_UNAVAILABLE: Final = (
 UNCONFIRMED: Final = "the issuer's node was restored, and may lack revocations"
 REFUSAL_COUNT_MAX: Final = 64
 """The most refusals that wait to be logged. Anyone can cause them."""
-_LEDGER: Final = Array(Octets(1, 65_536), 4_096)
+_REFUSAL_BYTES_MAX: Final = 255
+_LEDGER: Final = Array(Octets(1, 65_536), ENTRY_COUNT_MAX)
 NO_INVITES: Final = PutMeta(LEDGER_META, encode(()))
 """Clears the invites of a cloned store, which cannot know which have been used since."""
 
@@ -106,7 +111,9 @@ class IssuerService:
         counts: Counter[str],
         vouching: Vouching | None = None,
         confirmation: Confirmation | None = None,
+        roster: NodeRoster | None = None,
     ) -> None:
+        self._roster = roster
         self.confirmation = confirmation or Confirmation(trust, own.org)
         self.vouching = vouching
         self.trust = trust
@@ -115,12 +122,14 @@ class IssuerService:
         self._signers = signers
         self._counts = counts
         self.allowance = IssuanceLimit(trust, IssuanceLimitConfig())
-        self._ledger = InviteLedger()
+        self.invites = InviteLedger(
+            last_use_seen=partial(last_use, trust, own.org), is_name_taken=self._is_name_taken
+        )
         noted(reader, LEDGER_META, self._restore)
         self.refusals: deque[str] = deque(maxlen=REFUSAL_COUNT_MAX)
 
     def _restore(self, note: bytes) -> None:
-        self._ledger.restore(decode_untrusted(note, _LEDGER, bytes_max=LEDGER_BYTES_MAX))
+        self.invites.restore(decode_untrusted(note, _LEDGER, bytes_max=LEDGER_BYTES_MAX))
 
     @property
     def org(self) -> Inception:
@@ -263,6 +272,7 @@ class IssuerService:
         capabilities: Sequence[Capability],
         addresses: Sequence[str],
         hours: int,
+        uses: int = 1,
     ) -> tuple[str, PutMeta]:
         """Returns a new invite, and the ledger write to commit before handing it out."""
         if not 1 <= hours <= INVITE_HOURS_MAX:
@@ -274,6 +284,8 @@ class IssuerService:
         root, org = self.trust.root, self.trust.chain_of(signed.id)
         if root is None or org is None:
             raise StateError("the issuer's chain is unknown to this node", hint="run `hive repair`")
+        if kind == "node":
+            self._require_free_place()
         invite = Invite(
             federation=self.trust.federation,
             root=root.id,
@@ -290,30 +302,56 @@ class IssuerService:
             not_before_ms=now_ms,
             not_after_ms=now_ms + hours * HOUR_MS,
         )
-        self._ledger.issue(invite, now_ms)
+        self.invites.issue(invite, now_ms, uses)
         return write_invite(invite).decode("ascii"), self._kept()
 
+    def cancel_invite(self, name: str, kind: str) -> PutMeta:
+        """Cancels an open invite. Returns the ledger write to commit."""
+        self.invites.cancel(name, kind, signing.now_ms())
+        return self._kept()
+
+    def _require_free_place(self) -> None:
+        """Raises `NotPermitted` if the organisation's active nodes fill its quota."""
+        org = next(x.record for x in current_orgs(self.trust) if x.record.inception == self.org)
+        count = len(self._roster.active(signing.now_ms(), self.org)) if self._roster else 0
+        if count >= org.node_quota:
+            raise NotPermitted(
+                f"the node quota is full: {count} of {org.node_quota} nodes",
+                hint="on the issuer's node, run `hive revoke NODE --reason retired` or "
+                f"`hive org grant {org.name} --nodes {count + 1}`",
+            )
+
+    def _is_name_taken(self, name: str) -> bool:
+        """Whether a known member of the organisation has this name, even a retired one."""
+        if any(each.record.org == self.org for each in self.trust.named(name, signing.now_ms())):
+            return True
+        listed = (each.member for each in self._roster.entries()) if self._roster else ()
+        return any((each.org, each.name) == (self.org, name) for each in listed)
+
     def _kept(self) -> PutMeta:
-        return PutMeta(LEDGER_META, encode(self._ledger.export()))
+        return PutMeta(LEDGER_META, encode(self.invites.export()))
 
     def enrol(self, letter: EnrolmentLetter) -> tuple[EnrolmentReply, PutMeta | None, bytes]:
-        """Returns the reply, the ledger write to commit first, and the new record's envelope."""
+        """Returns the reply, the ledger write to commit first, and the new record's envelope.
+
+        The caller admits the record before the next enrolment, so that the quota counts it.
+        """
         now_ms = signing.now_ms()
         try:
-            judged = self._ledger.spend(letter.sealed, now_ms)
+            judged = self.invites.spend(letter.sealed, now_ms)
         except MalformedFrame as error:
             self.refusals.append(f"enrolment: {error}")
             return EnrolmentReply(b"", b""), None, b""
         if not isinstance(judged, Honoured):
             self.refusals.append(f"invite {judged.reason.value}: {judged.detail}")
-            is_counted = judged.reason is InviteReason.USED  # strangers must not cause writes
-            return EnrolmentReply(b"", b""), self._kept() if is_counted else None, b""
+            return _refused(judged.invite, judged.detail), None, b""
         try:
             return self._enrol(judged)
         except HiveError as error:
-            answer = EnrolmentAnswer(records=(), refusal=_for_requester(error, str(error)))
-            sealed = seal_answer(judged.invite.secret, answer, clocks.entropy(NONCE_BYTES))
-            return EnrolmentReply(sealed, b""), self._kept(), b""
+            self.refusals.append(f"enrolment: {error}")
+            if not judged.is_repeat:
+                self.invites.refund(letter.sealed)
+            return _refused(judged.invite, _for_requester(error)), None, b""
 
     def _enrol(self, judged: Honoured) -> tuple[EnrolmentReply, PutMeta, bytes]:
         issuer, held = self._require_issuer()
@@ -326,7 +364,7 @@ class IssuerService:
             sealed = seal_answer(judged.invite.secret, answer, clocks.entropy(NONCE_BYTES))
             return EnrolmentReply(sealed, self.leaf_for(before)), self._kept(), b""
         if judged.invite.kind == "node":
-            made = self._new_node(issuer, held, judged.invite, request)
+            made = self._new_node(issuer, held, judged)
             leaf = issue_leaf(made.record, issuer.record, held)
             self._signed_node(made.id)
         else:
@@ -348,6 +386,8 @@ class IssuerService:
                 raise NotPermitted("the identity issued for this invite was revoked")
         elif signing.now_ms() > judged.invite.not_after_ms:
             raise NotPermitted("the invite has expired")
+        elif judged.is_cancelled:
+            raise NotPermitted("the invite was cancelled")
         return found
 
     def newest_of(self, key: PublicKey, org: bytes) -> RecordId | None:
@@ -364,20 +404,24 @@ class IssuerService:
         self,
         issuer: Signed[IssuerRecord],
         held: StoredKey,
-        invite: Invite,
-        request: EnrolmentRequest,
+        judged: Honoured,
     ) -> Signed[NodeRecord]:
+        invite, request, use = judged.invite, judged.request, judged.use
+        self._require_free_place()
+        if use:
+            require_record_name(use.name)
         now_ms, place = signing.now_ms(), self._place(invite, request)
         if self.vouching:
             self.vouching.check_joiner(request.storage_backends, now_ms)
+        backends = self._tagged(with_use(place.storage_backends, use), now_ms)
         return issue_node(
             issuer,
             held,
-            name=invite.name or request.name,
+            name=use.name if use else invite.name or request.name,
             key=request.key,
             datagram_key=request.datagram_key,
             next_key_digest=Digest(request.next_key_digest),
-            place=replace(place, storage_backends=self._tagged(place.storage_backends, now_ms)),
+            place=replace(place, storage_backends=backends),
             custody_class=request.custody_class,
             capabilities=invite.capabilities,
             not_before_ms=now_ms,
@@ -499,8 +543,7 @@ class IssuerService:
         except HiveError as error:
             self._counts["renewals_refused"] += 1
             self.refusals.append(f"{kind}: {error}")
-            said = f"{error} ({error.hint})" if error.hint else str(error)
-            return RenewalReply((), b"", _for_requester(error, said)), b""
+            return RenewalReply((), b"", _for_requester(error)), b""
         self._counts["renewals_granted"] += 1
         return answered
 
@@ -609,6 +652,17 @@ def _require_own_signature(letter: RenewalLetter) -> None:
         raise NotPermitted("the request is not signed by the key")
 
 
-def _for_requester(error: HiveError, text: str) -> str:
+def _refused(invite: Invite | None, why: str) -> EnrolmentReply:
+    """A refusal that only the invite's holders can read; empty for an unknown invite."""
+    if invite is None:
+        return EnrolmentReply(b"", b"")
+    answer = EnrolmentAnswer(records=(), refusal=why)
+    return EnrolmentReply(seal_answer(invite.secret, answer, clocks.entropy(NONCE_BYTES)), b"")
+
+
+def _for_requester(error: HiveError) -> str:
     """The refusal text to send. A device's error is replaced: it names local files and hosts."""
-    return DEVICE_UNAVAILABLE if isinstance(error, CustodyUnavailable) else text[:200]
+    if isinstance(error, CustodyUnavailable):
+        return DEVICE_UNAVAILABLE
+    text = f"{error} ({error.hint})" if error.hint else str(error)
+    return text.encode()[:_REFUSAL_BYTES_MAX].decode(errors="ignore")

@@ -54,6 +54,8 @@ META: Final = "org-requests"
 NO_REQUESTS: Final = PutMeta(META, encode(()))
 """Clears the ledger of a restored store, which cannot know what was decided after the backup."""
 ENTRY_COUNT_MAX: Final = 128
+_CANCELLED_MS: Final = 0
+"""The expiry that marks a cancelled invite. Releases up to 0.5 report it as expired."""
 _STORED: Final = Array(Fields((Octets(0, REQUEST_BYTES_MAX),) * 2), ENTRY_COUNT_MAX)
 
 
@@ -68,6 +70,12 @@ class Entry:
 
     invite: OrgInvite | None
     request: Request | None
+
+    @property
+    def unused_invite(self) -> OrgInvite | None:
+        """The invite, unless it was used or cancelled. It may have expired."""
+        is_unused = self.invite and self.invite.not_after_ms != _CANCELLED_MS and not self.request
+        return self.invite if is_unused else None
 
     @property
     def is_open(self) -> bool:
@@ -277,6 +285,8 @@ class RequestLedger:
         ):
             raise NotPermitted("the request is not signed by the organisation's key")
         if entry.request is None:
+            if entry.unused_invite is None:
+                raise NotPermitted("the invite was cancelled: it was withdrawn or replaced")
             if not entry.is_open:
                 raise NotPermitted("the invite has expired")
             if not invite.offers(card):
@@ -300,10 +310,11 @@ class RequestLedger:
 
 
 def _withdraw(entries: list[Entry], name: str) -> bool:
-    unused = [e for e in entries if e.invite and e.invite.name == name and not e.request]
-    for entry in unused:
-        entries.remove(entry)
-    return bool(unused)
+    for entry in entries:
+        if (invite := entry.unused_invite) and invite.name == name:
+            entry.invite = replace(invite, not_after_ms=_CANCELLED_MS)
+            return True
+    return False
 
 
 def _append(entries: list[Entry], entry: Entry) -> None:

@@ -1,20 +1,15 @@
-"""Invites: one-time secrets that enrol a node or agent, and the messages that they encrypt.
+"""Invites: secrets that enrol nodes or an agent, and the messages that they encrypt.
 
 An invite contains the federation (id and newest root), the issuer and its addresses, and the
 offered kind, name and capabilities. The request and the answer are encrypted with keys derived from
 its secret, one per direction, so joining needs only the invite. It is a bearer credential: send it
-as you would a password. It works once, and for at most a day.
+as you would a password. It works for at most a day; `invite_ledger` counts its uses.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections import OrderedDict
-from collections.abc import Iterable
-from contextlib import suppress
-from dataclasses import replace
-from enum import StrEnum
-from typing import Annotated, Final, TypeAlias
+from typing import Annotated, Final
 
 from hive.errors import ConfigError, MalformedFrame, StateError
 from hive.lazy_dataclass import dataclass
@@ -24,7 +19,7 @@ from hive.trust.crypto.keys import SIGNATURE_BYTES, PublicKey, SigningKey, is_so
 from hive.trust.crypto.secrets_at_rest import NONCE_BYTES, open_secret, seal_secret
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
 from hive.trust.records import HOUR_MS, RECORD_BYTES_MAX
-from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text, decode_untrusted, encode
+from hive.wire.codec import Array, Fields, Integer, Octets, Text, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES, Digest, digest
 from hive.wire.schema import Many, Record, label_of_untrusted, record
 
@@ -133,7 +128,7 @@ def invite_id(secret: bytes) -> Digest:
 
 def write_invite(invite: Invite) -> bytes:
     """The invite as text for a file or a mail."""
-    _require_sound(invite)
+    require_sound(invite)
     return armour(INVITE, invite.to_body())
 
 
@@ -157,7 +152,8 @@ def require_unexpired(not_after_ms: int, now_ms: int) -> None:
         )
 
 
-def _require_sound(invite: Invite) -> None:
+def require_sound(invite: Invite) -> None:
+    """Raises `ConfigError` if the invite has an invalid lifetime or kind."""
     if not 0 < invite.not_after_ms - invite.not_before_ms <= INVITE_LIFE_MS_MAX:
         raise ConfigError(
             "an invite's lifetime must be at most 24 hours", hint="choose a shorter lifetime"
@@ -231,139 +227,3 @@ def open_message(secret: bytes, direction: bytes, untrusted: bytes, bytes_max: i
     if named != invite_id(secret) or opened is None:
         raise MalformedFrame("the message was not sealed with this invite's secret")
     return opened
-
-
-# The inviter's side.
-
-
-class InviteReason(StrEnum):
-    """Why an invite is not honoured."""
-
-    UNKNOWN = "unknown"
-    EXPIRED = "expired"
-    USED = "used"
-
-
-@record("invite-entry", 1, bytes_max=RECORD_BYTES_MAX + 512)
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LedgerEntry(Record):
-    """One issued invite and what became of it; `used_by` is the digest of the request."""
-
-    invite: Annotated[bytes, Octets(1, RECORD_BYTES_MAX)]
-    is_used: Annotated[bool, Flag()]
-    used_by: _Id
-    used_at_ms: _Number
-    refused_count: _Number
-
-
-@dataclass(frozen=True, slots=True)
-class Honoured:
-    """An accepted request. `is_repeat` marks a retransmission of the same bytes."""
-
-    invite: Invite
-    request: EnrolmentRequest
-    is_repeat: bool
-
-
-@dataclass(frozen=True, slots=True)
-class InviteRefusal:
-    """Why an invite was refused, for the log."""
-
-    reason: InviteReason
-    detail: str
-
-
-Judged: TypeAlias = Honoured | InviteRefusal
-
-
-@dataclass(slots=True)
-class _Issued:
-    invite: Invite
-    entry: LedgerEntry
-
-
-class InviteLedger:
-    """The single-use invites that this node issued. Bounded; the caller persists `export()`."""
-
-    def __init__(self, invite_count_max: int = 1_024) -> None:
-        self._invite_count_max = invite_count_max
-        self._issued: OrderedDict[Digest, _Issued] = OrderedDict()
-
-    def issue(self, invite: Invite, now_ms: int) -> None:
-        """Records a new invite, replacing any unused one for the same name.
-
-        Drops expired invites first, and raises `StateError` if the ledger is still full.
-        """
-        _require_sound(invite)
-        self._drop_expired(now_ms)
-        self._withdraw(invite.kind, invite.name)
-        if len(self._issued) >= self._invite_count_max:
-            raise StateError(
-                f"the limit of {self._invite_count_max} open invites has been reached",
-                hint="wait until some have expired",
-            )
-        entry = LedgerEntry(
-            invite=invite.to_body(),
-            is_used=False,
-            used_by=bytes(DIGEST_BYTES),
-            used_at_ms=0,
-            refused_count=0,
-        )
-        self._issued[invite.id] = _Issued(invite, entry)
-
-    def find(self, invite: Digest) -> Invite | None:
-        """An issued invite, even if used or expired. Its secret decrypts the request."""
-        issued = self._issued.get(invite)
-        return issued.invite if issued else None
-
-    def spend(self, untrusted_request: bytes, now_ms: int) -> Judged:
-        """Opens a sealed request and spends its invite, once.
-
-        The same bytes again are a retransmission and get the same answer; any others are refused.
-        Raises `MalformedFrame`, and spends nothing, where the request was not sealed with it.
-        """
-        named = named_invite(untrusted_request)
-        issued = self._issued.get(named)
-        if issued is None:
-            return InviteRefusal(InviteReason.UNKNOWN, named.hex()[:12])
-        opened = open_request(issued.invite.secret, untrusted_request)
-        request = digest("hive/enrolment-request", untrusted_request)
-        if issued.entry.is_used and issued.entry.used_by == request:
-            return Honoured(issued.invite, opened, True)
-        if issued.entry.is_used:
-            issued.entry = replace(issued.entry, refused_count=issued.entry.refused_count + 1)
-            detail = f"invite for {issued.invite.name!r}, attempt {issued.entry.refused_count + 1}"
-            return InviteRefusal(InviteReason.USED, detail)
-        if now_ms > issued.invite.not_after_ms:
-            return InviteRefusal(InviteReason.EXPIRED, f"invite for {issued.invite.name!r}")
-        issued.entry = replace(issued.entry, is_used=True, used_by=request, used_at_ms=now_ms)
-        return Honoured(issued.invite, opened, False)
-
-    def export(self) -> tuple[bytes, ...]:
-        """The encoded entries, for the caller to store and pass to `restore`."""
-        return tuple(issued.entry.to_body() for issued in self._issued.values())
-
-    def restore(self, bodies: Iterable[bytes]) -> None:
-        """Loads the output of `export`; raises `MalformedFrame` before changing anything.
-
-        Invites in an unsupported format are dropped.
-        """
-        restored: OrderedDict[Digest, _Issued] = OrderedDict()
-        for body in bodies:
-            entry = LedgerEntry.from_body_untrusted(body)
-            with suppress(MalformedFrame):
-                invite = Invite.from_body_untrusted(entry.invite)
-                restored[invite.id] = _Issued(invite, entry)
-        self._issued = restored
-
-    def _withdraw(self, kind: str, name: str) -> None:
-        """Cancels the unused invites for a name, in case one went to the wrong person."""
-        for key, issued in tuple(self._issued.items()):
-            is_same = name and (issued.invite.kind, issued.invite.name) == (kind, name)
-            if is_same and not issued.entry.is_used:
-                del self._issued[key]
-
-    def _drop_expired(self, now_ms: int) -> None:
-        ended = [key for key, issued in self._issued.items() if now_ms > issued.invite.not_after_ms]
-        for key in ended:
-            del self._issued[key]

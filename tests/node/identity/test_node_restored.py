@@ -112,7 +112,7 @@ def test_an_invite_used_after_the_backup_stays_used(tmp_path: Path) -> None:
             await joined("acme-2", invite)
         put_back(home, tmp_path / "monday")
         async with federation(home) as (one,):
-            with pytest.raises(NotPermitted, match="already used"):
+            with pytest.raises(NotPermitted, match="does not know the invite"):
                 await joined("thief", invite)
             invite = (await one.call("invite", name="acme-3", region="us-east"))["invite"]
             await joined("acme-3", invite)

@@ -15,11 +15,7 @@ from hive.trust.crypto.secrets_at_rest import RANDOM_PASSPHRASE, open_secret, se
 from hive.trust.identity.invite import (
     EnrolmentAnswer,
     EnrolmentRequest,
-    Honoured,
     Invite,
-    InviteLedger,
-    InviteReason,
-    InviteRefusal,
     open_answer,
     open_request,
     prove_possession,
@@ -28,6 +24,7 @@ from hive.trust.identity.invite import (
     seal_request,
     write_invite,
 )
+from hive.trust.identity.invite_ledger import Honoured, InviteLedger, InviteReason, InviteRefusal
 from hive.trust.records import DAY_MS
 
 FED = build()
@@ -119,7 +116,7 @@ def ledger() -> InviteLedger:
 
 def test_second_use_is_refused_and_counted() -> None:
     """Threat (unauthenticated sender): Reusing an invite.
-    Defence: One use, proof of its secret; restored stores honour no invites.
+    Defence: Counted uses, proof of its secret; restored stores honour no invites.
     """
     issued = ledger()
     first = issued.spend(sealed(), NOW_MS)
@@ -174,7 +171,7 @@ def test_a_new_invite_cancels_the_unused_one_for_the_same_name() -> None:
     issued.issue(invite(secret=b"u" * 32), NOW_MS)
     refusal = issued.spend(sealed(), NOW_MS)
     assert isinstance(refusal, InviteRefusal)
-    assert refusal.reason is InviteReason.UNKNOWN
+    assert refusal.reason is InviteReason.CANCELLED
 
 
 def test_ledger_is_bounded_and_expired_invites_make_room() -> None:

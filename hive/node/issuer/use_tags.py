@@ -1,0 +1,33 @@
+"""Notes in a node's record which use of a reusable invite admitted it.
+
+A disk that is reverted to a snapshot loses uses from its invite ledger. The issuer counts them
+again from the records of the nodes that it meets. The tag is an entry of `storage_backends`, where
+it is signed, survives renewals and is ignored by older releases.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from hive.trust.capability import REGION_COUNT_MAX
+from hive.trust.identity.invite_ledger import InviteUse
+from hive.trust.records import NodeRecord
+from hive.trust.verification.state import TrustState
+
+_TAG: Final = re.compile(r"invite:([0-9a-f]{12}):([0-9]{1,4})")
+
+
+def with_use(backends: Sequence[str], use: InviteUse | None) -> tuple[str, ...]:
+    """The `storage_backends` of a new node. A tag that the requester sent is dropped."""
+    tags = [f"invite:{use.invite.hex()[:12]}:{use.number}"] if use else []
+    return (*tags, *(each for each in backends if not _TAG.fullmatch(each)))[:REGION_COUNT_MAX]
+
+
+def last_use(trust: TrustState, org: bytes, invite: bytes) -> int:
+    """The highest use of an invite among the organisation's known node records; 0 if none."""
+    records = (signed.record for signed in trust.records_of(NodeRecord))
+    own = (each for each in records if isinstance(each, NodeRecord) and each.org == org)
+    tags = filter(None, (_TAG.fullmatch(text) for each in own for text in each.storage_backends))
+    return max((int(tag[2]) for tag in tags if invite.hex().startswith(tag[1])), default=0)
