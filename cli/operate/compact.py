@@ -13,9 +13,9 @@ def compact(session: Session) -> None:
 
     Nodes do this by themselves within `erase_within_s`; this command does it now. A running node
     keeps serving, and first deletes the trust records that nothing needs.
-    For a stopped node it also verifies the store and has the indexes rebuilt. The
-    disk needs room for a copy of the store. Blocks of the deleted file may remain on the device;
-    use disk encryption to protect them.
+    For a stopped node it also verifies the store, and has the indexes rebuilt if an erasure was
+    still pending. The disk needs room for a copy of the store.
+    Blocks of the deleted file may remain on the device; use disk encryption to protect them.
     """
     from hive.node.home import Home
     from hive.node.identity.records import compact as compact_home
