@@ -15,9 +15,11 @@ from hive.client.client import Client, connect
 from hive.errors import NotPermitted, StateError
 from hive.memory.credentials import credential_in
 from hive.memory.projects import Project
+from hive.node.hosts.repositories import Repository
 
 from ..common.session import Session
 from .connection import LocalNode, agent_options
+from .projects import open_project
 
 if TYPE_CHECKING:
     from hive.importers.marks import Marks
@@ -67,7 +69,7 @@ def destination_of(client: Client, project: str) -> str:
     return Project(default, project).conversations
 
 
-def capture(session: Session, agent: str, project: str, transcript: Path) -> None:
+def capture(session: Session, agent: str, repository: Repository | None, transcript: Path) -> None:
     """Stores the messages that the project's conversations do not have yet."""
     from hive.importers.files import read
     from hive.importers.model import destination
@@ -77,7 +79,9 @@ def capture(session: Session, agent: str, project: str, transcript: Path) -> Non
     with closing(LocalNode(session)) as node:
         node.ensure(agent, may_create=False)
     with connect(session.home, **agent_options(agent)) as client, _marks(session.home) as marks:
-        namespace = destination_of(client, project)
+        if (project := open_project(client, repository, session.home)).is_off:
+            return
+        namespace = destination_of(client, project.name)
         where = marks.name_of(destination(namespace, client.call("destination")["author"]))
         # By text, because a resumed or forked session repeats its messages under new ids.
         by_text = {item.digest(where): item for item in _screened(document.items)[::-1]}

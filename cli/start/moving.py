@@ -25,7 +25,7 @@ from hive.moving.transfer import transfer
 from hive.node.config import NodeConfig
 from hive.node.home import first_settings, initialise
 from hive.transport.addresses import format_address
-from hive.trust.capability import ALL_ACTIONS
+from hive.trust.capability import ALL_ACTIONS, covers_namespace
 
 from ..common.detached import stop_node
 from ..common.new_node import check_listen, start_node, upgrade_new_home
@@ -240,6 +240,13 @@ def _described(plan: Plan, switch: Switch, network: NodeConfig) -> str:
         lines.append(f"Writes that await approval ({count}) are lost: see `hive policy pending`.")
     if COMMONS in aliases:
         lines.append(f"On this node, `{COMMONS}` will mean your own tree, not the federation's.")
+    elif any(covers_namespace(COMMONS, each) for each in survey["namespaces"]):
+        lines.append(
+            f"Your `{COMMONS}` becomes the private {plan.namespace(COMMONS)}. Afterwards, "
+            f"`{COMMONS}` is the federation's, which other organisations read."
+        )
+    if real := [x for x in plan.offer.shared if x.partition("/")[0] in aliases.keys() - {COMMONS}]:
+        lines.append(f"These names will mean the shared namespaces, not yours: {_some(real)}.")
     if left := [each["name"] for each in survey["agents"] if each["name"] not in plan.agents]:
         lines.append(
             f"These agents are not issued again; {plan.default_agent} takes over their memories: "

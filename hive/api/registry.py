@@ -17,6 +17,7 @@ TOPICS: Final = (
     "durability",
     "capabilities",
     "memories.context",
+    "hosts.projects",
     "coordination.claims",
     "credentials.tasks",
     "graph.queries",

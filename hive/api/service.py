@@ -161,7 +161,7 @@ class Api:
         if found.agents:
             await self.prepare(caller, agent)
             if self.node.settings.namespace_aliases:
-                resolve_aliases(self.node.settings, named)
+                resolve_aliases(self.node, named)
         timeout_s = named.pop("must_see_timeout_s", MUST_SEE_TIMEOUT_S)
         if ids := named.pop("must_see", ()):
             # A call of its own, so that the read is authorised and dated after the wait.

@@ -1,17 +1,23 @@
 """The namespaces of one person's projects.
 
 Personal memories are in the agent's default namespace itself, such as `home`. The project `shop` is
-`home/shop` and what is below it. Its captured conversations are in `home/conversations/shop`.
+`home/shop` and what is below it, unless it is *bound* to another namespace, such as a colleague's.
+Its captured conversations are always in `home/conversations/shop`.
 """
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple
 
 from hive.trust.capability import covers_namespace
 
 CONVERSATIONS: Final = "conversations"
 """The segment above all captured conversations. No project has this name."""
+ANNOUNCEMENTS: Final = "hive.projects"
+"""The segment in which a person's nodes announce projects to each other. Also reserved."""
+UNNAMED_ORG: Final = "home"
+"""The organisation of a home that was created without a name."""
 
 
 class Project(NamedTuple):
@@ -19,20 +25,61 @@ class Project(NamedTuple):
 
     personal: str
     name: str
+    bound: str = ""
+    """The namespace of its writes, if that is not its own."""
+    other_names: tuple[str, ...] = ()
+    """Further names under which the same repository has memories."""
+    left: tuple[str, ...] = ()
+    """Shared namespaces that it no longer reads or writes."""
+    founder: str = ""
+    """The person whose organisation is called `home`, as an invite named them."""
+    is_off: bool = False
+    is_exclusive: bool = False
+    """Also hides what is outside `personal`, so that one read can cover two trees."""
+
+    @classmethod
+    def from_result(cls, result: Mapping[str, Any]) -> Project:
+        """From the result of the operation `project`."""
+        given = {name: result[name] for name in cls._fields if name in result}
+        return cls(**given | {name: tuple(given[name]) for name in ("other_names", "left")})
 
     @property
     def namespace(self) -> str:
         """Where its memories are written."""
-        return f"{self.personal}/{self.name}".rstrip("/")
+        return self.bound or f"{self.personal}/{self.name}".rstrip("/")
+
+    @property
+    def namespaces(self) -> tuple[str, ...]:
+        """Where its memories are read, `namespace` first. Empty outside a project."""
+        own = (f"{self.personal}/{each}" for each in (self.name, *self.other_names))
+        found = dict.fromkeys((self.namespace, *own) if self.name else ())
+        return tuple(each for each in found if each not in self.left)
 
     @property
     def conversations(self) -> str:
         """Where its conversations are captured."""
         return f"{self.personal}/{CONVERSATIONS}/{self.name}".rstrip("/")
 
+    def has_left(self, namespace: str) -> bool:
+        """Whether the project was once shared in this namespace, and no longer is."""
+        is_current = covers_namespace(self.namespace, namespace)
+        return not is_current and any(covers_namespace(each, namespace) for each in self.left)
+
     def hides(self, namespace: str) -> bool:
-        """Whether the namespace belongs to another project."""
-        if namespace in (self.personal, self.conversations):
+        """Whether a host in this project does not read the namespace."""
+        captured = (f"{self.personal}/{CONVERSATIONS}/{each}" for each in self.other_names)
+        if namespace in (self.personal, self.conversations, *captured):
             return False
-        is_own = self.name and covers_namespace(self.namespace, namespace)
-        return not is_own and covers_namespace(self.personal, namespace)
+        if any(covers_namespace(each, namespace) for each in self.namespaces):
+            return False
+        is_other_project = covers_namespace(self.personal, namespace)
+        return is_other_project or self.is_exclusive or self.has_left(namespace)
+
+    def with_people(self, result: Any) -> Any:
+        """Adds `person` to the founder's items in a result, because `home` names nobody."""
+        if self.founder and isinstance(result, list):
+            return [self.with_people(each) for each in result]
+        if not (self.founder and isinstance(result, dict)):
+            return result
+        named = {k: v if k == "metadata" else self.with_people(v) for k, v in result.items()}
+        return named | ({"person": self.founder} if named.get("org_name") == UNNAMED_ORG else {})

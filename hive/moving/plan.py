@@ -151,13 +151,19 @@ class Plan:
         return (self.into, *map(self.namespace, self.survey["namespaces"]))
 
     def aliases(self, default_namespace: str) -> dict[str, str]:
-        """The old trees by their first segment. An unused `commons` becomes the federation's."""
+        """The old trees by their first segment. An unused `commons` becomes the federation's.
+
+        So does that of a personal home, if the invite shares `commons`.
+        """
         used = [*self.survey["namespaces"], default_namespace]
         used += (name for name in self.survey["owned"] if _root(name) != COMMONS)
         for agent in self.survey["agents"]:
             if self.agents.get(agent["name"]):
                 used += (each["prefix"] for each in agent["capabilities"])
         roots = sorted({_root(name) for name in used} - {"", self.into})
+        offers_commons = any(_root(name) in ("", COMMONS) for name, _ in self.offer.rights)
+        if COMMONS in roots and offers_commons and self.survey["is_personal"]:
+            roots.remove(COMMONS)
         return {root: self.namespace(root) for root in roots}
 
     def _capabilities_of(self, agent: View) -> list[Mapping[str, Any]] | None:

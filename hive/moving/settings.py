@@ -80,7 +80,7 @@ def moved_settings(
     earlier = (each.partition("=") for each in before.namespace_aliases)
     aliases = plan.aliases(before.namespace) | {old: plan.namespace(x) for old, _, x in earlier}
     interest = list(map(plan.namespace, before.interest))
-    if COMMONS not in aliases:  # the name now means the federation's
+    if COMMONS not in aliases:  # after the move, it is the new federation's shared namespace
         interest += (each for each in before.interest if each.partition("/")[0] == COMMONS)
     screened = (plan.namespace(each) for each in before.refuse_credentials if each != "*")
     is_default_window = before.offline_recall_days == RECALL_DAYS

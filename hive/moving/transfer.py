@@ -89,6 +89,7 @@ async def transfer(
             }
             kept = list(meta_that_is(old.store, Move.KEPT))
             await trio.to_thread.run_sync(new.store.apply, kept)
+            await new.projects.carry_from(old.projects, plan.namespace)
             fetched = _outside_interest(old, new, plan)
         if fetched:
             await trio.to_thread.run_sync(compact, switch.new, fetched)

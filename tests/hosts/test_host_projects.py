@@ -1,29 +1,26 @@
 """The project of a folder, and what the tools see in one."""
 
 import json
+import re
 import shutil
 import subprocess
 from functools import partial
+from itertools import count
 
 import pytest
 import trio
 
-from cli.mcp.projects import project_of
+from cli.mcp.projects import open_project
+from hive.memory.projects import Project
+from hive.node.hosts.repositories import repository_of
 from hive.server.mcp.catalogue import recorded
-from hive.server.mcp.server import Toolbox
+from hive.server.mcp.server import Toolbox, Workspace
+from tests.hosts.repositories import repository
 
 
 @pytest.fixture
-def name_of(tmp_path):
-    (home := tmp_path / "home").mkdir()
-    (home / "config.toml").touch()
-    return lambda folder: project_of(str(folder), home)
-
-
-def repository(folder, origin=""):
-    (folder / ".git").mkdir(parents=True)
-    (folder / ".git/config").write_text(f'[remote "origin"]\n\turl = {origin}\n' * bool(origin))
-    return folder
+def name_of(served):
+    return lambda at: open_project(served.operator, repository_of(str(at)), served.home).name
 
 
 @pytest.mark.parametrize(
@@ -32,13 +29,13 @@ def repository(folder, origin=""):
         ("My Shop", "my-shop"),
         ("_Café (2).", "cafe-2"),
         ("commons", "commons"),
-        ("conversations", "conversations-2"),
+        ("conversations", "conversations-[0-9a-f]{8}"),
         ("日本語", "project-77710aed"),
         ("x" * 200, "x" * 56),
     ],
 )
 def test_any_folder_name_gives_a_valid_project(name_of, tmp_path, folder, name):
-    assert name_of(repository(tmp_path / folder)) == name
+    assert re.fullmatch(name, name_of(repository(tmp_path / folder)))
 
 
 @pytest.mark.skipif(not shutil.which("git"), reason="needs git")
@@ -60,19 +57,63 @@ def test_worktrees_and_subfolders_are_one_project(name_of, tmp_path, user):
 def test_namesakes_are_separate_and_a_moved_or_cloned_repository_is_the_same(name_of, tmp_path):
     first = repository(tmp_path / "a/api", "git@example.org:Acme/api.git")
     other = repository(tmp_path / "b/api", "https://example.org/bell/api")
-    local = repository(tmp_path / "c/API")
-    clone = repository(tmp_path / "d/api", "https://ann:pw@example.org/acme/api/")
-    assert list(map(name_of, (first, other, local, clone))) == ["api", "api-2", "api-3", "api"]
-    assert name_of(other.rename(tmp_path / "renamed")) == "api-2"
-    assert name_of(local.rename(tmp_path / "api")) == "api-3"
+    local, second_local = (repository(tmp_path / each / "API") for each in "cd")
+    names = list(map(name_of, (first, other, local, second_local)))
+    assert len(set(names)) == 4
+    assert name_of(repository(tmp_path / "review", "https://example.org/acme/api")) == names[0]
+    assert name_of(repository(tmp_path / "copy", "../a/api")) == names[0]
+    assert name_of(other.rename(tmp_path / "renamed")) == names[1]
+    assert name_of(local.rename(tmp_path / "elsewhere")) == names[2]
+    for folder, origin in ((first, "https://example.org/corp/api"), (second_local, "")):
+        shutil.rmtree(folder)
+        assert name_of(repository(folder, origin)) not in names
+
+
+def test_a_repository_that_gains_an_origin_keeps_its_project(name_of, tmp_path, served):
+    assert name_of(folder := repository(tmp_path / "draft")) == "draft"
+    url = "https://ann:hunter2@example.org/acme/final"
+    (folder / ".git/config").write_text(f'[remote "origin"]\nurl = {url}')
+    assert name_of(folder) == name_of(repository(tmp_path / "clone", url)) == "draft"
+    stored = b"".join(x.read_bytes() for x in served.home.rglob("*") if x.is_file())
+    assert b"hunter2" not in stored
+    assert bytes(folder) not in stored
+
+
+def test_the_urls_of_one_repository_give_one_origin(tmp_path, user):
+    (user / ".gitconfig").write_text('[url "git@example.org:"]\n  insteadOf = ex:\n')
+    (user / ".ssh").mkdir()
+    (user / ".ssh/config").write_text("Host work\n  HostName example.org\n")
+    groups = [
+        [
+            "git@example.org:Acme/api.git",
+            "ssh://git@ssh.example.org:2222/acme/api",
+            "https://ann:p@ss@example.org:443/acme/api.git/?token=1",
+            '"https://example.org/scm/acme/api" ; a comment',
+            "ex:acme/api",
+            "work:acme/api",
+        ],
+        ["git@ssh.dev.azure.com:v3/acme/web/api", "https://acme@dev.azure.com/acme/web/_git/api"],
+        [f"{tmp_path}/api.git", f"file://{tmp_path}/api.git/"],
+        ["https://example.com/acme/api"],
+        ["https://example.org:8443/acme/api"],
+        ["ann@example.org:api"],
+        ["bob@example.org:api"],
+    ]
+    folders = (tmp_path / str(number) for number in count())
+    found = [{repository_of(str(repository(next(folders), x))).origin for x in g} for g in groups]
+    assert [len(each) for each in found] == [1] * len(groups)
+    assert len(set().union(*found)) == len(groups)
 
 
 def use(served, project, profile, tool, /, agent="me", **arguments):
     async def backend(_, name, given):
         return served.operator.call(name, agent=agent, **given), org
 
+    async def find_project(_):
+        return Project("home", project)
+
     org = served.operator.capabilities()["org_id"]
-    box = Toolbox(backend, profile, None, lambda _: "", recorded(), project)
+    box = Toolbox(backend, profile, None, lambda _: "", recorded(), Workspace(find_project, True))
     reply = trio.run(box.call, None, box.tools[f"memory_{tool}"], arguments)
     return reply.text if reply.is_error else json.loads(reply.text)
 

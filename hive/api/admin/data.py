@@ -16,6 +16,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.drafts import refused
 from hive.api.calls.operation import operation
 from hive.api.calls.pacing import from_base64, paced_map
+from hive.api.memories.scoping import real_namespace
 from hive.errors import ConfigError, StateError
 from hive.memory.deltas.delta import parse_delta_untrusted
 from hive.node.views import View, absent_count
@@ -35,8 +36,7 @@ async def bundle(
     place: Annotated[str, "The `next` of the previous part of a large namespace."] = "",
 ) -> View:
     """Export some deltas, or a namespace, as an evidence bundle that verifies offline."""
-    real = call.node.settings.real_namespace
-    wanted = None if namespace is None else call.namespace(real(namespace))
+    wanted = None if namespace is None else call.namespace(real_namespace(call.node, namespace))
     named = await paced_map(call.find, ids)
     for held in named:
         call.disclose(held.delta.header.namespace, [held.delta.id])

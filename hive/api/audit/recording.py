@@ -31,6 +31,7 @@ from hive.api.calls.call import Call, Caller
 from hive.api.calls.operation import Operation
 from hive.api.durability import acknowledged_ids
 from hive.api.graph.arguments import scope_of
+from hive.api.memories.scoping import real_namespace
 from hive.errors import HiveError, LocalError, Refused, ResourceError
 from hive.graph.index import GraphIndex
 from hive.graph.view import View
@@ -109,7 +110,7 @@ async def record_failure(
     found = _consulted(call, operation) if call and isinstance(error, LocalError) else {}
     named = call.scope.name if call else ""
     if not is_namespace(named) and (named := _prefix_in(arguments)):
-        named = node.settings.real_namespace(named)
+        named = real_namespace(node, named)
     is_read = operation.read_only or operation.needs & RECALL
     is_refused = is_denial(error) or (is_read and isinstance(error, Refused))
     if is_refused and (is_read or operation.needs) and not (call and call.denied):

@@ -39,7 +39,7 @@ from hive.memory.deltas.log import Held
 from hive.memory.deltas.tasks import task_markers
 from hive.memory.durability import LOCAL, require_class
 from hive.memory.namespaces import COMMONS
-from hive.memory.projects import Project
+from hive.memory.projects import ANNOUNCEMENTS, Project
 from hive.node import clocks
 from hive.node.admission import is_denial, require_admissible
 from hive.node.approvals.pending_writes import request_approval
@@ -193,6 +193,13 @@ def _for_task(task: TaskScope, namespace: str, drafts: Sequence[Draft]) -> list[
             raise task.refusal(f"write a {kind.name.lower()} delta in {namespace}")
     markers = task_markers(task.name)
     return [replace(each, parents=(*each.parents, *markers)) for each in drafts]
+
+
+def _require_only_forgets(namespace: str, drafts: Sequence[Draft]) -> None:
+    """A model that could announce a project could start sharing it."""
+    if any(each.kind != Kind.FORGET for each in drafts):
+        hint = "choose another namespace"
+        raise NotPermitted(f"only the node's operator may write in {namespace}", hint=hint)
 
 
 class Call:
@@ -536,6 +543,8 @@ class Call:
 
         A call with several effects checks all its writes first. Returns the drafts to sign.
         """
+        if namespace.endswith(f"/{ANNOUNCEMENTS}") and not self.caller.is_operator:
+            _require_only_forgets(namespace, drafts)
         try:
             if self.caller.task and not is_signed:
                 drafts = _for_task(self.caller.task, namespace, drafts)

@@ -9,18 +9,50 @@ from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call, CallScope
 from hive.api.calls.operation import Operation
 from hive.errors import ConfigError
-from hive.memory.namespaces import SEGMENT_COUNT_MAX, is_namespace
+from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace
 from hive.memory.projects import Project
 from hive.memory.scopes import segment_of
-from hive.node.config import NodeConfig
-from hive.trust.capability import NAMESPACE_BYTES_MAX
+from hive.node.node import Node
+from hive.trust.capability import NAMESPACE_BYTES_MAX, RECALL, covers_namespace
 
 
-def resolve_aliases(settings: NodeConfig, arguments: dict[str, Any]) -> None:
+def real_namespace(node: Node, name: str) -> str:
+    """Resolves a move's alias, unless the name is that of a namespace in this federation.
+
+    That is one that this node stores, or that another organisation shares with this one. An alias
+    of `commons` always applies: it keeps what was meant for former partners from the new ones.
+    """
+    moved = node.settings.real_namespace(name)
+    if moved == name or not is_namespace(name) or covers_namespace(COMMONS, name):
+        return moved
+    access = node.access
+    is_reader = any(node.own.org in each.readers for each in access.policies.of(name).in_force)
+    is_shared = is_reader or (access.is_holder(name) and not access.is_private(name))
+    return name if is_shared or name in node.store.namespaces(name, "", 1) else moved
+
+
+def project_named(call: Call, name: str) -> Project:
+    """The caller's project. An agent without rights in a shared one keeps to its own namespace."""
+    own = Project(call.default_namespace, name)
+    require_namespace(own.namespace)
+    entry = call.node.projects.named(name)
+    is_bound = entry.bound and (
+        call.sees_everything or call.allows(RECALL, entry.bound) or own.namespace in entry.left
+    )
+    return own._replace(
+        bound=entry.bound if is_bound else "",
+        other_names=entry.other_names,
+        left=entry.left,
+        founder=entry.founder,
+        is_off=entry.is_off,
+    )
+
+
+def resolve_aliases(node: Node, arguments: dict[str, Any]) -> None:
     """Replaces the namespace aliases among an agent operation's arguments."""
     for place in ("namespace", "prefix"):
         if name := arguments.get(place):
-            arguments[place] = settings.real_namespace(name)
+            arguments[place] = real_namespace(node, name)
 
 
 def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) -> dict[str, Any]:
@@ -28,8 +60,7 @@ def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) ->
     arguments = dict(given)
     project = None
     if operation.is_read and (name := arguments.pop("project", None)) is not None:
-        project = Project(call.default_namespace, name)
-        require_namespace(project.namespace)
+        project = project_named(call, name)
     if not (operation.place or operation.confines_ids):
         call.scope = CallScope(project=project)
         return arguments
@@ -41,6 +72,8 @@ def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) ->
     if (ids := arguments.pop("scope_id", None)) is not None:
         base = arguments.get(place) or call.default_namespace
         arguments[place] = _scoped(base, [ids] if isinstance(ids, str) else ids)
+    if project and place == "prefix" and _spans_two_trees(project, arguments):
+        project, arguments[place] = project._replace(is_exclusive=True), ""
     call.scope = CallScope(
         arguments.get(place) or "",
         base if operation.is_read else "",
@@ -54,6 +87,13 @@ def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) ->
     if not operation.place:
         arguments.pop(place, None)
     return arguments
+
+
+def _spans_two_trees(project: Project, arguments: Mapping[str, Any]) -> bool:
+    """Whether a local read of the personal tree must also cover a project that is outside it."""
+    is_plain = arguments.get("prefix") == project.personal
+    is_local = arguments.get("reach", "local") == "local"
+    return is_plain and is_local and not covers_namespace(project.personal, project.namespace)
 
 
 def _scoped(namespace: str, ids: list[str]) -> str:

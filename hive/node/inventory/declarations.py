@@ -301,7 +301,15 @@ INVENTORY: Final = (
         files=("imports/taken.marks",),
     ),
     Item(
-        "The folders of projects",
+        "Projects: digests of their repositories, and where they are shared",
+        Backup.COPIED,
+        Restore.KEPT,
+        Move.CONVERTED,
+        Erasure.NO_TEXT,
+        meta=("projects",),
+    ),
+    Item(
+        "The projects of release 0.5, until the node next starts",
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.KEPT,

@@ -87,7 +87,8 @@ class LeanView:
     def _signed(self, item: Mapping[str, Any]) -> Result:
         is_foreign = item.get("foreign", item.get("org") != self._own_org)
         self._has_foreign |= is_foreign
-        return {"author": item["author_name"], "org": item["org_name"], "untrusted": is_foreign}
+        signer = {"author": item["author_name"], **present({"person": item.get("person")})}
+        return signer | {"org": item["org_name"], "untrusted": is_foreign}
 
     def memories(self, key: str, items: Sequence[Mapping[str, Any]], length: int) -> Result:
         """A list under `key`. A namespace that all its items share is named once."""

@@ -1,0 +1,1 @@
+"""Operations for installed MCP hosts: projects, sharing and capture."""

@@ -1,0 +1,113 @@
+"""Operations that find a repository's project, and turn hive off for it."""
+
+from __future__ import annotations
+
+from typing import Annotated, Required, TypedDict
+
+from hive.api.calls.call import OPERATOR, Call
+from hive.api.calls.operation import operation
+from hive.api.calls.queueing import OutboxUse
+from hive.api.calls.schema import Range
+from hive.api.memories.scoping import project_named
+from hive.api.memories.writing import remember_many
+from hive.errors import ConfigError, HiveError
+from hive.memory.namespaces import is_namespace
+from hive.node.hosts.project_table import Entry
+from hive.node.hosts.repositories import DIGEST_LENGTH, NAME_LENGTH_MAX, Repository
+
+_Segment = Annotated[str, Range(0, NAME_LENGTH_MAX)]
+_Digest = Annotated[str, Range(0, DIGEST_LENGTH)]
+
+
+class RepositoryId(TypedDict, total=False):
+    """A git repository as `hive mcp` identifies it: two names, and digests."""
+
+    name: Required[_Segment]
+    folder: Required[_Segment]
+    path: Required[_Digest]
+    origin: _Digest
+    released_origin: _Digest
+    inode: _Digest
+    history: _Digest
+
+
+class ProjectView(TypedDict):
+    """Where an installed host reads and writes."""
+
+    name: Annotated[str, "The argument `project` of reads."]
+    namespace: Annotated[str, "Where its memories are written."]
+    personal: str
+    bound: Annotated[str, "The namespace that `hive mcp share` chose, if any."]
+    other_names: list[str]
+    left: Annotated[list[str], "Namespaces in which it is no longer shared."]
+    founder: Annotated[str, "The person whose organisation is called `home`."]
+    is_off: bool
+
+
+@operation(agents=True, read_only=True)
+async def project(call: Call, repository: RepositoryId | None = None) -> ProjectView:
+    """Find the project of a git repository."""
+    if repository is None:
+        return project_view(call, "")
+    entry = await open_entry(call, repository)
+    await announce(call)
+    return project_view(call, entry.name)
+
+
+@operation()
+async def project_switch(call: Call, repository: RepositoryId, is_off: bool) -> ProjectView:
+    """Turn installed hosts' tools, hooks and capture off or on for a repository, on this node."""
+    entry = await open_entry(call, repository)
+    await call.node.projects.put(entry._replace(is_off=is_off))
+    return project_view(call, entry.name)
+
+
+async def open_entry(call: Call, repository: RepositoryId) -> Entry:
+    given = Repository(**repository)
+    if not all(given[:3]) or any("/" in x or not is_namespace(x) for x in given if x):
+        raise ConfigError("the repository is invalid", hint="each field is one namespace segment")
+    if given.origin and not given.origin.isalnum():
+        raise ConfigError("the repository's origin is invalid", hint="give a digest in hex")
+    return await call.node.projects.open(given, call.namespace(None))
+
+
+def project_view(call: Call, name: str) -> ProjectView:
+    found = project_named(call, name)
+    return {
+        "name": found.name,
+        "namespace": found.namespace,
+        "personal": found.personal,
+        "bound": found.bound,
+        "other_names": list(found.other_names),
+        "left": list(found.left),
+        "founder": found.founder,
+        "is_off": found.is_off,
+    }
+
+
+def has_other_nodes(call: Call) -> bool:
+    own = call.node.own
+    return any(x.org == own.org and x.node != own.inception for x in call.node.roster.members())
+
+
+async def announce(call: Call, *, is_inviting: bool = False) -> str:
+    """Tells this person's other nodes what they cannot derive. Returns why it could not.
+
+    The next call tries again.
+    """
+    node, namespace = call.node, call.node.projects.announcement_namespace
+    if not (texts := node.projects.unannounced()) or not (is_inviting or has_other_nodes(call)):
+        return ""
+    if not node.access.is_private(namespace):
+        return f"{namespace} is not private"
+    outbox = OutboxUse(is_visible=node.settings.outbox, may_queue=node.settings.outbox)
+    try:
+        own = Call(node, call.shared, OPERATOR, None, read_only=False, outbox=outbox)
+        await node.agents.use(own.agent)
+        await remember_many(
+            own, [{"text": each, "indexed": False} for each in texts], namespace, once=True
+        )
+    except HiveError as error:
+        node.log.write("warning", "projects_not_announced", reason=str(error))
+        return str(error)
+    return ""

@@ -1,0 +1,1 @@
+"""What a node keeps for installed MCP hosts: projects and captured conversations."""

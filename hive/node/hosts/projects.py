@@ -1,0 +1,247 @@
+"""A node's projects, kept in the store's metadata.
+
+A person's nodes must agree on a project without waiting for each other. A new name is therefore
+derived from the origin. Only the organisation's first node gives out plain names such as `shop`.
+What cannot be derived is *announced*: written as an unindexed memory in the private namespace
+`PERSONAL/hive.projects`, which only operators may write. Each node merges announcements into its
+own table, so erasing one undoes nothing.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Sequence
+from functools import partial
+from itertools import count
+from typing import Final, Protocol
+
+import trio
+
+from hive.custody.file import FileKeyring
+from hive.errors import HiveError, StateError
+from hive.memory.deltas.delta import Header
+from hive.memory.deltas.log import State
+from hive.memory.projects import ANNOUNCEMENTS, CONVERSATIONS
+from hive.node import views
+from hive.node.committing import commit_in_order
+from hive.node.config import NodeConfig
+from hive.node.home import ORG, Home
+from hive.node.hosts.project_table import (
+    RELEASED_FILE,
+    Entry,
+    decode_entries,
+    derived_name,
+    encode_entries,
+    merged,
+    released_entries,
+)
+from hive.node.hosts.repositories import Repository
+from hive.node.identity.agents import Agents
+from hive.node.logs import Log
+from hive.protocol.core import OwnNode
+from hive.protocol.ports import PutMeta, noted
+from hive.protocol.state.access_policy import AccessPolicy
+from hive.store.lmdb.store import LmdbStore
+from hive.trust.verification.state import TrustState
+from hive.wire.ids import FederationId, Inception, RecordId
+
+META: Final = "projects"
+ENTRY_COUNT_MAX: Final = 4_096
+AUTOMATIC_COUNT_MAX: Final = ENTRY_COUNT_MAX // 2
+"""Above it, new repositories get derived names, which leaves room for the operator's changes."""
+
+
+class _Node(Protocol):
+    access: AccessPolicy
+    agents: Agents
+    federation: FederationId
+    home: Home
+    keyring: FileKeyring
+    log: Log
+    own: OwnNode
+    settings: NodeConfig
+    store: LmdbStore
+    trust: TrustState
+
+
+class Projects:
+    """Finds and changes the entries of the project table."""
+
+    def __init__(self, node: _Node) -> None:
+        self._node = node
+        self._entries: list[Entry] | None = None
+        self._lock = trio.Lock()
+        self._announced: list[Entry] = []
+        self._announced_heads: list[bytes] = []
+
+    @property
+    def entries(self) -> list[Entry]:
+        if self._entries is None:
+            self._entries = noted(self._node.store, META, decode_entries) or []
+        return self._entries
+
+    @property
+    def announcement_namespace(self) -> str:
+        return f"{self._node.settings.namespace}/{ANNOUNCEMENTS}"
+
+    def named(self, name: str) -> Entry:
+        """The entry of a project; a default one if it needs none."""
+        found = [each for each in self.entries if name and each.name == name]
+        return merged(found) if found else Entry(name)
+
+    async def start(self) -> None:
+        """Imports the projects of release 0.5, so that the next backup has them."""
+        try:
+            await self._import_released()
+        except HiveError as error:  # `open` tries again, and reports it to the host
+            self._node.log.write("warning", "projects_not_imported", reason=str(error))
+
+    async def open(self, repository: Repository, personal: str) -> Entry:
+        """The repository's entry. It is saved if it could not be derived again."""
+        async with self._lock:
+            await self._import_released()
+            is_private = partial(self._is_private, personal)
+            own = [each for each in self.entries if each.is_for(repository, is_private)]
+            found = own + [x for x in self._announcements() if x.is_for(repository, is_private)]
+            derived = derived_name(repository)
+            entry = merged(found) if found else Entry(self._plain_name(repository, personal))
+            entry = entry.at(repository)._replace(name=entry.name or derived)
+            if repository.origin:  # another node may have used the derived name
+                other_names = sorted({*entry.other_names, derived} - {entry.name})
+                entry = entry._replace(other_names=tuple(other_names))
+            is_default = entry == Entry(derived, repository.origin)
+            has_room = found or len(self.entries) < AUTOMATIC_COUNT_MAX
+            if own != [entry] and has_room and not is_default:
+                await self._save([*(each for each in self.entries if each not in own), entry])
+            return entry
+
+    async def put(self, entry: Entry) -> None:
+        """Saves a change to an entry that `open` returned."""
+        async with self._lock:
+            others = [each for each in self.entries if each.name != entry.name]
+            await self._save([*others, entry])
+
+    async def carry_from(self, old: Projects, renamed: Callable[[str], str]) -> None:
+        """Takes the table of a home that moves. What it had shared is private after the move."""
+        await old._import_released()
+        await self._save(
+            [
+                each._replace(
+                    bound=each.bound and renamed(each.bound),
+                    left=tuple(map(renamed, each.left)),
+                    founder="",
+                )
+                for each in dict.fromkeys((*old.entries, *old._announcements()))
+            ]
+        )
+
+    def unannounced(self) -> list[str]:
+        """The text of each announcement that this person's other nodes still need."""
+        known, federation = self._announcements(), self._node.federation.hex()
+        return [
+            json.dumps({"federation": federation, **each.announced.to_row()})
+            for each in self.entries
+            if each.needs_announcing and each.announced not in known
+        ]
+
+    def unused_namespace(self, personal: str, name: str) -> str:
+        """A new namespace for a project that must leave its present one."""
+        names = (f"{name}.{number}" for number in count(2))
+        free = (x for x in names if not (self._is_taken(personal, x) or self._is_used(personal, x)))
+        return f"{personal}/{next(free)}"
+
+    def _plain_name(self, repository: Repository, personal: str) -> str:
+        """The folder's name, if no other repository on any node can have it; otherwise "".
+
+        A repository with an origin takes it only to keep the memories that are there already.
+        """
+        node, name = self._node, repository.folder
+        if ORG not in node.keyring.names() or len(self.entries) >= AUTOMATIC_COUNT_MAX:
+            return ""
+        if repository.origin:
+            has_begun = self._is_used(personal, derived_name(repository))
+            if has_begun or not self._is_used(personal, name):
+                return ""
+        is_free = not (self._is_taken(personal, name) or self._began_elsewhere(personal, name))
+        return name if is_free else ""
+
+    def _is_taken(self, personal: str, name: str) -> bool:
+        """Whether a name is reserved, belongs to a project, or has further holders or readers."""
+        namespace, access = f"{personal}/{name}", self._node.access
+        if name in (CONVERSATIONS, ANNOUNCEMENTS):
+            return True
+        return (access.is_private(personal) and not access.is_private(namespace)) or any(
+            name in (each.name, *each.other_names) or namespace in (each.bound, *each.left)
+            for each in (*self.entries, *self._announcements())
+        )
+
+    def _is_private(self, personal: str, entry: Entry) -> bool:
+        access = self._node.access
+        is_private = access.is_private(f"{personal}/{entry.name}".rstrip("/"))
+        return not entry.bound and (is_private or not access.is_private(personal))
+
+    def _is_used(self, personal: str, name: str) -> bool:
+        places = f"{personal}/{name}", f"{personal}/{CONVERSATIONS}/{name}"
+        return any(self._node.store.namespaces(each, "", 1) for each in places)
+
+    def _began_elsewhere(self, personal: str, name: str) -> bool:
+        """Whether another node of this organisation wrote there before this one did."""
+        store = self._node.store
+        starts = (store.chain_slice(x.chain, 1, 1) for x in store.heads(f"{personal}/{name}"))
+        headers = filter(self._is_ours, (each[0].delta.header for each in starts if each))
+        first = min(headers, key=lambda each: each.hlc, default=None)
+        if first is None or first.writer == self._node.own.inception:
+            return False
+        return not self._node.agents.record_of(Inception(first.author))  # restores keep agents
+
+    def _is_ours(self, header: Header) -> bool:
+        return self._node.trust.org_of(RecordId(header.leaf)) == self._node.own.org
+
+    def _announcements(self) -> list[Entry]:
+        store = self._node.store
+        heads = store.heads(self.announcement_namespace)
+        if (ids := [bytes(each.delta) for each in heads]) != self._announced_heads:
+            stored = (each for head in heads for each in views.log_of(store, head))
+            live = (each.delta for each in stored if each.state is State.LIVE)
+            contents = (views.content_in(each) for each in live if self._is_ours(each.header))
+            found = filter(None, (self._parse(each.text) for each in contents if each))
+            self._announced = sorted(found, key=lambda each: -each.changed_ms)[:ENTRY_COUNT_MAX]
+            self._announced_heads = ids
+        return self._announced
+
+    def _parse(self, text: str) -> Entry | None:
+        """None for an announcement from before a move, whose namespaces have been renamed."""
+        try:
+            entry = Entry.from_untrusted(row := json.loads(text))
+        except (ValueError, RecursionError) as error:
+            self._node.log.write("warning", "project_announcement_invalid", reason=str(error))
+            return None
+        is_current = row.get("federation") == self._node.federation.hex()
+        return entry.announced if is_current and entry.origin else None
+
+    async def _import_released(self) -> None:
+        """A name that two repositories had stays with the first. The other only reads there."""
+        node = self._node
+        if not (file := node.home.path / RELEASED_FILE).exists():
+            return
+        entries = list(self.entries)
+        for each in await trio.to_thread.run_sync(released_entries, node.home.path):
+            namesakes = [x.origin for x in entries if x.name == each.name and x.origin]
+            is_second = bool(namesakes) and each.origin not in namesakes
+            if is_second or self._began_elsewhere(node.settings.namespace, each.name):
+                entries.append(each._replace(name="", other_names=(each.name,)))
+            else:
+                entries.append(each)
+        await self._save(list(dict.fromkeys(entries)))
+        if not node.store.is_read_only:
+            file.unlink(missing_ok=True)
+            file.with_suffix(".lock").unlink(missing_ok=True)
+
+    async def _save(self, entries: Sequence[Entry]) -> None:
+        if len(entries) > ENTRY_COUNT_MAX:
+            hint = "use another home for further projects"
+            raise StateError(f"this node already has {ENTRY_COUNT_MAX:,} projects", hint=hint)
+        with trio.CancelScope(shield=True):  # the cached table must follow the stored one
+            if not self._node.store.is_read_only:
+                await commit_in_order(self._node.store, [PutMeta(META, encode_entries(entries))])
+            self._entries = list(entries)
