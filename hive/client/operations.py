@@ -31,6 +31,7 @@ READS: Final = frozenset(
         "policy_history",
         "policy_pending",
         "policy_show",
+        "project",
         "recall",
         "remembered",
         "search",

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 from functools import partial
 from itertools import count
+from pathlib import Path
 
 import pytest
 import trio
@@ -70,11 +71,12 @@ def test_namesakes_are_separate_and_a_moved_or_cloned_repository_is_the_same(nam
 
 
 def test_a_repository_that_gains_an_origin_keeps_its_project(name_of, tmp_path, served):
-    assert name_of(folder := repository(tmp_path / "draft")) == "draft"
+    folder = repository(tmp_path / "draft")
+    assert name_of(folder) == "draft"
     url = "https://ann:hunter2@example.org/acme/final"
     (folder / ".git/config").write_text(f'[remote "origin"]\nurl = {url}')
     assert name_of(folder) == name_of(repository(tmp_path / "clone", url)) == "draft"
-    stored = b"".join(x.read_bytes() for x in served.home.rglob("*") if x.is_file())
+    stored = b"".join(x.read_bytes() for x in Path(served.home).rglob("*") if x.is_file())
     assert b"hunter2" not in stored
     assert bytes(folder) not in stored
 
