@@ -15,6 +15,8 @@ from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 
 PREFIX_DIGITS_MIN: Final = 6
 ITEM_COUNT_MAX: Final = 4_096
+SUBSTRING_COUNT_MAX: Final = 128
+VERSION_ID_COUNT_MAX: Final = 4_096
 TIME_MS_MAX: Final = 253_402_300_799_999
 """The end of the year 9999."""
 _DIGITS: Final = re.compile("[0-9A-Fa-f]{1,64}")

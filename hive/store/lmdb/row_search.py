@@ -1,0 +1,77 @@
+"""Finds rows by their id or by a substring of their body, without decoding the other rows."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from itertools import islice
+from typing import Final
+
+from hive.memory.deltas.log import Held
+from hive.store.lmdb.blocks import is_block, place_of, run_in
+from hive.store.lmdb.entries import EntryReader
+from hive.store.lmdb.reader import LmdbReader
+from hive.store.lmdb.schema import Tables, Transaction, number_key, number_of
+from hive.wire.ids import DeltaId
+
+JOINED_COUNT: Final = 64
+"""Single bodies that are tested together."""
+
+Matcher = Callable[[bytes], bool]
+"""If it is true for a body, it must be true for any bytes that contain the body."""
+
+
+def rows_with(reader: LmdbReader, matches: Matcher, rows: range, count: int) -> list[int]:
+    """The first `count` of `rows` whose body matches. Raises `StoreDamaged`."""
+    with reader.view() as (txn, tables):
+        found = list(islice(_in_blocks(txn, tables, matches, rows), count))
+        if len(found) == count:
+            rows = range(rows.start, found[-1])
+        found += islice(_in_single_entries(txn, tables, matches, rows), count)
+    return sorted(found)[:count]
+
+
+def _in_blocks(txn: Transaction, tables: Tables, matches: Matcher, rows: range) -> Iterator[int]:
+    begun, end = place_of(txn, tables, number_key(rows.start)), number_key(rows.stop)
+    with txn.cursor(db=tables.log) as cursor:
+        is_there = cursor.set_range(number_key(begun.first_row if begun else rows.start))
+        for key, value in cursor if is_there else ():
+            if key >= end:
+                return
+            if is_block(value) and matches(value):
+                bodies = enumerate(run_in(value).columns.bodies, number_of(key))
+                yield from (row for row, body in bodies if row in rows and matches(body))
+
+
+def _in_single_entries(
+    txn: Transaction, tables: Tables, matches: Matcher, rows: range
+) -> Iterator[int]:
+    with txn.cursor(db=tables.bodies) as cursor:
+        remaining = iter(cursor if cursor.set_range(number_key(rows.start)) else ())
+        while (bodies := dict(islice(remaining, JOINED_COUNT))) and number_of(min(bodies)) in rows:
+            if matches(b"".join(bodies.values())):
+                found = (number_of(key) for key, body in bodies.items() if matches(body))
+                yield from (row for row in found if row in rows)
+
+
+def rows_of(reader: LmdbReader, ids: Iterable[DeltaId]) -> list[int]:
+    """The rows of those ids that are stored."""
+    with reader.view() as (txn, tables):
+        return [number_of(key) for id in ids if (key := txn.get(id, db=tables.ids))]
+
+
+def entries_at(reader: LmdbReader, rows: Iterable[int]) -> list[Held]:
+    with reader.view() as (txn, tables):
+        return list(filter(None, map(EntryReader(txn, tables).held, map(number_key, rows))))
+
+
+def without_body(reader: LmdbReader, ids: Iterable[DeltaId]) -> set[DeltaId]:
+    """The ids that are not stored, or whose body is erased or missing."""
+    with reader.view() as (txn, tables):
+
+        def has_body(row: bytes | None) -> bool:
+            if row is None:
+                return False
+            # An erasure splits a block, so a delta in one has its body.
+            return bool(txn.get(row, db=tables.bodies) or place_of(txn, tables, row))
+
+        return {id for id in ids if not has_body(txn.get(id, db=tables.ids))}
