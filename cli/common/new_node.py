@@ -12,8 +12,9 @@ import click
 
 from hive.errors import ConfigError, HiveError
 
+from .flags import typed_flags, warn
 from .inputs import ADDRESS, NAMESPACE
-from .output import FAILED, USAGE, Failure
+from .output import FAILED, USAGE, Failure, unbroken
 from .session import Session
 from .views import emit_made
 
@@ -83,11 +84,14 @@ def check_listen(
     --up it only warns, because the settings can still be edited before the node starts.
     """
     from hive.node.config import proxy_before_home
+    from hive.node.home import Home
     from hive.node.network.reachability import bind_failure, isolation
     from hive.transport.addresses import is_numeric, parse_address, parse_seed
 
     if any(name in os.environ for name in _OVERRIDES):
         return  # the node will not use --listen as it stands
+    if (home := Home(session.home)).is_unfinished and home.exists:
+        return  # nor with settings that were written first
     host, port = parse_address(listen)
     if is_up and (failure := bind_failure((host, port))):
         hint = "pass --listen with a free port and an address of this machine"
@@ -106,14 +110,39 @@ def check_listen(
         session.say(f'Note: {problem}. Set listen = "{wanted}" in config.toml before `hive up`.')
 
 
-def upgrade_new_home(session: Session, passphrase: Passphrase | None, charter: str = "") -> None:
-    """Switches a new home to the current formats, with its own root key or a signed charter."""
+def keyring_passphrase(session: Session) -> Passphrase | None:
+    """The passphrase for a new home, or that of the keys which an interrupted attempt left."""
+    from hive.custody.folder import is_keyring
+
+    keys = session.home / "keys"
+    if is_keyring(keys):
+        return session.given_passphrase() or session.passphrase(keys)
+    return session.new_passphrase()
+
+
+def warn_of_foreign_home(session: Session) -> None:
+    """Warns before a home is created among other files, if only `HIVE_HOME` names the folder."""
+    if not os.environ.get("HIVE_HOME") or typed_flags("--home") or not session.home.is_dir():
+        return
+    names = sorted(each.name for each in session.home.iterdir())
+    if {"config.toml", "keys", "first-settings.partial"}.intersection(names):
+        return
+    if others := [each for each in names if each != "lost+found" and not each.startswith(".")]:
+        warn(
+            f"HIVE_HOME names {session.home}, which contains other files "
+            f"({unbroken(', '.join(others[:3]))}). Apache Hive uses this variable too; "
+            "pass --home to keep the node's keys and store elsewhere"
+        )
+
+
+def upgrade_new_home(session: Session, passphrase: Passphrase | None) -> None:
+    """Switches a new home to the current formats, with its own root key."""
     from hive.client.client import connect
 
     try:
         with connect(session.home, passphrase) as client:
             absent = client.call("upgrade_status")["orgs_without_known_nodes"]
-            client.call("upgrade", charter=charter, without=absent)
+            client.call("upgrade", without=absent)
     except HiveError as error:
         error.hint += f"; the home is complete, so go on with `hive upgrade --home {session.home}`"
         raise
@@ -135,7 +164,7 @@ def finish(
 
     path = Home(session.home).config_file
     if outbox:
-        config.amend(path, outbox=True)
+        config.add_missing(path, {"outbox": True})
     kept = config.load(path, environment={})
     host = parse_advertised(kept.advertise)[0] if kept.advertise else ""
     if (

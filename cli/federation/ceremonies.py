@@ -41,10 +41,9 @@ from hive.federation.founding_upgrade import (
     sign_upgrade,
     upgrade_block,
 )
-from hive.federation.governance_files import CharterFile, roots_of
 from hive.federation.requests import org_fingerprint
 from hive.node import clocks
-from hive.trust.crypto.armour import ARMOUR_BYTES_MAX, PAGED_ARMOUR_BYTES_MAX
+from hive.trust.crypto.armour import PAGED_ARMOUR_BYTES_MAX
 from hive.trust.envelope import sign_record
 from hive.trust.records import IssuerRecord, OrgRecord, RevocationRecord, RootKey, RootRecord
 from hive.trust.roots import Proposable, federation_of
@@ -282,9 +281,7 @@ def combine_files(
             made = read_federation(text, present_ms())
             text += upgrade_block(combine_upgrade(proposed, signed, made))
         elif federation and founded and REVOCATION.encode() not in text:
-            upgrade = upgrade_block(read_upgrade(_content(federation), founded))
-            # Without room for it, new nodes learn of the upgrade from their first peer.
-            text += upgrade if len(text + upgrade) <= ARMOUR_BYTES_MAX else b""
+            text += upgrade_block(read_upgrade(_content(federation), founded))
     except HiveError as error:
         raise type(error)(str(error), hint=f"{error.hint} ({names})") from None
     write_made(session, output, text, _combined_shown(text))
@@ -300,15 +297,6 @@ def _combined_shown(text: bytes) -> dict[str, Any]:
 
 def _upgrade_shown(text: bytes) -> dict[str, Any]:
     return {"upgraded": "older releases cannot join"} if has_upgrade(text) else {}
-
-
-def founding_charter(path: Path) -> str:
-    """The upgrade that a federation's founders signed, as `hive upgrade` takes it; "" if none."""
-    if not has_upgrade(_content(path)):
-        return ""
-    founded = read_founded(path)
-    signed = _parsed(path, lambda content: read_upgrade(content, founded))
-    return CharterFile(signed, roots_of(founded.state)).to_text().decode() if signed else ""
 
 
 def show_file(session: Session, path: Path) -> None:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
+
+from hive.errors import ConfigError
 
 from ..common.command import command
 from ..common.custody import CUSTODY
@@ -24,9 +27,15 @@ from ..common.new_node import (
     YES,
     check_listen,
     finish,
-    upgrade_new_home,
+    keyring_passphrase,
+    start_node,
+    warn_of_foreign_home,
 )
 from ..common.session import Session
+
+if TYPE_CHECKING:
+    from hive.custody.passphrase import Passphrase
+    from hive.node.home import Made
 
 
 @command("init", example="hive init --org home --agent me")
@@ -70,6 +79,11 @@ from ..common.session import Session
 @UPGRADED
 @OUTBOX
 @click.option(
+    "--if-missing",
+    is_flag=True,
+    help="Succeed if the home exists, finish an interrupted one, and keep a config.toml in it.",
+)
+@click.option(
     "--move",
     is_flag=True,
     help="Take this home's organisation out of its federation, into a new one.",
@@ -101,6 +115,7 @@ def init(
     into: str | None = None,
     dry_run: bool = False,
     yes: bool = False,
+    if_missing: bool = False,
 ) -> None:
     """Start a federation, or create the first node of an organisation that was enrolled offline.
 
@@ -130,8 +145,6 @@ def init(
         )
     if founder is None:
         warn_ignored("without --founder", "--founder-passphrase-fd")
-    from hive.node.home import initialise, require_vacant
-
     founding: dict[str, Any] = {
         "name": name,
         "org_name": org,
@@ -147,7 +160,7 @@ def init(
     if move:
         from .moving import MoveOptions, found_and_move
 
-        refuse_flags("with --move", "--agent", "--bootstrap", "--founder")
+        refuse_flags("with --move", "--agent", "--bootstrap", "--founder", "--if-missing")
         for kept in ("name", "org_name", "region", "listen", "advertise"):
             if not typed_flags("--" + kept.removesuffix("_name")):
                 del founding[kept]
@@ -157,51 +170,101 @@ def init(
         found_and_move(session, founding, options)
         return
     refuse_flags("without --move", "--into", "--dry-run", "--yes")
-    require_vacant(session.home)  # fail before prompting for a passphrase
-    check_listen(session, listen, bootstrap if founder else (), is_up=is_up)
-    if founder is None or federation is None:
-        passphrase = session.new_passphrase()
-        made = initialise(
-            session.home,
-            agent_name=agent,
-            bootstrap=bootstrap,
-            passphrase=passphrase,
-            upgraded=is_upgraded,
-            **founding,
-        )
-        if not is_upgraded:
-            session.say(OLD_FORMATS_COST)
-        if bootstrap:
-            session.say(
-                "Note: this is a new federation, so --bootstrap reaches only nodes that join it. "
-                "To enter an existing one, use `hive join` with an invite."
+    from hive.node.home import Home, require_vacant
+
+    founding |= {"agent_name": agent, "bootstrap": bootstrap}
+    warn_of_foreign_home(session)
+    if if_missing:
+        from hive.node.identity.provisioning import provisioning
+    with provisioning(Home(session.home)) if if_missing else nullcontext(True) as is_new:
+        if not is_new:
+            _report_existing(session, is_up=is_up, outbox=outbox)
+            return
+        if if_missing:
+            founding |= _names_in_settings(session, is_founding=founder is None)
+        require_vacant(session.home)  # fail before prompting for a passphrase
+        check_listen(session, listen, bootstrap if founder else (), is_up=is_up)
+        if founder is None or federation is None:
+            made, passphrase = _found(session, founding, is_upgraded=is_upgraded)
+        else:
+            made, passphrase = _first_node(
+                session, founding, founder, federation, founder_passphrase_fd
             )
-    else:
-        from hive.node.first_node import initialise_member
+    more = {"created": True} if if_missing else {}
+    finish(session, made, passphrase, is_up=is_up, outbox=outbox, **more)
 
-        from ..federation.ceremonies import founding_charter
 
-        charter = founding_charter(federation)
-        founder_passphrase = session.passphrase(founder, founder_passphrase_fd)
-        passphrase = session.new_passphrase()
-        made = initialise_member(
-            session.home,
-            founder=founder,
-            federation_file=federation,
-            name=name,
-            region=region,
-            zone=zone,
-            cell=cell,
-            agent_name=agent,
-            listen=listen,
-            advertise=advertise,
-            bootstrap=bootstrap,
-            founder_passphrase=founder_passphrase,
-            passphrase=passphrase,
-            custody=custody,
+def _found(
+    session: Session, founding: dict[str, Any], *, is_upgraded: bool
+) -> tuple[Made, Passphrase | None]:
+    from hive.node.home import initialise
+
+    passphrase = keyring_passphrase(session)
+    made = initialise(session.home, passphrase=passphrase, upgraded=is_upgraded, **founding)
+    if not is_upgraded:
+        session.say(OLD_FORMATS_COST)
+    if founding["bootstrap"]:
+        session.say(
+            "Note: this is a new federation, so --bootstrap reaches only nodes that join it. "
+            "To enter an existing one, use `hive join` with an invite."
         )
-        if charter:
-            upgrade_new_home(session, passphrase, charter)
-        if org != made.org:
-            warn_ignored(f"with --founder, whose keyring belongs to {made.org}", "--org")
-    finish(session, made, passphrase, is_up=is_up, outbox=outbox)
+    return made, passphrase
+
+
+def _first_node(
+    session: Session,
+    founding: dict[str, Any],
+    founder: Path,
+    federation: Path,
+    founder_passphrase_fd: int | None,
+) -> tuple[Made, Passphrase | None]:
+    from hive.node.first_node import initialise_member
+
+    from ..federation.ceremonies import read_founded
+
+    read_founded(federation)  # fail, with the file's name, before prompting for a passphrase
+    founder_passphrase = session.passphrase(founder, founder_passphrase_fd)
+    passphrase = keyring_passphrase(session)
+    in_the_file = "org_name", "namespaces", "assertions"
+    made = initialise_member(
+        session.home,
+        founder=founder,
+        federation_file=federation,
+        founder_passphrase=founder_passphrase,
+        passphrase=passphrase,
+        **{name: value for name, value in founding.items() if name not in in_the_file},
+    )
+    if founding["org_name"] != made.org:
+        warn_ignored(f"with --founder, whose keyring belongs to {made.org}", "--org")
+    return made, passphrase
+
+
+def _names_in_settings(session: Session, *, is_founding: bool) -> dict[str, str]:
+    """The node's and agent's names from settings that were written first, which override flags."""
+    from hive.node.home import Home
+    from hive.node.identity.provisioning import given_settings
+
+    given = given_settings(Home(session.home))
+    if is_founding and given.get("federation"):
+        raise ConfigError(
+            f"the settings of {session.home} name a federation, but it has no store",
+            hint="restore the node, join with `hive up --join INVITE`, or remove that setting",
+        )
+    overridden = [x for x in ("name", "agent", "listen", "advertise", "bootstrap") if x in given]
+    warn_ignored("where the settings have a value", *(f"--{each}" for each in overridden))
+    names = {"name": given.get("name"), "agent_name": given.get("agent")}
+    return {argument: value for argument, value in names.items() if value}
+
+
+def _report_existing(session: Session, *, is_up: bool, outbox: bool) -> None:
+    from hive.node import config
+    from hive.node.home import Home
+
+    home = Home(session.home)
+    if outbox:  # the first run may have been killed before this step
+        config.add_missing(home.config_file, {"outbox": True})
+    settings = home.settings()
+    found = {"home": str(home.path), "federation": settings.federation, "node": settings.name}
+    started = start_node(session, None) if is_up and not session.is_node_running() else {}
+    text = f"{home.path} is already the home of {settings.name}."
+    session.emit({**found, "created": False, **started}, text)

@@ -28,6 +28,8 @@ from ..common.new_node import (
     YES,
     check_listen,
     finish,
+    keyring_passphrase,
+    warn_of_foreign_home,
 )
 from ..common.output import unbroken
 from ..common.session import Session
@@ -147,14 +149,13 @@ def join(
 
     --custody applies to the root, organisation, issuer and agent keys, but not to the node's own.
     """
+    from hive.federation.invites import ORG, read_token
     from hive.node.home import Home, require_vacant
 
-    if invite == "-" and session.passphrase_fd == 0:
-        raise click.UsageError(
-            "the invite and the passphrase cannot both come from stdin: "
-            "use --passphrase-fd 3 3<FILE"
-        )
+    require_one_stdin_reader(session, invite)
     text = _text_of(str(invite))
+    if read_token(text)[0] != ORG:
+        warn_ignored("with a node's invite, which needs no approval", "--no-wait")
     node = _NewNode(name, agent, region, zone, cell, listen, advertise, custody, proxy, no_wait)
     if move:
         from .moving import MoveOptions, move_home
@@ -188,8 +189,11 @@ def join(
         except StateError as error:
             error.hint += "; to take this home's memories along, add --move"
             raise
-    if joined := _enrol(session, text, node, lambda: _passphrase(session), is_up=is_up):
+    warn_of_foreign_home(session)
+    if joined := _enrol(session, text, node, lambda: keyring_passphrase(session), is_up=is_up):
         made, passphrase, more = joined
+        if name != made.name:
+            warn_ignored(f"because the invite names the node {made.name}", "--name")
         finish(session, made, passphrase, is_up=is_up, outbox=outbox, **more)
 
 
@@ -229,7 +233,6 @@ def _enrol(
     from hive.node.issuer.enrolment import join as enrol
     from hive.node.issuer.enrolment import read_node_invite
 
-    warn_ignored("with a node's invite, which needs no approval", "--no-wait")
     check_listen(
         session,
         node.listen,
@@ -252,8 +255,6 @@ def _enrol(
         custody=node.custody,
         proxy=node.proxy,
     )
-    if node.name != made.name:
-        warn_ignored(f"because the invite names the node {made.name}", "--name")
     return made, passphrase, {}
 
 
@@ -273,13 +274,12 @@ def _text_of(argument: str) -> str:
     return content.decode("utf-16" if is_wide else "utf-8-sig", "replace")
 
 
-def _passphrase(session: Session) -> Passphrase | None:
-    from hive.custody.folder import is_keyring
-
-    keys = session.home / "keys"
-    if is_keyring(keys):
-        return session.given_passphrase() or session.passphrase(keys)
-    return session.new_passphrase()
+def require_one_stdin_reader(session: Session, invite: str) -> None:
+    if invite == "-" and session.passphrase_fd == 0:
+        raise click.UsageError(
+            "the invite and the passphrase cannot both come from stdin: "
+            "use --passphrase-fd 3 3<FILE"
+        )
 
 
 def _await_approval(

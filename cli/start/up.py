@@ -20,6 +20,7 @@ from ..common.output import exit_code_of
 from ..common.session import Session
 
 if TYPE_CHECKING:
+    from hive.custody.passphrase import Passphrase
     from hive.node.node import Node
 
 LOG_FILE = "node.log"
@@ -34,6 +35,12 @@ _RUNNING_HINT = "a node is probably running already: see `hive status`, or stop 
 @click.option(
     "--detach", is_flag=True, help="Run in the background and log to node.log in the home."
 )
+@click.option(
+    "--join",
+    "invite",
+    metavar="INVITE",
+    help="At the first start, join with this invite: a file, a systemd credential or the text.",
+)
 @click.option("--bootstrap", multiple=True, help="The address of a bootstrap node, as host:port.")
 @click.option("--http", metavar="HOST:PORT", help="Serve the HTTP API and MCP at this address.")
 @click.option("--ready-fd", type=click.IntRange(min=3), hidden=True)
@@ -45,22 +52,36 @@ def up(
     ready_fd: int | None,
     http: str | None = None,
     for_mcp: bool = False,
+    invite: str | None = None,
 ) -> None:
     """Run the node until SIGTERM, SIGINT or `hive down`.
 
     In the foreground it logs to stderr and prints its addresses to stdout once it listens. SIGHUP
     reopens the log file and reloads the HTTP certificate.
+
+    With --join, the same command serves a node's first start and every later one. It keeps a
+    config.toml that is already in the home, waits while the inviting node is away, and can be
+    repeated after an interruption. A node that has joined no longer needs a valid invite.
     """
     if http and http.startswith("localhost:"):
         http = http.replace("localhost", "127.0.0.1")
+    passphrase = None
+    if invite is not None:
+        from .first_start import join_if_new
+
+        passphrase = join_if_new(session, invite)
+        if detach and session.is_node_running():
+            found = {"home": str(session.home), "was_running": True}
+            session.emit(found, f"The node in {session.home} is already up.")
+            return
     if detach:
         from ..common.detached import start
 
-        started = start(session, session.home / LOG_FILE, bootstrap, http)
+        started = start(session, session.home / LOG_FILE, bootstrap, http, passphrase=passphrase)
         session.warn(started)
         session.emit(*_shown(started))
         return
-    run(session, bootstrap, ready_fd, http, for_mcp)
+    run(session, bootstrap, ready_fd, http, for_mcp, passphrase)
 
 
 def run(
@@ -69,6 +90,7 @@ def run(
     ready_fd: int | None,
     http: str | None = None,
     for_mcp: bool = False,
+    passphrase: Passphrase | None = None,
 ) -> None:
     """Runs the node in this process."""
     signal.signal(signal.SIGHUP, signal.SIG_IGN)  # also while the node starts and stops
@@ -85,10 +107,13 @@ def run(
     from hive.server.dashboard import server as dashboard
     from hive.store.lock import StoreInUse
 
-    home = Home(session.home)
+    from ..common.waiting_home import WaitingHome
+
+    # An MCP host would time out, so it gets the error at once if the store is in use.
+    home = Home(session.home) if for_mcp else WaitingHome(session.home)
     settings = home.settings(bootstrap=bootstrap or None, http=http)
     pid_file, log_files = session.home / PID_FILE, LogFiles(session.home / LOG_FILE)
-    passphrase = session.passphrase(home.keys)
+    passphrase = passphrase or session.passphrase(home.keys)
     is_told, url, build = False, "", builds.installed(for_mcp)
     if settings.http:  # a slow import, so not on the running node's event loop
         from hive.server.http import listener

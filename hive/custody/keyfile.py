@@ -248,12 +248,17 @@ def write_private(path: Path, content: bytes) -> None:
             file.write(content)
             file.flush()
             system.fsync(descriptor)
-        temporary.rename(path)
-        _sync_directory(path.parent)
+        rename_durably(temporary, path)
     except OSError as error:
         raise StoreError(
             f"{path} cannot be written: {error.strerror}", hint="nothing was changed"
         ) from error
+
+
+def rename_durably(path: Path, target: Path) -> None:
+    """Renames a file within its directory, so that a crash cannot undo it."""
+    path.rename(target)
+    _sync_directory(path.parent)
 
 
 def remove_durably(path: Path) -> None:

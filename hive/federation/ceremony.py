@@ -24,6 +24,7 @@ from hive.federation.file import (
     FILE_BYTES_MAX,
     ODD,
     RECORD_COUNT_MAX,
+    TEXT_BYTES_MAX,
     Founded,
     issuer_of,
     read_envelopes,
@@ -33,7 +34,7 @@ from hive.federation.file import (
 )
 from hive.federation.seal_files import read_pages, without_pages, write_pages
 from hive.lazy_dataclass import dataclass
-from hive.trust.crypto.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
+from hive.trust.crypto.armour import armour, unarmour
 from hive.trust.crypto.keys import PublicKey, SigningKey
 from hive.trust.envelope import ENVELOPE_BYTES_MAX, Signed, parse_body_untrusted, sign_record
 from hive.trust.identity.issuing import make_org
@@ -286,7 +287,7 @@ def _id_of(untrusted_proposal: bytes) -> bytes:
 
 
 def _body_of(untrusted_proposal: bytes) -> bytes:
-    return unarmour(PROPOSAL, without_pages(untrusted_proposal), SEALED_ARMOUR_BYTES_MAX)
+    return unarmour(PROPOSAL, without_pages(untrusted_proposal), TEXT_BYTES_MAX)
 
 
 # Combining.
@@ -343,7 +344,9 @@ def _gather(
     gathered: list[list[bytes]] = [[] for _ in range(count)]
     for position, untrusted in enumerate(untrusted_signatures, 1):
         try:
-            found = CeremonySignature.from_body_untrusted(unarmour(SIGNATURE, untrusted))
+            found = CeremonySignature.from_body_untrusted(
+                unarmour(SIGNATURE, untrusted, TEXT_BYTES_MAX)
+            )
         except MalformedFrame as error:
             raise MalformedFrame(f"signature file {position}: {error}", hint=error.hint) from None
         if found.ceremony != ceremony:

@@ -34,9 +34,12 @@ from hive.wire.schema import Record, record
 
 FEDERATION: Final = "HIVE FEDERATION"
 REVOCATION: Final = "HIVE REVOCATION"
-RECORD_COUNT_MAX: Final = 64
-FILE_BYTES_MAX: Final = 47 * 1_024
-"""What fits a file of text armour."""
+RECORD_COUNT_MAX: Final = 4_096
+FILE_BYTES_MAX: Final = 4 * 1_024 * 1_024
+"""Releases up to 0.5 read only files of 64 records and 47 KiB."""
+TEXT_BYTES_MAX: Final = 2 * FILE_BYTES_MAX
+"""The limit for a file as text armour."""
+_FRAMING_BYTES: Final = 8 * RECORD_COUNT_MAX
 ODD: Final = "do not use the file; contact its sender"
 
 REMEDIES: Final = {
@@ -245,9 +248,12 @@ def write_federation(founded: Founded, fresh: Sequence[bytes], now_ms: int) -> b
             message = f"the new record is void ({reason}: its root had been replaced)"
             raise MalformedFrame(message, hint=REMEDIES[reason])
     envelopes = lineage(whole.state)
-    if len(envelopes) > RECORD_COUNT_MAX:
+    if (
+        len(envelopes) > RECORD_COUNT_MAX
+        or sum(map(len, envelopes)) > FILE_BYTES_MAX - _FRAMING_BYTES
+    ):
         raise StateError(
-            f"a federation file can hold at most {RECORD_COUNT_MAX} records",
+            f"a federation file can hold at most {RECORD_COUNT_MAX} records and 4 MiB",
             hint="combine using the founders' original file; nodes learn about other "
             "organisations from peers",
         )
@@ -256,7 +262,9 @@ def write_federation(founded: Founded, fresh: Sequence[bytes], now_ms: int) -> b
 
 def read_federation(untrusted: bytes, now_ms: int) -> Founded:
     """A federation's file, every record judged as a node would; raises `MalformedFrame`."""
-    envelopes = FederationFile.from_body_untrusted(unarmour(FEDERATION, untrusted)).envelopes
+    envelopes = FederationFile.from_body_untrusted(
+        unarmour(FEDERATION, untrusted, TEXT_BYTES_MAX)
+    ).envelopes
     return read_envelopes(envelopes, now_ms)
 
 

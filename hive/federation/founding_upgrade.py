@@ -13,7 +13,7 @@ from hive.custody.signer import Keyring
 from hive.errors import MalformedFrame, StateError
 from hive.federation.cards import ROOT_KEY
 from hive.federation.ceremony import read_ceremony
-from hive.federation.file import ODD, Founded
+from hive.federation.file import ODD, TEXT_BYTES_MAX, Founded
 from hive.protocol.consensus.charter import UPGRADE_ACTION, Charter, SignedCharter, verify_upgrade
 from hive.trust.crypto.armour import armour, unarmour
 from hive.trust.envelope import sign_record
@@ -88,4 +88,4 @@ def read_upgrade(untrusted_federation: bytes, founded: Founded) -> SignedCharter
 
 
 def _parse(untrusted: bytes) -> SignedCharter:
-    return SignedCharter.from_body_untrusted(unarmour(UPGRADE, untrusted))
+    return SignedCharter.from_body_untrusted(unarmour(UPGRADE, untrusted, TEXT_BYTES_MAX))

@@ -15,6 +15,7 @@ from typing import Any, Final, TypeVar
 from urllib.parse import urlsplit
 
 from hive.custody import outside
+from hive.custody.keyfile import write_private
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
@@ -53,6 +54,7 @@ QUOTAS: Final = (
 )
 PREFIX: Final = "HIVE_"
 FROM_ENVIRONMENT: Final = "environment"
+_HEADING: Final = "# Settings for this hive node; see docs/reference/configuration.md.\n"
 
 T = TypeVar("T")
 
@@ -413,10 +415,15 @@ def load(
     flags: Mapping[str, Any] | None = None,
 ) -> NodeConfig:
     """Reads the file, then the environment, then flags; raises `ConfigError` naming the source."""
-    values = _from_file(path)
-    values |= _from_environment(os.environ if environment is None else environment)
+    values = stated(path, environment)
     values |= {name: value for name, value in (flags or {}).items() if value is not None}
     return NodeConfig(**values)
+
+
+def stated(path: Path | None, environment: Mapping[str, str] | None = None) -> dict[str, Any]:
+    """The settings that a file and the environment name, without any defaults."""
+    values = _from_file(path) if path else {}
+    return values | _from_environment(os.environ if environment is None else environment)
 
 
 def proxy_from(setting: str, no_proxy: tuple[str, ...] = ()) -> Proxy | None:
@@ -514,19 +521,32 @@ def _typed(name: str, value: object, source: str) -> object:
     raise ConfigError(f"{name} in {source} is {shown}", hint=f"it must be {wanted}")
 
 
+def as_text(config: NodeConfig) -> str:
+    """Every setting that differs from its default, readable by `load`."""
+    fields = dataclasses.fields(NodeConfig)
+    changed = [field.name for field in fields if getattr(config, field.name) != field.default]
+    return _HEADING + _lines({name: getattr(config, name) for name in changed})
+
+
+def _lines(settings: Mapping[str, Any]) -> str:
+    return "".join(f"{name} = {_toml(value)}\n" for name, value in settings.items())
+
+
+def add_missing(path: Path, settings: Mapping[str, Any]) -> None:
+    """Appends the settings that a file lacks, atomically and durably. Its own text stays."""
+    present = _from_file(path) if path.exists() else {}
+    if missing := {name: value for name, value in settings.items() if name not in present}:
+        before = path.read_bytes() + b"\n# Added by hive.\n" if path.exists() else _HEADING.encode()
+        write_private(path, before + _lines(missing).encode())
+
+
 def write(path: Path, config: NodeConfig) -> None:
-    """Writes every setting that differs from its default, readable by `load`."""
-    lines = ["# Settings for this hive node; see docs/reference/configuration.md.\n"]
-    for field in dataclasses.fields(NodeConfig):
-        value = getattr(config, field.name)
-        if value == field.default:
-            continue
-        lines.append(f"{field.name} = {_toml(value)}\n")
+    """Replaces the file with `as_text(config)`."""
     partial = path.with_suffix(".partial")
     if "@" in config.proxy:  # it has a password
         partial.touch()
         partial.chmod(0o600)
-    partial.write_text("".join(lines), encoding="utf-8")
+    partial.write_text(as_text(config), encoding="utf-8")
     partial.replace(path)
 
 

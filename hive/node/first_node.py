@@ -16,6 +16,7 @@ from hive.custody.signer import MissingPassphrase
 from hive.errors import ConfigError
 from hive.federation.cards import ISSUER_KEY
 from hive.federation.file import Founded, issuer_for, newest, read_federation
+from hive.federation.founding_upgrade import read_upgrade
 from hive.federation.rotation import follow_rotations
 from hive.node import clocks
 from hive.node.config import NodeConfig
@@ -33,6 +34,7 @@ from hive.node.home import (
     settle,
 )
 from hive.node.placement import CELL, ZONE, require_place, require_region
+from hive.protocol.consensus.upgrades import founding_writes
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import without_assertions
 from hive.trust.envelope import Signed
@@ -76,7 +78,10 @@ def initialise_member(
     settings = first_settings(name, agent_name, listen, advertise, bootstrap)
     now_ms = clocks.read().wall_us // 1_000
     founder_keys = open_founder(founder, founder_passphrase)
-    founded = read_federation(federation_file.read_bytes(), now_ms)
+    content = federation_file.read_bytes()
+    founded = read_federation(content, now_ms)
+    charter = read_upgrade(content, founded)
+    meta = founding_writes(charter, founded.state) if charter else []
     follow_rotations(founder_keys, founded.state)
     org = founded.org_of(founder_keys)
     if org_name not in ("", org.record.name):
@@ -86,9 +91,10 @@ def initialise_member(
     issuer = issuer_for(founded, founder_keys, now_ms)
     require_ready(custody)
     with new_folder(path, passphrase) as keyring:
-        keyring.create(ISSUER, *founder_keys.material(ISSUER_KEY))
+        keep = keyring.supplant if ISSUER in keyring.names() else keyring.create  # when repeated
+        keep(ISSUER, *founder_keys.material(ISSUER_KEY))
         keyring.ensure(AGENT_PREFIX + agent_name, custody)
-        return settle_first_node(path, keyring, founded, issuer, settings, place)
+        return settle_first_node(path, keyring, founded, issuer, settings, place, meta)
 
 
 def settle_first_node(

@@ -22,6 +22,7 @@ from hive import system
 from hive.custody.device import require_ready
 from hive.custody.file import FileKeyring, StoredKey, create_keyring, require_keyring
 from hive.custody.folder import is_keyring
+from hive.custody.keyfile import rename_durably, write_private
 from hive.custody.passphrase import Passphrase, from_unlock_file, make_unlock_file
 from hive.custody.signer import KeyExists, MissingPassphrase, check_name
 from hive.errors import ConfigError, StateError, StoreError
@@ -120,8 +121,28 @@ class Home:
         """True if the folder has a settings file."""
         return system.exists(self.config_file)
 
+    @property
+    def first_settings(self) -> Path:
+        """The settings that `hive up --join` or `hive init --if-missing` generated."""
+        return self.path / "first-settings.toml"
+
+    @property
+    def unfinished_mark(self) -> Path:
+        return self.path / "first-settings.partial"
+
+    @property
+    def is_unfinished(self) -> bool:
+        """True while `hive.node.identity.provisioning` has begun the home and not completed it."""
+        return system.exists(self.unfinished_mark)
+
+    def require_finished(self) -> None:
+        if self.is_unfinished:
+            hint = "wait for `hive up --join` or `hive init --if-missing`, or run it again"
+            raise StateError(f"the set-up of {self.path} has not finished", hint=hint)
+
     def settings(self, **flags: object) -> NodeConfig:
         """The settings in force; raises `ConfigError`."""
+        self.require_finished()
         return config.load(self.config_file, flags=flags)
 
     def open_keyring(self, passphrase: Passphrase | None) -> FileKeyring:
@@ -139,6 +160,7 @@ class Home:
 
     def open_store(self, settings: NodeConfig, may_be_read_only: bool = False) -> LmdbStore:
         """Opens and locks the store. `may_be_read_only` also accepts one that cannot be written."""
+        self.require_finished()
         bounds = fitting_config(settings.map_bytes_max)
         if may_be_read_only and is_read_only(self.store):
             return ReadOnlyStore(self.store, bounds)
@@ -202,6 +224,8 @@ class Made:
 def require_vacant(path: Path) -> None:
     """Raises `StateError` if the folder is already a home or has a keyring."""
     home = Home(path)
+    if home.is_unfinished:
+        return
     if home.exists:
         raise StateError(
             f"{path} is already a hive home", hint="choose another with --home, or use this one"
@@ -218,8 +242,11 @@ def require_vacant(path: Path) -> None:
 
 
 def make_folder(path: Path, passphrase: Passphrase | None) -> FileKeyring:
-    """Creates a private folder with an empty keyring. Raises `StateError` if it has one."""
+    """Creates a private folder with an empty keyring. Raises `StateError` if it has one, unless
+    its set-up is unfinished."""
     home = Home(path)
+    if home.is_unfinished and is_keyring(home.keys):
+        return home.open_keyring(passphrase)
     require_vacant(path)
     try:
         path.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -244,7 +271,7 @@ def new_folder(path: Path, passphrase: Passphrase | None) -> Iterator[FileKeyrin
     except (KeyExists, StoreInUse):
         raise  # another process is making this home
     except BaseException:
-        if not home.exists:
+        if not home.exists and not system.exists(home.first_settings):
             for each in contents:
                 shutil.rmtree(each, ignore_errors=True)
             with suppress(OSError):  # a folder that is not empty stays
@@ -421,7 +448,18 @@ def settle(
     home: Home, settings: NodeConfig, records: tuple[bytes, ...], meta: Sequence[PutMeta] = ()
 ) -> None:
     """Completes a home: stores its first records and `meta`, then writes the settings file."""
-    with home.open_store(settings) as store:
+    if is_provisioned := home.is_unfinished:
+        if system.exists(home.store):  # of an interrupted attempt; no node has opened it
+            shutil.rmtree(home.store)
+        store = LmdbStore(home.store, fitting_config(settings.map_bytes_max))
+    else:
+        store = home.open_store(settings)
+    with store:
         store.apply([PutRecord(parse_untrusted(each).id, each) for each in records])
         store.apply([*home.marks(), *meta])
-    config.write(home.config_file, settings)
+    if is_provisioned:
+        write_private(home.unfinished_mark, config.as_text(settings).encode())
+        rename_durably(home.unfinished_mark, home.first_settings)
+        config.add_missing(home.config_file, config.stated(home.first_settings, {}))
+    else:
+        config.write(home.config_file, settings)

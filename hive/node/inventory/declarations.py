@@ -251,6 +251,14 @@ INVENTORY: Final = (
         files=("config.toml",),
     ),
     Item(
+        "The settings that `hive up --join` or `hive init --if-missing` generated",
+        Backup.LEFT_OUT,
+        Restore.KEPT,
+        Move.ARCHIVED,
+        Erasure.NO_TEXT,
+        files=("first-settings.toml", "first-settings.partial"),
+    ),
+    Item(
         "Keys",
         Backup.LEFT_OUT,
         Restore.KEPT,

@@ -24,7 +24,7 @@ from hive.errors import ConfigError, MalformedFrame, NotPermitted, StateError, T
 from hive.federation.file import remedy_of
 from hive.federation.invites import WRITER, OrgInvite, checkpoint_of, parse_invite, read_token
 from hive.node import clocks
-from hive.node.config import proxy_before_home
+from hive.node.config import load, proxy_before_home
 from hive.node.home import (
     AGENT_PREFIX,
     DATAGRAM,
@@ -98,7 +98,7 @@ def join(
     has_agent = bool(agent_name) or read_token(invite_text)[0] == WRITER
     _require_fitting(invite, invite.name or name, NodePlace(region, zone, cell), has_agent)
     settings = first_settings(invite.name or name, agent_name, listen, advertise, invite.addresses)
-    settings, via = replace(settings, proxy=proxy), proxy_before_home(proxy)
+    settings, via = replace(settings, proxy=proxy), joining_proxy(Home(path), proxy)
     if custody and not has_agent:
         hint = "omit --custody, or ask for an invite made with --writer"
         raise ConfigError("this node joins without an agent, and its own key is a file", hint=hint)
@@ -211,6 +211,13 @@ async def enrol(
         raise
     records, federation = _verified(invite, _opened(invite, reply))
     return records, federation, reply.leaf
+
+
+def joining_proxy(home: Home, flag: str) -> Proxy | None:
+    """The proxy for joining: from the flag, the environment or settings that were written first."""
+    if home.is_unfinished and home.exists and not flag:
+        return load(home.config_file).outbound_proxy
+    return proxy_before_home(flag)
 
 
 def joining_keyring(home: Home, passphrase: Passphrase | None) -> FileKeyring:

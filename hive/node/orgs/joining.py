@@ -22,10 +22,10 @@ from hive.federation.file import founded_of, issuer_for
 from hive.federation.invites import JoinAnswer, JoinRequest, OrgInvite
 from hive.federation.requests import APPROVED, PENDING, org_fingerprint
 from hive.node import clocks
-from hive.node.config import NodeConfig, proxy_before_home
+from hive.node.config import NodeConfig
 from hive.node.first_node import settle_first_node
 from hive.node.home import AGENT_PREFIX, Home, Made, require_org
-from hive.node.issuer.enrolment import ask_inviter, joining_keyring
+from hive.node.issuer.enrolment import ask_inviter, joining_keyring, joining_proxy
 from hive.node.orgs.ledger import now_ms
 from hive.node.orgs.messages import TO_INVITER, TO_JOINER, JoinMessage
 from hive.node.placement import require_place, require_region
@@ -60,7 +60,7 @@ class OrgJoin:
         if not is_keyring(Home(path).keys):  # a request outlives its invite
             require_unexpired(invite.not_after_ms, now_ms())
         self._path, self._invite, self._settings, self._place = path, invite, settings, place
-        self._proxy = proxy_before_home(settings.proxy)
+        self._proxy = joining_proxy(Home(path), settings.proxy)
         require_ready(custody)
         self._keyring = joining_keyring(Home(path), passphrase)
         make_keys(self._keyring, clocks.entropy, custody)

@@ -1,0 +1,36 @@
+"""Lets a starting node wait for a command, such as a probe, that has opened its store."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+import trio
+
+from hive.node.config import NodeConfig
+from hive.node.home import Home
+from hive.store.lmdb.store import LmdbStore
+from hive.store.lock import StoreInUse, StoreOpenHere
+
+from .session import STORE_WAIT_S, Session
+
+_POLL_S: Final = 0.02
+"""Shorter than the pauses of waiting commands, so that the node usually gets the store first."""
+
+
+class WaitingHome(Home):
+    """A home whose `open_store` waits, unless another node runs. Call that in a trio thread."""
+
+    def open_store(self, settings: NodeConfig, may_be_read_only: bool = False) -> LmdbStore:
+        session = Session(self.path, is_json=False, passphrase_fd=None)
+        waited_s = 0.0
+        while True:
+            try:
+                return super().open_store(settings, may_be_read_only)
+            except StoreInUse as error:
+                is_late = waited_s > STORE_WAIT_S
+                if is_late or isinstance(error, StoreOpenHere) or session.is_node_running():
+                    raise
+            trio.from_thread.check_cancelled()
+            time.sleep(_POLL_S)
+            waited_s += _POLL_S

@@ -1,0 +1,88 @@
+# Three nodes that join an existing organisation. docs/operate/deployment.md has the steps.
+# This file has not run on a cluster. A test runs its command, environment and probes.
+
+apiVersion: v1
+kind: Service
+metadata:
+  name: hive
+spec:
+  clusterIP: None
+  selector: {app: hive}
+  ports:
+    - {name: http, port: 7480, targetPort: http}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: hive
+spec:
+  serviceName: hive
+  replicas: 3
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {app: hive}
+  template:
+    metadata:
+      labels: {app: hive}
+    spec:
+      automountServiceAccountToken: false
+      # A Service named hive-udp would set HIVE_UDP_PORT=udp://..., which is an invalid setting.
+      enableServiceLinks: false
+      # A stop saves the search index.
+      terminationGracePeriodSeconds: 300
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 7440
+        # Otherwise each mount makes the key files group-readable, and the node refuses them.
+        fsGroupChangePolicy: OnRootMismatch
+      containers:
+        - name: hive
+          # Build it from the Containerfile, and push it to your registry.
+          image: registry.example.org/hive:0.6.0
+          args: [up, --join, hive.invite]
+          env:
+            - {name: HIVE_HOME, value: /var/lib/hive/node}
+            - {name: CREDENTIALS_DIRECTORY, value: /etc/hive}
+            - name: HIVE_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: HIVE_LISTEN
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            # With IPv6, write "[$(HIVE_LISTEN)]:7480".
+            - {name: HIVE_HTTP, value: "$(HIVE_LISTEN):7480"}
+            # Plain HTTP. Before agents send tokens, add a TLS proxy or set HIVE_HTTP_CERT_FILE.
+            - {name: HIVE_HTTP_BEHIND_PROXY, value: "true"}
+            - {name: HIVE_HTTP_HOSTS, value: "hive,$(HIVE_NAME).hive"}
+          ports:
+            - {name: peers-udp, containerPort: 7440, protocol: UDP}
+            - {name: peers-tcp, containerPort: 7440, protocol: TCP}
+            - {name: http, containerPort: 7480}
+          # Allows 15 minutes, in which the node may wait for the issuer or migrate its store.
+          startupProbe:
+            httpGet: {path: /healthz, port: http}
+            periodSeconds: 5
+            failureThreshold: 180
+          livenessProbe:
+            httpGet: {path: /healthz, port: http}
+            timeoutSeconds: 10
+            failureThreshold: 6
+          # Ready after the first catch-up, and from then on even while its peers are away.
+          readinessProbe:
+            httpGet: {path: "/readyz?for=reads", port: http}
+            timeoutSeconds: 5
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/hive}
+            - {name: credentials, mountPath: /etc/hive, readOnly: true}
+      volumes:
+        # Its keys are hive.invite and hive.passphrase.
+        - name: credentials
+          secret: {secretName: hive}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 20Gi}

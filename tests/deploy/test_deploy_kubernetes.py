@@ -1,0 +1,85 @@
+"""Runs the StatefulSet's command, environment and probes as a kubelet would, without a cluster."""
+
+import http.client
+import os
+import re
+import sys
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+import yaml
+from node_world import eventually
+
+from tests.deploy.deploy_world import DEPLOY, PATIENCE_S
+
+SERVICE, STATEFUL_SET = yaml.safe_load_all((DEPLOY / "statefulset.yaml").read_text())
+POD = STATEFUL_SET["spec"]["template"]
+(CONTAINER,) = POD["spec"]["containers"]
+PORTS = {each["name"]: each["containerPort"] for each in CONTAINER["ports"]}
+MOUNTS = {each["name"]: each["mountPath"] for each in CONTAINER["volumeMounts"]}
+SUBNET = f"127.{64 + os.getpid() // 256 % 128}.{os.getpid() % 256}"
+"""The pods' ports are fixed, so each test process takes its own loopback addresses."""
+
+
+def environment_of(pod, ip):
+    fields, found = {"metadata.name": pod, "status.podIP": ip}, {}
+    volumes = {MOUNTS["data"]: pod, MOUNTS["credentials"]: "secret"}
+    for each in CONTAINER["env"]:
+        value = each.get("value") or fields[each["valueFrom"]["fieldRef"]["fieldPath"]]
+        if value.startswith("/"):
+            (mount,) = filter(value.startswith, volumes)
+            value = os.path.abspath(volumes[mount]) + value.removeprefix(mount)
+        found[each["name"]] = re.sub(r"\$\((\w+)\)", lambda name: found[name[1]], value)
+    return found
+
+
+def passes(probe, ip):
+    request = CONTAINER[probe]["httpGet"]
+    with closing(http.client.HTTPConnection(ip, PORTS[request["port"]], timeout=30)) as connection:
+        try:
+            connection.request("GET", request["path"])
+        except ConnectionRefusedError:
+            return False
+        return connection.getresponse().status == 200
+
+
+def await_ready(fleet, pod, ip):
+    fleet.await_output(pod, f"{pod} is up")
+    assert passes("startupProbe", ip)
+    eventually(lambda: passes("readinessProbe", ip), f"{pod} is ready", PATIENCE_S)
+    assert passes("livenessProbe", ip)
+
+
+def test_the_service_selects_the_pods():
+    spec = STATEFUL_SET["spec"]
+    assert (
+        SERVICE["spec"]["selector"] == spec["selector"]["matchLabels"] == POD["metadata"]["labels"]
+    )
+    assert spec["serviceName"] == SERVICE["metadata"]["name"]
+    assert all(PORTS[each["targetPort"]] == each["port"] for each in SERVICE["spec"]["ports"])
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="needs all of 127.0.0.0/8")
+def test_pods_wait_for_the_issuer_join_and_restart_at_another_address(fleet):
+    fleet.found()
+    fleet.ask("acme", "remember earlier")
+    Path("secret").mkdir()
+    Path("secret/hive.passphrase").write_text("open sesame\n")
+    fleet.ask("acme", "invite hive --writer --uses 2 -o secret/hive.invite")
+    fleet.stop("acme")
+    pods = {"hive-0": f"{SUBNET}.1", "hive-1": f"{SUBNET}.2"}
+    for pod, ip in pods.items():
+        fleet.start(pod, *CONTAINER["args"], **environment_of(pod, ip))
+        fleet.await_output(pod, "Waiting for the inviting node")
+        assert not passes("startupProbe", ip)
+    fleet.up("acme")
+    for pod, ip in pods.items():
+        await_ready(fleet, pod, ip)
+        assert "earlier" in str(fleet.ask(f"{pod}/node", "list"))
+        assert not Path(pod, "node/keys/keyring.unlock").exists()
+    assert fleet.ask("hive-0/node", "up --join secret/hive.invite --detach")["was_running"]
+    assert [fleet.stop(each) for each in ("acme", *pods)] == [0, 0, 0]
+    fleet.start("hive-0", *CONTAINER["args"], **environment_of("hive-0", f"{SUBNET}.3"))
+    await_ready(fleet, "hive-0", f"{SUBNET}.3")
