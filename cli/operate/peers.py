@@ -22,6 +22,7 @@ _UNNAMED = "(unnamed)"
 def peers(session: Session, is_tree: bool) -> None:
     """List known peers with their state and location.
 
+    A member that this node has not met since its start is absent, or expired once its record is.
     The path is udp, or where UDP is blocked tcp or proxy.
 
     In the tree, one star marks a cell's super-peers and two stars mark those that represent the
@@ -33,6 +34,9 @@ def peers(session: Session, is_tree: bool) -> None:
         return
     found = session.call("peers")
     labelled = [{**peer, "name": peer.get("label", peer["name"])} for peer in found["peers"]]
+    known = {peer["peer"] for peer in labelled}
+    absent = [each for each in found.get("absent", ()) if each["peer"] not in known]
+    labelled += [{**each, "name": each["label"]} for each in absent]
     rows = [tuple(_cell(peer.get(column, "")) for column in _COLUMNS) for peer in labelled]
     session.emit(found, table([_COLUMNS, *rows]) if rows else "")
     if not rows and not session.is_json:

@@ -68,6 +68,8 @@ def _network(found: _Report) -> _Rows:
         yield "Catching up", f"{share}, from {_listed(progress['peers'])}{more}"
     elif progress.get("is_comparing"):
         yield "Catching up", "looking for entries that this node lacks"
+    if progress.get("is_first"):
+        yield "Reads", "may be incomplete until the first catch-up has finished"
 
 
 def _writes(found: _Report) -> _Rows:

@@ -29,7 +29,7 @@ tests:
         exp_alerts:
           - exp_labels: {instance: bad, severity: critical}
             exp_annotations:
-              summary: The node refuses writes. Run `hive doctor`.
+              summary: The node refuses writes, or is in its first catch-up. Run `hive status`.
 
   - interval: 1m
     input_series:
@@ -164,3 +164,29 @@ tests:
           - exp_labels: {instance: bad, severity: warning, work: claims}
             exp_annotations:
               summary: Replication, receipts, leases or claims make no progress. `hive doctor` names the peer.
+
+  - interval: 1m
+    input_series:
+      - {series: 'hive_roster_voters_lost{instance="bad"}', values: "1+0x60"}
+      - {series: 'hive_roster_voters_lost{instance="good"}', values: "0+0x58 1 1"}
+    alert_rule_test:
+      - alertname: HiveVoterLost
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations:
+              summary: A governance voter is out of contact. `hive doctor` names it, and says whether a quorum is left.
+
+  - interval: 1m
+    input_series:
+      - {series: 'hive_roster_nodes{instance="bad", what="active"}', values: "52+0x60"}
+      - {series: 'hive_roster_nodes{instance="bad", what="quota"}', values: "64+0x60"}
+      - {series: 'hive_roster_nodes{instance="good", what="active"}', values: "51+0x60"}
+      - {series: 'hive_roster_nodes{instance="good", what="quota"}', values: "64+0x60"}
+    alert_rule_test:
+      - alertname: HiveNodeQuotaFilling
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations:
+              summary: The organisation uses 80% or more of its node quota. Retire lost nodes, or run `hive org grant`.

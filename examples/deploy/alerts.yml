@@ -13,7 +13,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: The node refuses writes. Run `hive doctor`.
+          summary: The node refuses writes, or is in its first catch-up. Run `hive status`.
 
       - alert: HiveIsolated
         expr: >-
@@ -30,6 +30,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Replication, receipts, leases or claims make no progress. `hive doctor` names the peer.
+
+      - alert: HiveVoterLost
+        expr: hive_roster_voters_lost > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A governance voter is out of contact. `hive doctor` names it, and says whether a quorum is left.
+
+      - alert: HiveNodeQuotaFilling
+        expr: hive_roster_nodes{what="active"} / ignoring (what) hive_roster_nodes{what="quota"} >= 0.8
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The organisation uses 80% or more of its node quota. Retire lost nodes, or run `hive org grant`.
 
       - alert: HiveForkDetected
         expr: delta(hive_ingress_forks[1h]) > 0

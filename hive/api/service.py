@@ -37,6 +37,7 @@ from hive.errors import (
 from hive.node import clocks
 from hive.node.credentials.task_scope import TaskScope
 from hive.node.credentials.task_tokens import TASK_TOKEN_PREFIX
+from hive.node.network import first_catch_up
 from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol import refusals
@@ -174,6 +175,7 @@ class Api:
             outbox = NO_OUTBOX
         call = Call(self.node, self._shared, caller, agent, found.read_only, outbox)
         began(call)
+        may_be_incomplete = found.is_read and self.node.networking.first_catch_up.is_pending()
         is_brief_read = found.is_read and not found.is_feed
         self._shared.reading_count += is_brief_read
         try:
@@ -184,6 +186,8 @@ class Api:
         except NotFound as error:
             if self.node.settings.strict_interest:
                 error.hint = f"{interest_notice(call, found, named)} {error.hint}".strip()
+            if may_be_incomplete:
+                error.hint = f"{first_catch_up.NOTICE} {error.hint}".strip()
             raise
         except (ConfigError, DeltaTooLarge) as error:  # both promise that nothing was written
             if not call.stored:
@@ -203,6 +207,10 @@ class Api:
             call.warnings += filter(None, [interest_notice(call, found, resolved)])
         if found.outbox and (is_search or found.is_write) and not caller.task:
             call.warnings += refusal_warnings(self.node, caller.agent)
+        if may_be_incomplete:
+            call.warnings.append(first_catch_up.NOTICE)
+            if "exact" in result:
+                result = {**result, "exact": False}
         if warnings := [*time_warnings(arguments), *call.warnings]:
             result = {**result, "warnings": [*result.get("warnings", ()), *warnings]}
         return await conclude_write(call, found, result)

@@ -20,6 +20,7 @@ from hive.node.identity.renewer import Renewer, Renewing
 from hive.node.identity.restore import Copy, await_new_identity
 from hive.node.issuer.server import IssuerServer
 from hive.node.network.fallback import FallbackDatagrams
+from hive.node.network.first_catch_up import FirstCatchUp
 from hive.node.network.links import Links, free_port_like
 from hive.node.network.peer_cache import OrgPeers, PeerCache
 from hive.node.network.sockets import SOCKETS, BoundCarrier
@@ -55,6 +56,7 @@ class NetworkServices:
     addresses: AdvertisedAddresses
     peer_cache: PeerCache
     org_peers: OrgPeers
+    first_catch_up: FirstCatchUp
 
 
 class Listening(Renewing, Copy, Protocol):

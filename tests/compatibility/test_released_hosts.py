@@ -69,8 +69,8 @@ def test_a_resumed_conversation_adds_only_its_new_message(person):
 def test_a_new_install_replaces_the_released_hooks(person):
     hooks = person.folder / HOOK_FILES["codex"]
     count = hooks.read_text().count("mcp hook")
-    assert set(MADE["install_keys"]) <= walkthrough.keys(person.install("codex", "--capture"))
-    assert hooks.read_text().count("mcp hook") == count == 3
+    assert set(MADE["install_keys"]) <= walkthrough.keys(person.install("codex"))
+    assert (count, hooks.read_text().count("mcp hook")) == (3, 2)  # it no longer captures
 
 
 def test_undo_removes_the_released_entries(person):

@@ -59,7 +59,8 @@ def test_rolling_upgrade_replicates_both_ways(release, protocol, released_federa
 
     wait_until_connected()
     assert [each["version"] for each in nodes.hive("bell", "peers")["peers"]] == [protocol]
-    assert f"(protocol {protocol})" in str(nodes.hive("bell", "doctor")["advice"])
+    advice = str(nodes.hive("bell", "doctor")["advice"])
+    assert (f"(protocol {protocol})" in advice) == (protocol < OWN.newest)
     nodes.hive("bell", "agent issue scribe")
     revoked = nodes.hive("bell", "revoke scribe --reason retired --yes --wait 60")
     unanswered = [each["state"] for each in revoked["holders_unanswered"]]

@@ -10,6 +10,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.node.metrics import ARRIVAL_COUNT_MAX
 from hive.node.monitoring import (
+    fleet,
     network_checks,
     outbox,
     partners,
@@ -44,8 +45,8 @@ async def becomes_fresh(call: Call) -> bool:
 
 @operation(read_only=True)
 async def peers(call: Call) -> View:
-    """List the known peers and their health."""
-    return {"peers": reports.peers(call.node)}
+    """List the known peers and their health, and the members that are absent."""
+    return {"peers": reports.peers(call.node), "absent": fleet.absent(call.node)}
 
 
 @operation(read_only=True)
@@ -96,6 +97,7 @@ async def doctor(call: Call) -> View:
     found = await trio.to_thread.run_sync(reports.doctor, call.node, writes)
     found["findings"] += await embedder_findings(call.node)
     found["findings"] += outbox.findings(call.node) + progress.findings(call.node)
+    found["findings"] += fleet.findings(call.node)
     return {**found, "advice": advice + await embedder_advice(call.node)}
 
 

@@ -43,6 +43,14 @@ class Network:
         """The deltas fetched in the latest catch-up, and those still to come from each peer."""
         return self._peer.replication.reconciler.catch_up(clocks.read().monotonic_us)
 
+    def has_fetched_from(self, peer: PeerId) -> bool:
+        """Whether this node has everything that its last comparison with the peer found."""
+        return self._peer.replication.reconciler.has_fetched_from(peer, clocks.read().monotonic_us)
+
+    def linked_peers(self) -> list[PeerId]:
+        """The peers with an open stream."""
+        return list(self._core.connected)
+
     def stalls(self) -> list[Stall]:
         """The work that waits for other nodes and makes no progress."""
         return self._core.stalls.current(clocks.read().monotonic_us)

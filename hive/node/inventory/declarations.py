@@ -160,6 +160,14 @@ INVENTORY: Final = (
         meta=("revocations-confirmed", "revocations-kept", "last-contact"),
     ),
     Item(
+        "Whether the first catch-up has finished",
+        Backup.COPIED,
+        Restore.REBUILT,
+        Move.REBUILT,
+        Erasure.NO_TEXT,
+        meta=("first-catch-up",),
+    ),
+    Item(
         "The store's format and identity",
         Backup.COPIED,
         Restore.REBUILT,

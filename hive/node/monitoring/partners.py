@@ -10,7 +10,7 @@ from hive.node import clocks
 from hive.node.monitoring import renewals
 from hive.node.node import Node
 from hive.node.views import View
-from hive.trust.records import DAY_MS
+from hive.trust.records import DAY_MS, IssuerRecord
 
 WAY_OUT: Final = (
     "If it is gone for good, `hive init --move` takes an organisation to a new federation."
@@ -54,8 +54,9 @@ def findings(node: Node) -> list[View]:
 
 
 def advice(node: Node) -> list[str]:
-    """Names a sole root holder or voter, if there are other organisations to share the role."""
-    if node.identity.departure.own or not _partners(node, clocks.read().wall_us // 1_000):
+    """Names each role that one node has alone, if there are other organisations to share it."""
+    partners = _partners(node, clocks.read().wall_us // 1_000)
+    if node.identity.departure.own or not partners:
         return []
     found = []
     if len(holders := _root_holders(node)) == 1:
@@ -69,7 +70,36 @@ def advice(node: Node) -> list[str]:
             f"{voters[0]} is the only voter. While it is down, writes under a policy are refused. "
             "Name three voters: `hive governance voters --voter ORG/NODE …`."
         )
-    return [f"{each} {WAY_OUT}" for each in found]
+    return [*_dependence_advice(node, list(partners)), *(f"{each} {WAY_OUT}" for each in found)]
+
+
+def _dependence_advice(node: Node, partners: list[str]) -> list[str]:
+    """Names the node without which no shared write works, once two of three could replace it."""
+    trust, own = node.trust, node.trust.chain_of(node.own.record)
+    if own is None or len(partners) < 2 or len(trust.freshness_issuers) != 1:
+        return []
+    issuers = filter(None, (trust.chain_of(each.id) for each in trust.records_of(IssuerRecord)))
+    if not (issuer := next((x for x in issuers if x.identity in trust.freshness_issuers), None)):
+        return []
+    org_names = {each.record.inception: each.record.name for each in orgs_of(trust)}
+    signers: dict[str, list[str]] = {}
+    for member in node.roster.members():
+        if member.may_issue:
+            signers.setdefault(org_names.get(member.org, ""), []).append(member.name)
+    names = signers.get(issuer.org_name, [])
+    if len(names) > 1 and node.governance.is_enabled:  # only the log knows of a standby
+        return []
+    subject = f"{issuer.org_name}/{names[0]}" if len(names) == 1 else f"{issuer.org_name}'s issuer"
+    orgs = [issuer.org_name, *sorted({own.org_name, *partners} - {issuer.org_name})[:2]]
+    command = f"hive org holders {' '.join(orgs)} --threshold 2"
+    steps = f"run `{command}` on the issuers of {orgs[1]}, {orgs[2]} and, last, {orgs[0]}"
+    if len(node.governance.status().configuration.electorate) == 1:
+        voters = " ".join(f"--voter {org}/{signers.get(org, ['NODE'])[0]}" for org in orgs)
+        steps = f"run `hive governance voters {voters}` on that node, and then {steps}"
+    return [
+        f"All shared writes stop within 40 s if {subject} is down, because it alone signs "
+        f"freshness statements. To end this dependence, {steps}."
+    ]
 
 
 def _root_holders(node: Node) -> list[str]:

@@ -53,6 +53,7 @@ def catch_up(node: Node) -> View:
         "remaining": sum(remaining.values()),
         "peers": _names(node, (peer for peer, count in remaining.items() if count)),
         "is_comparing": node.network.is_comparing,
+        "is_first": node.networking.first_catch_up.is_pending(),
     }
 
 

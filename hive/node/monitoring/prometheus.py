@@ -12,7 +12,7 @@ from typing import Final
 from hive.federation.renewal import ends_of
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
-from hive.node.monitoring import custody, partners, progress, renewals
+from hive.node.monitoring import custody, fleet, partners, progress, renewals
 from hive.node.monitoring.writes import default_writes
 from hive.node.node import Node
 from hive.protocol import events as ev
@@ -84,13 +84,20 @@ def exposition(node: Node) -> str:
     return "".join(family.text() for part in _PARTS for family in part(node))
 
 
+def is_ready_for_reads(node: Node) -> bool:
+    """Whether the node has finished its first catch-up, and is not stopping."""
+    return not (node.networking.first_catch_up.is_pending() or node.stop.is_set())
+
+
 def is_ready(node: Node) -> bool:
-    """Whether the node can accept writes now."""
+    """Whether the node is ready for reads, and can accept writes now."""
     is_blocked = not node.network.is_fresh()
     for refusal in default_writes(node, 1).values():
         # A fault of the default agent alone does not stop the other agents.
         is_blocked = refusal is not None and (is_blocked or refusal.reason.fault is Fault.OURSELVES)
-    return not (is_blocked or node.is_copy or node.stop.is_set() or node.store.usage().is_full)
+    return is_ready_for_reads(node) and not (
+        is_blocked or node.is_copy or node.store.usage().is_full
+    )
 
 
 def _health(node: Node) -> Iterator[MetricFamily]:
@@ -104,6 +111,19 @@ def _health(node: Node) -> Iterator[MetricFamily]:
         "How long waiting work has made no progress; 0 until it counts as stalled.",
         "work",
         progress.stalled_seconds(node),
+    )
+
+
+def _roster(node: Node) -> Iterator[MetricFamily]:
+    absent, lost, use = fleet.absent(node), fleet.lost_voters(node), fleet.quota_use(node)
+    yield one("hive_roster_absent", "gauge", "Members that are out of contact.", len(absent))
+    yield one("hive_roster_voters_lost", "gauge", "Voters that are out of contact.", len(lost))
+    yield by(
+        "hive_roster_nodes",
+        "gauge",
+        "This organisation's active nodes, and its node quota.",
+        "what",
+        {"active": use.used, "quota": use.limit},
     )
 
 
@@ -442,6 +462,7 @@ _GROUPS: Final = (Level.CELL, Level.CLUSTER, Level.REGION)
 _PARTS: Final[tuple[Callable[[Node], Iterator[MetricFamily]], ...]] = (
     *(
         _health,
+        _roster,
         _ingress,
         _waiting,
         _governance,

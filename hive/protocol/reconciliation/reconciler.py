@@ -231,6 +231,12 @@ class Reconciler:
         """The deltas fetched in the latest catch-up, and those still to come from each peer."""
         return self._fetcher.fetched_count, self._fetcher.remaining(now_us)
 
+    def has_fetched_from(self, peer: PeerId, now_us: int) -> bool:
+        """Whether a comparison with the peer has ended, and no fetch or follow-up remains."""
+        is_comparing = peer in self.uncompared or peer in self._due or self._is_under_way(peer)
+        is_fetching = peer in self._fetcher.remaining(now_us)
+        return peer in self._peers and not (is_comparing or is_fetching)
+
     @property
     def is_at_rest(self) -> bool:
         """Whether rounds have slowed down, because nothing changed and all probed peers agreed."""

@@ -10,7 +10,7 @@ from starlette.routing import Route
 
 from hive.api.service import Api
 from hive.errors import NotPermitted, ResourceError
-from hive.node.monitoring.prometheus import is_ready
+from hive.node.monitoring.prometheus import is_ready, is_ready_for_reads
 
 if TYPE_CHECKING:
     from fastapi import APIRouter
@@ -31,7 +31,13 @@ def routes(api: Api) -> list[Route]:
         return JSONResponse({"status": "ok"})
 
     async def readyz(request: Request) -> Response:
-        if not is_ready(node):
+        if node.networking.first_catch_up.is_pending():
+            hint = "`hive status` shows its progress"
+            raise ResourceError("the node has not finished its first catch-up", hint=hint)
+        if request.query_params.get("for") == "reads":
+            if not is_ready_for_reads(node):
+                raise ResourceError("the node is stopping", hint="use another node")
+        elif not is_ready(node):
             raise ResourceError("the node cannot accept writes now", hint="run `hive doctor`")
         return JSONResponse({"status": "ok"})
 

@@ -57,9 +57,12 @@ def document() -> dict[str, Any]:
     stream = _route("changes_stream", about, "log", _TEXT, "text/event-stream")
     paths[STREAM_PATH] = {"get": stream | {"parameters": [*query, resume]}}
     status = {"type": "object", "properties": {"status": _TEXT}, "required": ["status"]}
-    for name, about in (("healthz", "is running"), ("readyz", "accepts writes")):
+    for name, about in (("healthz", "is running"), ("readyz", "has its data and accepts writes")):
         route = _route(name, f"Check that the node {about}.", "monitoring", status)
         paths[f"/{name}"] = {"get": route | {"security": []}}
+    about = "With `reads`, a node that has its data is ready even while it refuses writes."
+    purpose = {"name": "for", "in": "query", "description": about, "schema": _TEXT}
+    paths["/readyz"]["get"]["parameters"] = [purpose]
     about = "Prometheus metrics, for the agent named in http_metrics_agent."
     paths["/metrics"] = {"get": _route("metrics", about, "monitoring", _TEXT, "text/plain")}
     problem = {PROBLEM_JSON: {"schema": {"$ref": "#/components/schemas/Problem"}}}

@@ -74,6 +74,7 @@ def test_metrics_readiness_and_health_endpoints_report_the_nodes_state(served, m
     for check in ("is_fresh", "is_fresh_within_org"):
         monkeypatch.setattr(type(served.living.node.peer.core.freshness), check, lambda *_: False)
     assert served.http.get("/readyz").status_code == 503
+    assert served.http.get("/readyz?for=reads").status_code == 200
     assert served.http.get("/healthz", headers=bearer("none")).status_code == 200
 
 

@@ -49,7 +49,8 @@ export async function namespaces(page) {
 export function peers(page) {
   return page.live(async () => {
     const { node, freshness, writes, forks, stalled } = await page.call("dashboard_summary");
-    const known = (await page.call("peers")).peers.sort((a, b) => a.name.localeCompare(b.name));
+    const { peers: met, absent } = await page.call("peers");
+    const known = met.sort((a, b) => a.name.localeCompare(b.name));
     const regions = [...new Set([node.region, ...known.map((peer) => peer.region).sort()])];
     const headings = ["Node", "Organisation", "Health", "Stream", "Reputation", "Address"];
     const own = [node.label, node.org, badge("this node"), "", "", code(node.address)];
@@ -60,6 +61,7 @@ export function peers(page) {
     return [
       writesNotice(writes, freshness),
       stalled.length > 0 && notice(`No progress: ${stalled.map(describeStall).join("; ")}. Run \`hive doctor\`.`),
+      absent.length > 0 && notice(`No contact with: ${absent.map((each) => `${each.org_name}/${each.label}`).join(", ")}.`),
       stats({
         "Known peers": known.length,
         Connected: known.filter((peer) => peer.stream).length,

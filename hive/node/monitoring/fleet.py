@@ -1,0 +1,181 @@
+"""Judges health against the roster: absent nodes, lost voters and the node quota.
+
+Failure detection forgets a dead node at a restart; the roster does not. A node watches its own cell
+and the voters. Of other cells it knows only whose record has expired.
+
+Call these on the event loop.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from hive.federation.file import newest, orgs_of
+from hive.node import clocks
+from hive.node.labels import NodeLabels, listed_names
+from hive.node.monitoring.topology import state_of
+from hive.node.node import Node
+from hive.node.views import View
+from hive.protocol.consensus.entries import Voter
+from hive.protocol.consensus.roster import RosterEntry
+from hive.protocol.membership.place import Place
+from hive.trust.records import NodeRecord
+from hive.wire.clock import SECOND_US
+
+START_US: Final = 10 * SECOND_US
+"""How long a starting node has to find its peers before it warns about them."""
+QUOTA_WARNING_PERCENT: Final = 80
+
+
+class QuotaUse(NamedTuple):
+    org_name: str
+    used: int
+    limit: int
+
+
+def absent(node: Node) -> list[View]:
+    """The members that this node should be in contact with, and is not. Empty while offline."""
+    if not _is_watching(node):
+        return []
+    now_ms, labels = clocks.read().wall_us // 1_000, NodeLabels(node.trust)
+    org_names = {each.record.inception: each.record.name for each in orgs_of(node.trust)}
+    voters = node.governance.status().configuration.electorate
+    return [
+        {
+            "peer": each.peer.hex(),
+            "name": each.member.name,
+            "label": labels.label(each.member.org, each.member.name, each.member.node),
+            "inception": each.member.node.hex(),
+            "org_name": org_names.get(each.member.org, ""),
+            "region": each.member.region,
+            "state": "expired" if each.state(now_ms) == "expired" else "absent",
+        }
+        for each in node.roster.entries()
+        if _is_absent(node, each, now_ms, is_voter=each.peer in voters)
+    ]
+
+
+def _is_watching(node: Node) -> bool:
+    return node.driver.datagrams is not None and not node.identity.departure.own
+
+
+def _is_absent(node: Node, entry: RosterEntry, now_ms: int, *, is_voter: bool) -> bool:
+    if entry.is_removed or node.network.is_connected(entry.peer):
+        return False
+    if (state := state_of(node, entry.peer)) in ("alive", "suspect"):
+        return False
+    if is_voter or state == "dead" or _is_in_own_cell(node, entry):
+        return True
+    # Without a log, the renewals of another organisation's cells may not reach this node.
+    hears_renewals = node.governance.is_enabled or (
+        entry.member.org == node.own.org and node.identity.issuer_service.is_open
+    )
+    return hears_renewals and entry.state(now_ms) == "expired"
+
+
+def _is_in_own_cell(node: Node, entry: RosterEntry) -> bool:
+    chain = node.trust.node_chain(entry.member.node)
+    signed = node.trust.signed(chain.leaf) if chain else None
+    topology = node.network.topology
+    if signed and isinstance(record := signed.record, NodeRecord):
+        return Place.of(record.region, record.cell) == topology.place
+    # The log gives only the region, which settles it if no other cell is known there.
+    return [x for x in topology.places() if x.region == entry.member.region] == [topology.place]
+
+
+def lost_voters(node: Node) -> list[Voter]:
+    """The voters without a link to this node, and this node if it is listed but cannot vote."""
+    if not _has_looked(node):
+        return []
+    log = node.governance.status()
+    return [
+        each
+        for each in log.voters
+        if each.peer in log.configuration.electorate
+        and not (
+            log.is_voting if each.peer == node.own.peer else node.network.is_connected(each.peer)
+        )
+    ]
+
+
+def _has_looked(node: Node) -> bool:
+    return _is_watching(node) and clocks.read().monotonic_us - node.opened_us >= START_US
+
+
+def quota_use(node: Node) -> QuotaUse:
+    """This organisation's active nodes and its quota."""
+    now_ms, org = clocks.read().wall_us // 1_000, node.own.org
+    own = (each for each in orgs_of(node.trust) if each.record.inception == org)
+    record = next((each.record for each in newest(own, now_ms)), None)
+    used = len(node.roster.active(now_ms, org))
+    return QuotaUse(record.name, used, record.node_quota) if record else QuotaUse("", used, 0)
+
+
+def findings(node: Node) -> list[View]:
+    use = quota_use(node)
+    return [*_voter_findings(node), *_absence_findings(node, use.org_name), *_quota_findings(use)]
+
+
+def _finding(code: str, severity: str, cause: str, remedy: str, detail: str) -> View:
+    texts = {"cause": cause, "remedy": remedy, "detail": detail}
+    return {"code": code, "step": 0, "severity": severity, **texts}
+
+
+def _voter_findings(node: Node) -> list[View]:
+    if not (lost := {each.peer: each.name for each in lost_voters(node)}):
+        return []
+    configuration = node.governance.status().configuration
+    left = [peer for peer in configuration.electorate if peer not in lost]
+    replacement = (
+        "name all the voters again without it: `hive governance voters --voter ORG/NODE …`"
+    )
+    if not configuration.is_quorum(left):
+        effect = "Those that are left are no quorum, so writes under a policy stop."
+        replacement = "the root holders must run `hive governance reset`"
+    elif not configuration.is_quorum(left[1:]):
+        effect = "If one more is lost, writes under a policy stop."
+    else:
+        effect = "The others still form a quorum."
+    return [
+        _finding(
+            "voter_lost",
+            "warning",
+            f"A governance voter is down, unreachable or unable to vote. {effect}",
+            f"Start it, or restore the route to it. If it is lost for good, {replacement}.",
+            f"{listed_names(lost.values())}; {len(left)} of {len(left) + len(lost)} voters left",
+        )
+    ]
+
+
+def _absence_findings(node: Node, org_name: str) -> list[View]:
+    """A warning only if this organisation's operator can act on it."""
+    if not (_has_looked(node) and (members := absent(node))):
+        return []
+    members.sort(key=lambda each: each["org_name"] != org_name)
+    return [
+        _finding(
+            "nodes_absent",
+            "warning" if members[0]["org_name"] == org_name else "info",
+            "This node has no contact with some members. Durable writes, policies and erasure "
+            "certificates may wait for them.",
+            "Start them, or check the route; `hive peers` lists them all. Retire one that is gone "
+            "for good on its organisation's issuer: `hive revoke NAME --reason retired`.",
+            listed_names(f"{each['org_name']}/{each['label']}" for each in members),
+        )
+    ]
+
+
+def _quota_findings(use: QuotaUse) -> list[View]:
+    if not use.limit or use.used * 100 < use.limit * QUOTA_WARNING_PERCENT:
+        return []
+    state = "full" if use.used >= use.limit else "nearly full"
+    return [
+        _finding(
+            "node_quota_filling",
+            "warning",
+            f"This organisation's node quota is {state}. The issuer admits no node beyond it.",
+            "Retire the nodes that are gone (`hive revoke NAME --reason retired`), or ask the root "
+            f"holders for more: `hive org grant {use.org_name} --nodes {2 * use.limit}`.",
+            f"{use.used} of {use.limit} nodes",
+        )
+    ]
