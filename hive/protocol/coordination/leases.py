@@ -13,9 +13,10 @@ from hive.protocol.consensus.application import Application, Applied, Validation
 from hive.protocol.consensus.entries import Command, Number
 from hive.protocol.consensus.ledger import STATE_BYTES_MAX
 from hive.protocol.consensus.members import Member, Members
+from hive.protocol.consensus.roster import NodeRoster
 from hive.protocol.coordination.messages import Prefix
 from hive.protocol.core import Core
-from hive.wire.ids import PeerId, RecordId, peer_id
+from hive.wire.ids import PeerId, peer_id
 from hive.wire.schema import Many, Record, record
 
 REPLICA_COUNT: Final = 3
@@ -54,6 +55,7 @@ class OrdererLeases(Application):
 
     def __init__(self, core: Core, members: Members, changed: Callable[[], None]) -> None:
         self._core, self._members, self._changed = core, members, changed
+        self._roster = NodeRoster(core, members)
         self.by_prefix: dict[str, Lease] = {}
 
     def of(self, prefix: str) -> Lease:
@@ -79,11 +81,7 @@ class OrdererLeases(Application):
 
     def _may_hold(self, member: Member, prefix: str) -> bool:
         core, listed = self._core, self._members.nodes.get(member.node)
-        if listed and core.trust.chain_of(RecordId(listed.record)):
-            is_revoked = core.is_known_revoked(RecordId(listed.record))
-        else:
-            identities = member.node, member.org
-            is_revoked = any(core.trust.is_ever_revoked(member.org, x) for x in identities)
+        is_revoked = self._roster.entry_of(listed or member).is_removed
         is_resident = admits(core.access.rules.regions(prefix), (listed or member).region)
         return is_resident and not is_revoked and member.org in core.access.holders.of(prefix)
 
