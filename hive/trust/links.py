@@ -89,6 +89,9 @@ class Known(Protocol):
     def is_sound(self, key: PublicKey) -> bool:
         """The cached result of `keys.is_sound`."""
 
+    def highest_node_quota(self, org: Inception) -> int:
+        """The highest quota in the known records of an organisation."""
+
     def node_count(self, org: Inception, apart_from: NodeRecord, enough: int) -> int:
         """How many other nodes of the org are valid during the record's validity period."""
 

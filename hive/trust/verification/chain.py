@@ -19,7 +19,7 @@ These are the substeps of ingress step 9, cheapest first. Refusals cite their nu
   `issue_agent`. Revocations and freshness statements stay within the signer's authority.
 - 9.7 Generation: a rotation advances it by one and is signed by the committed keys. Generation 0
   hashes to its inception, and a seal hashes to its root.
-- 9.8 Quota: the org stays within its limit on concurrently valid nodes.
+- 9.8 Quota: the org's concurrently valid nodes stay within a cap far above its quota.
 - 9.9 Signatures: all verify (TUF 1.0 section 5.3 for roots, KERI pre-rotation for keys).
 
 A rotation needs both the signer and the committed keys, so neither a stolen current key nor an

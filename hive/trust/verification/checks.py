@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from itertools import pairwise
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from hive.trust import links
 from hive.trust.capability import Capability, are_narrower, are_within, is_narrower_place
@@ -32,6 +32,9 @@ from hive.trust.seals.head_tree import seal_root
 from hive.wire.clock import HLC_AHEAD_MS_MAX
 from hive.wire.ids import Inception
 from hive.wire.schema import Record
+
+NODE_CAP_FACTOR: Final = 4
+NODE_CAP_MARGIN: Final = 1_024
 
 Rank: TypeAlias = tuple[int, bool, int]
 """A record's sort key: generation, whether its start time has passed, and its start time."""
@@ -400,7 +403,11 @@ def _lists_heads(record: RevocationRecord) -> bool:
 
 
 def quota_exceeded(case: Case) -> str | None:
-    """An org's concurrently valid nodes must not exceed the quota in its org record."""
+    """Caps the nodes of a hostile issuer. The issuer itself enforces the exact quota.
+
+    A verifier cannot: it may get a node's record before the revocation that freed its place, or
+    after the records of a later, higher quota.
+    """
     record, signer = case.record, case.signer
     if not isinstance(record, NodeRecord) or signer is None:
         return None
@@ -408,9 +415,18 @@ def quota_exceeded(case: Case) -> str | None:
     org = case.known.signed(org_id) if org_id else None
     if org is None or not isinstance(org.record, OrgRecord):
         return None
-    quota = org.record.node_quota
-    count = case.known.node_count(Inception(record.org), record, quota)
-    return f"{count} nodes fill the quota of {quota}" if count >= quota else None
+    inception, cap = Inception(record.org), node_cap(org.record.node_quota)
+    if (count := case.known.node_count(inception, record, cap)) < cap:
+        return None
+    quota = max(org.record.node_quota, case.known.highest_node_quota(inception))
+    return (
+        f"{count} nodes are far beyond the quota of {quota}" if count >= node_cap(quota) else None
+    )
+
+
+def node_cap(quota: int) -> int:
+    """The most nodes of one org, retired ones included, whose records may overlap in time."""
+    return NODE_CAP_FACTOR * quota + NODE_CAP_MARGIN
 
 
 def forged_signature(case: Case) -> str | None:

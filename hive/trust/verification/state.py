@@ -274,6 +274,11 @@ class TrustState:
         """Whether a record of the organisation was admitted."""
         return org in self._orgs
 
+    def highest_node_quota(self, org: Inception) -> int:
+        """The highest quota in the known records of an organisation."""
+        records = (cast("OrgRecord", each.record) for each in self.records_of(OrgRecord))
+        return max((each.node_quota for each in records if each.inception == org), default=0)
+
     def node_count(self, org: Inception, apart_from: NodeRecord, enough: int) -> int:
         """How many other nodes of the org are valid during the record's validity period."""
         shelf = self._shelves.get(org)

@@ -38,6 +38,7 @@ from hive.trust.identity.issuing import identity_of, org_inception
 from hive.trust.records import IssuerRecord, NodeRecord, RootKey, SealEntry
 from hive.trust.verdicts import Admitted, Reason, TrustRefusal, Unknown
 from hive.trust.verification.chain import STEPS
+from hive.trust.verification.checks import node_cap
 from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.ids import FederationId, Inception
 
@@ -420,8 +421,9 @@ def another_org() -> Signed[Any]:
 
 
 @attack(Reason.QUOTA_EXCEEDED)
-def third_node_of_an_org_with_a_quota_of_two():
-    return (node_named(FED.issuer, "second"),), node_named(FED.issuer, "third")
+def node_far_beyond_a_quota_of_two():
+    *within, beyond = (node_named(FED.issuer, f"node-{n}") for n in range(node_cap(2)))
+    return tuple(within), beyond
 
 
 @attack(Reason.FORGED_SIGNATURE)

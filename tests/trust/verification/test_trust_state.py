@@ -481,7 +481,24 @@ def test_one_orgs_leaves_do_not_crowd_out_anothers() -> None:
     admitted(state, agent)
 
 
-def test_the_node_quota_counts_only_concurrently_valid_nodes() -> None:
+def test_replacements_are_admitted_before_the_revocations_that_made_room_for_them() -> None:
+    state = FED.state()
+    for number in range(20 * FED.org.record.node_quota):
+        admitted(state, node_named(FED.issuer, f"replacement-{number}"))
+
+
+def test_a_node_of_an_earlier_quota_is_admitted_after_those_of_a_higher_one(monkeypatch) -> None:
+    monkeypatch.setattr("hive.trust.verification.checks.node_cap", lambda quota: quota)
+    state, org = FED.state(), changed(FED.org, *root_signers(), node_quota=5)
+    issuer = changed(FED.issuer, *org_signers(), org_record=org.id)
+    for signed in (org, issuer, *(node_named(issuer, f"later-{n}") for n in range(3))):
+        admitted(state, signed)
+    admitted(state, node_named(FED.issuer, "earlier"))
+    assert refused(state, node_named(issuer, "sixth")).reason is Reason.QUOTA_EXCEEDED
+
+
+def test_the_node_cap_counts_only_concurrently_valid_nodes(monkeypatch) -> None:
+    monkeypatch.setattr("hive.trust.verification.checks.node_cap", lambda quota: quota)
     state = FED.state()
     admitted(state, node_named(FED.issuer, "second"))
     later = NOW_MS + 3 * DAY_MS

@@ -174,7 +174,8 @@ def test_many_revocation_roots_from_one_issuer_displace_none_of_another() -> Non
     assert not core.freshness.lacks(heard[honest].root)
 
 
-def test_a_revocation_by_a_node_beyond_its_orgs_quota_does_not_stop_other_orgs_writes() -> None:
+def test_a_revocation_by_a_node_beyond_its_orgs_cap_does_not_stop_other_orgs_writes(monkeypatch):
+    monkeypatch.setattr("hive.trust.verification.checks.node_cap", lambda quota: quota)
     federation = found("acme", "bell", "corp", node_quota=1)
     world, bell = World(federation), federation.orgs["bell"]
     agents = [federation.orgs[org].agent(f"{org}-agent") for org in ("acme", "corp")]

@@ -259,7 +259,8 @@ def test_the_quota_applies_to_deltas_from_a_peer_without_blaming_it() -> None:
     assert reader.peer.core.budgets.health(writer.peer.core.own.peer) == 1_000
 
 
-def test_forwarding_a_node_beyond_its_orgs_quota_is_not_blamed() -> None:
+def test_forwarding_a_node_beyond_its_orgs_cap_is_not_blamed(monkeypatch):
+    monkeypatch.setattr("hive.trust.verification.checks.node_cap", lambda quota: quota)
     federation = found("acme", "bell", "corp", threshold=1, node_quota=1)
     world = World(federation)
     acme, corp = world.add("acme", "acme-1"), world.add("corp", "corp-1", is_issuer=True)
