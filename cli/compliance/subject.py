@@ -12,6 +12,7 @@ from ..common.command import command, group
 from ..common.files import write_once
 from ..common.inputs import DELTA_ID, NEW_FILE, read_text
 from ..common.output import FAILED, as_json, outline, quoted, table
+from ..common.retired_nodes import outline_with_retired
 from ..common.session import Session
 from ..common.times import moment
 from ..memory.options import acting_agent, prefix_option
@@ -31,8 +32,10 @@ REMEDIES: Final = {
     "not searched": "a pending write's node was unreachable; repeat `hive subject erase`",
     "not_forgotten": "that holder has not received the forget yet",
     "pending": "that holder confirms after its next erasure pass, or after `hive compact` there",
-    "no_answer": "that holder must be running and reachable",
-    "revoked": "that holder can never confirm; have its disk wiped",
+    "no_answer": "that holder must be running and reachable. If it is lost or was replaced, run "
+    "`hive revoke NAME --reason retired` on its issuer's node",
+    "revoked": "that holder cannot confirm. Have its disk wiped, then run `hive revoke NAME "
+    "--reason retired` on its issuer's node",
     "kept_by_former_member": "it keeps what it wrote; ask it to delete its home and its exports",
 }
 """What to do about each state that keeps a certificate incomplete."""
@@ -272,8 +275,9 @@ def certificate(session: Session, case: str, output: Path) -> None:
         "holder_count": len(issued["nodes"]),
         "outstanding": found["outstanding"],
         "former_members": issued["former_members"],
+        "retired_nodes": issued.get("retired_nodes", []),
     }
-    session.emit(result, outline(result))
+    session.emit(result, outline_with_retired(result))
     for org in issued["former_members"]:
         session.say(f"Not covered: {quoted(org)} is no longer a member, and signs no receipt.")
     if not issued["is_complete"]:

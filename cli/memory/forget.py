@@ -11,6 +11,7 @@ import click
 from ..common.command import command
 from ..common.inputs import DELTA_ID, SOURCE_BYTES_MAX, checked_label
 from ..common.output import outline, quoted, table
+from ..common.retired_nodes import how_it_left
 from ..common.session import Session
 from ..common.times import moment
 from .options import acting_agent, filter_options, given, queue_option
@@ -121,7 +122,7 @@ def _show_status(session: Session, id: str) -> None:
     holders = [*found["confirmed"], *found["unconfirmed"]]
     rows = [
         (quoted(each.get("label", each["name"])), quoted(each["org_name"]), _outcome(each))
-        for each in holders
+        for each in (*holders, *found.get("retired", ()))
     ]
     rows += [
         ("?", quoted(org), "not confirmed: none of its nodes is known here")
@@ -132,13 +133,16 @@ def _show_status(session: Session, id: str) -> None:
     session.say(f"{len(found['confirmed'])} of {len(holders)} known holders have confirmed.")
     if len(rows) > 1 and not found["from_roster"]:
         session.say("Without a governance log, holders that this node never met are not listed.")
-    if len(rows) > len(found["confirmed"]) and not session.is_node_running():
+    is_waiting = found["unconfirmed"] or found["orgs_without_known_nodes"]
+    if is_waiting and not session.is_node_running():
         session.say("Run `hive up` so that other nodes can be asked.")
 
 
 def _outcome(holder: dict[str, Any]) -> str:
     if "receipt" in holder:
         return f"confirmed, signed {moment(holder['receipt']['at_ms'])}"
+    if holder["state"] == "retired":
+        return f"not covered: {how_it_left(holder)}"
     return f"not confirmed: {UNCONFIRMED[holder['state']]}"
 
 

@@ -15,6 +15,7 @@ from hive.errors import ConfigError, MalformedFrame
 from ..common.command import command
 from ..common.inputs import OLD_FILE, read_file_bounded
 from ..common.output import FAILED, outline, whose
+from ..common.retired_nodes import outline_with_retired
 from ..common.session import Session
 
 if TYPE_CHECKING:
@@ -72,6 +73,7 @@ def verify(
 
     FILE may also be an erasure certificate, from `hive subject certificate` or `hive forget
     --status ID --json`. The exit code is then 0 only if every holder that it lists has confirmed.
+    Retired nodes cannot confirm: they are shown as not covered, and do not change the exit code.
     """
     if root is not None and federation is not None:
         raise click.UsageError("use --root or --federation, not both")
@@ -154,7 +156,7 @@ def _report_read_log(session: Session, report: dict[str, Any]) -> None:
 
 
 def _report_erasure(session: Session, report: dict[str, Any]) -> None:
-    session.emit(report, outline(report))
+    session.emit(report, outline_with_retired(report))
     if not report["is_valid"]:
         session.say(f"The certificate does not verify: {report['problems'][0]}.")
     elif not report["is_complete"]:

@@ -22,6 +22,7 @@ from hive.protocol.component import Component
 from hive.protocol.config import PeerConfig, PeerPorts
 from hive.protocol.connections.handshake import Handshakes, KnownPeer, home_of
 from hive.protocol.connections.metering import Metering
+from hive.protocol.consensus.former_nodes import FormerNodes
 from hive.protocol.consensus.service import Governance
 from hive.protocol.consensus.upgrade_gossip import UpgradeGossip
 from hive.protocol.coordination.service import Coordination
@@ -143,6 +144,7 @@ class Assembly:
             self.repairs,
             self.governance,
             UpgradeGossip(self.governance),
+            FormerNodes(self.governance.log, self.write_queue),
             self.coordination,
             self.version_survey,
             self.hidden_nodes,

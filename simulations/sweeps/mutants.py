@@ -21,7 +21,7 @@ from hive.protocol.peer import Peer
 from hive.protocol.ports import PutDelta, PutForget, PutFork, PutRun, Truncate, Write
 from hive.protocol.reach.asker import Gathered
 from hive.protocol.reconciliation.messages import WantChains
-from hive.protocol.seals.head_collection import CollectedHeads, CollectHeads, known_nodes
+from hive.protocol.seals.head_collection import CollectedHeads, CollectHeads
 from hive.protocol.state.holders import Holders
 from hive.wire.clock import Now
 from hive.wire.ids import Inception, PeerId
@@ -65,11 +65,11 @@ class SealsItsOwnView(Wrapped):
 
     def __init__(self, peer: Peer, node: Node, world: World) -> None:
         super().__init__(peer, node, world)
-        self._members = peer.governance.log.members
+        self._roster = peer.governance.log.roster
 
     def handle(self, event: ev.Event, now: Now) -> Effects:
         if isinstance(event, ev.Asked) and isinstance(event.command, CollectHeads):
-            everybody = tuple(known_nodes(self.core, self._members))
+            everybody = tuple(self._roster.members())
             return [ev.Reply(event.request, CollectedHeads(answered=everybody))]
         return super().handle(event, now)
 

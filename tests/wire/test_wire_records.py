@@ -20,6 +20,7 @@ from hive.errors import MalformedFrame
 from hive.protocol.aggregates.messages import Charge, Voucher
 from hive.protocol.consensus.charter import Charter
 from hive.protocol.consensus.entries import Certified, Entry
+from hive.protocol.consensus.roster import FormerNode
 from hive.protocol.coordination.leases import Lease
 from hive.protocol.coordination.service import Coordination
 from hive.protocol.discovery.records import PeerRecord, ProviderRecord
@@ -56,6 +57,7 @@ SIGNED_MESSAGES = (
     Charge,
     Voucher,
     Lease,
+    FormerNode,
     *Coordination.frames,
     *ReceiptRelay.frames,
 )

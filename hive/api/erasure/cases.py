@@ -24,9 +24,10 @@ from hive.api.erasure.selection import Match, Selection
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.policy.actions import Party, Proposal, WriteRef
+from hive.protocol.erasure.receipts import erasable
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.trust.capability import covers_namespace
-from hive.wire.ids import DIGEST_BYTES, RecordId, digest
+from hive.wire.ids import DIGEST_BYTES, DeltaId, RecordId, digest
 
 _TAG_BYTES: Final = 8
 _UNSEARCHED_TAG_BYTES: Final = 3
@@ -65,6 +66,16 @@ def stored_cases(store: StoreReader) -> list[Case]:
     while fields := noted(store, _key(len(found)), json.loads):
         found.append(Case(**fields))
     return found
+
+
+def cases_under(store: StoreReader, prefix: str) -> list[str]:
+    """The ids of the cases with an entry at or below a prefix."""
+
+    def is_under(id: str) -> bool:
+        held = erasable(store, DeltaId(bytes.fromhex(id)))
+        return held is not None and covers_namespace(prefix, held.delta.header.namespace)
+
+    return [each.id for each in stored_cases(store) if any(map(is_under, each.ids))]
 
 
 async def record_case(

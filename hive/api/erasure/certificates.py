@@ -3,6 +3,9 @@
 A certificate is JSON. It lists delta ids, each holder's signed receipt for each, the holders that
 gave none, and the trust records of all signers. The issuing node signs the whole document, so
 nobody else can drop an entry or a holder. It has no content, term, namespace or agent name.
+
+Format 2 adds `retired_nodes`. It is used only if there are any: a verifier that does not know them
+must refuse the file, because it would report a complete erasure without showing them.
 """
 
 from __future__ import annotations
@@ -11,7 +14,7 @@ import base64
 import json
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Annotated, Any, Final, TypedDict, cast
+from typing import Annotated, Any, Final, NotRequired, TypedDict, cast
 
 from hive.api.calls.schema import Invalid, compile_type
 from hive.errors import MalformedFrame
@@ -25,6 +28,9 @@ from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.ids import Digest, FederationId, RecordId, digest
 
 FORMAT: Final = "hive-erasure-certificate/1"
+FORMAT_WITH_RETIRED: Final = "hive-erasure-certificate/2"
+ONLY_ON_RETIRED: Final = "only_on_retired_node"
+"""The state of a pending write that no remaining node has held."""
 LABEL: Final = "erasure-certificate"
 PROBLEM_COUNT_MAX: Final = 20
 _HINT: Final = "get the file again from `hive subject certificate` or `hive forget --status --json`"
@@ -42,7 +48,9 @@ class CertifiedReceipt(TypedDict):
 class CertifiedEntry(TypedDict):
     id: str
     state: Annotated[
-        str, "At the issuing node: forgotten, not_forgotten, not_stored or not_searched."
+        str,
+        "At the issuing node: forgotten, not_forgotten, not_stored, not_searched or "
+        "only_on_retired_node.",
     ]
     receipts: list[CertifiedReceipt]
     unconfirmed: Annotated[dict[str, str], "The other holders, each with its answer."]
@@ -55,6 +63,18 @@ class CertifiedRequest(TypedDict):
     state: str
 
 
+class RetiredNode(TypedDict):
+    """A node that may have held entries and can no longer sign. The file does not cover it."""
+
+    node: str
+    name: str
+    org_name: str
+    reason: Annotated[str, "That of its first revocation, or `expired`."]
+    retired_at_ms: int
+    entry_count: Annotated[int, "The entries that it may have held."]
+    confirmed_count: Annotated[int, "Of those, the erasures that it confirmed before it left."]
+
+
 class Certificate(TypedDict):
     """Signed evidence of an erasure, for `hive verify`."""
 
@@ -65,6 +85,7 @@ class Certificate(TypedDict):
     is_complete: Annotated[bool, "Whether every known holder has confirmed every entry."]
     from_roster: Annotated[bool, "Whether the governance log supplied the list of holders."]
     former_members: Annotated[list[str], "Holders that have left. The file does not cover them."]
+    retired_nodes: NotRequired[list[RetiredNode]]
     requests: list[CertifiedRequest]
     nodes: dict[str, dict[str, str]]
     entries: list[CertifiedEntry]
@@ -89,7 +110,8 @@ def report_digest(report: Mapping[str, Any]) -> str:
 
 def is_complete(entries: Sequence[CertifiedEntry]) -> bool:
     return bool(entries) and all(
-        each["receipts"] and not (each["unconfirmed"] or each["orgs_without_known_nodes"])
+        (each["receipts"] or each["state"] == ONLY_ON_RETIRED)
+        and not (each["unconfirmed"] or each["orgs_without_known_nodes"])
         for each in entries
     )
 
@@ -98,7 +120,7 @@ def outstanding(certificate: Certificate) -> list[str]:
     """What keeps a certificate from being complete, with the number of entries affected."""
     counts: Counter[str] = Counter()
     for entry in certificate["entries"]:
-        if entry["state"] != "forgotten":
+        if entry["state"] not in ("forgotten", ONLY_ON_RETIRED):
             counts[entry["state"].replace("_", " ")] += 1
         for holder, state in entry["unconfirmed"].items():
             node = certificate["nodes"].get(holder, {})
@@ -148,8 +170,7 @@ def verify_certificate(
     certificate = cast("Certificate", document["certificate"] if is_report else document)
     try:
         compile_type(Certificate).check(certificate)
-        if certificate["format"] != FORMAT:
-            raise ValueError(f"its format is not {FORMAT}")
+        _check_format(certificate)
         envelopes = [base64.b64decode(each, validate=True) for each in certificate["records"]]
         records = [parse_untrusted(each) for each in dict.fromkeys([*envelopes, *known])]
         roots = [
@@ -175,6 +196,15 @@ def verify_certificate(
         "problems": problems[:PROBLEM_COUNT_MAX],
     }
     return report if problems or issuer is None else report | _summary(certificate, issuer, trust)
+
+
+def _check_format(certificate: Certificate) -> None:
+    expected = FORMAT_WITH_RETIRED if "retired_nodes" in certificate else FORMAT
+    if certificate["format"] != expected:
+        raise ValueError(f"its format is not {expected}")
+    states = (each["state"] for each in certificate["entries"])
+    if not certificate.get("retired_nodes") and (expected != FORMAT or ONLY_ON_RETIRED in states):
+        raise ValueError("its retired nodes are missing")
 
 
 def _node(trust: TrustState, record: str) -> Chain | None:
@@ -224,5 +254,6 @@ def _summary(certificate: Certificate, issuer: Chain, trust: TrustState) -> dict
         ],
         "requests": certificate["requests"],
         "former_members": certificate["former_members"],
+        "retired_nodes": certificate.get("retired_nodes", []),
         "outstanding": outstanding(certificate),
     }

@@ -8,6 +8,7 @@ from hive.api.calls.operation import operation
 from hive.api.cut_off.lookup import find_to_forget
 from hive.api.erasure.certificates import report_digest
 from hive.api.erasure.receipts import (
+    RETIRED,
     Wait,
     collect_receipts,
     is_erased,
@@ -46,7 +47,8 @@ async def forget_status(call: Call, id: Id, wait_s: Wait = 5) -> View:
         "id": id,
         "namespace": namespace,
         "confirmed": [row for row in listed if "receipt" in row],
-        "unconfirmed": [row for row in listed if "receipt" not in row],
+        "unconfirmed": [x for x in listed if "receipt" not in x and x["state"] != RETIRED],
+        "retired": [row for row in listed if row["state"] == RETIRED],
         "from_roster": call.node.governance.is_enabled,
         "orgs_without_known_nodes": orgs_without_known_nodes(call, namespace, rows),
     }

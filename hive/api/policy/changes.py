@@ -8,6 +8,7 @@ from difflib import unified_diff
 from typing import Any, TypedDict
 
 from hive.api.calls.call import Call
+from hive.api.erasure.cases import cases_under
 from hive.federation.file import newest, orgs_of
 from hive.memory.durability import copies_needed
 from hive.node import clocks
@@ -81,13 +82,18 @@ def _retirement(call: Call, new: Policy) -> Iterator[str]:
     yield f"every node will delete {name} and all below it, and refuse writes there, for ever"
     if any(v.policy.audit_reads and overlaps(v.policy.namespace, name) for v in policies.versions):
         yield f"its read log is deleted too: to keep it, run `hive audit log {name} -o FILE` first"
+    if call.caller.is_operator and (cases := cases_under(call.node.store, name)):
+        yield (
+            "no holder can sign erasure receipts for it afterwards: first run `hive subject "
+            f"certificate CASE -o FILE` for these cases: {', '.join(x[:12] for x in cases)}"
+        )
 
 
 def _warnings(call: Call, new: Policy) -> Iterator[str]:
     node, name = call.node, new.namespace
     table = node.access.policies.with_policy(new)
     before, after = node.access.policies.of(name), table.of(name)
-    nodes = [(m.name, m.org, m.region) for m in call.node.governance.members()]
+    nodes = [(m.name, m.org, m.region) for m in node.roster.members()]
     nodes.append((node.own.name, node.own.org, node.own.region))
     holding, remaining = (
         {

@@ -21,7 +21,6 @@ from hive.protocol.consensus.quorum import Configuration
 from hive.protocol.consensus.reconfiguration import Target
 from hive.protocol.consensus.service import RequestClose
 from hive.protocol.coordination.leases import Lease
-from hive.protocol.seals.head_collection import known_nodes
 from hive.trust.records import OrgRecord
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.version import NEW_FORMATS
@@ -172,10 +171,6 @@ class Governance:
     def members(self) -> list[Member]:
         """The nodes that have registered in the log."""
         return list(self._log.members.nodes.values())
-
-    def known_nodes(self) -> list[Member]:
-        """The nodes registered in the log, and those known only from their trust records."""
-        return known_nodes(self._core, self._log.members)
 
     def orgs_without(self, nodes: Iterable[Member], holding: str = "") -> list[str]:
         """The names of the other valid organisations that have none of these nodes.

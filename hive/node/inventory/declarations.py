@@ -96,6 +96,14 @@ INVENTORY: Final = (
         meta=("erasure-receipts/*",),
     ),
     Item(
+        "The list of revoked and retired nodes",
+        Backup.COPIED,
+        Restore.KEPT,
+        Move.ARCHIVED,
+        Erasure.NO_TEXT,
+        meta=("former-node/*",),
+    ),
+    Item(
         "Subject requests between organisations, and their replies",
         Backup.COPIED,
         Restore.REVERTED,

@@ -52,10 +52,10 @@ def findings(node: Node) -> list[View]:
 
 def _absent_holders(node: Node) -> list[str]:
     """The nodes out of contact, and the organisations of which no node is known."""
-    known, absent = node.governance.known_nodes(), []
+    known, absent = node.roster.members(), []
     for each in known:
         peer = peer_id(each.node, each.org)
-        if each.node == node.own.inception or _is_revoked(node, each.node):
+        if each.node == node.own.inception:
             continue
         is_up = node.network.is_connected(peer) or state_of(node, peer) == "alive"
         if not is_up and not is_replaced(node, each.org, each.node):

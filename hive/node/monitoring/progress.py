@@ -100,7 +100,7 @@ def _names(node: Node, peers: Iterable[PeerId]) -> list[str]:
     if not (wanted := list(peers)):
         return []
     labels, names = NodeLabels(node.trust), {}
-    for member in node.governance.known_nodes():
+    for member in (each.member for each in node.roster.entries()):
         if (peer := peer_id(member.node, member.org)) in wanted:
             chain = node.trust.node_chain(member.node)
             label = labels.label(member.org, member.name, member.node)

@@ -9,6 +9,7 @@ log                     the three roles composed into one sans-I/O machine
 application             the interface of state machines on top of the log
 members, reconfiguration        built in: the list of nodes, and voter changes
 roster                  that list with local records and revocations: who belongs, and who has left
+former_nodes            the stored notes that keep removed nodes in the roster's history
 upgrades                built in: the oldest protocol that may take part
 anchors, anchoring, finality    built in: which part of the past is final
 roots/                  anchors as one Merkle root per node and interval, after the upgrade

@@ -46,7 +46,7 @@ from hive.protocol.messages import WantRecords
 from hive.protocol.state.marks import Marker, may_have_marks
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now
 from hive.wire.codec import Array, Octets
-from hive.wire.ids import DIGEST_BYTES, Digest, RecordId
+from hive.wire.ids import DIGEST_BYTES, Digest
 from hive.wire.schema import Record, record
 
 RECORD_SOURCE_COUNT: Final = 3
@@ -149,16 +149,12 @@ class Anchoring(Application):
 
     def awaited(self, now: Now) -> list[Member]:
         """The nodes that must anchor their existing history before the frontier first moves."""
-        trust, now_ms = self._core.trust, now.wall_us // MILLISECOND_US
-        awaited, reported = [], self._first_reports
+        now_ms, reported = now.wall_us // MILLISECOND_US, self._first_reports
         if reported is None:
             return []
-        for member in self._log.members.nodes.values():
-            chain = trust.chain_of(RecordId(member.record))
-            is_gone = member.not_after_ms < now_ms or (chain and trust.is_revoked(chain))
-            if not is_gone and member.node not in reported:
-                awaited.append(member)
-        return awaited
+        listed = map(self._log.roster.entry_of, self._log.members.nodes.values())
+        active = (each.member for each in listed if each.state(now_ms) == "active")
+        return [each for each in active if each.node not in reported]
 
     # This node's proposals.
 

@@ -1,4 +1,4 @@
-"""The roster: which nodes were admitted and which revocations were issued, in log order.
+"""The log's part of the roster: the admitted nodes and the revocations, in log order.
 
 Node records are not gossiped, so no node knows them all. Each node reports those that the roster
 lacks, and an issuer knows every node that it enrolled.
@@ -84,7 +84,8 @@ class Members(Application):
     ) -> None:
         self._core, self._config, self._ledger, self._requests = core, config, ledger, requests
         self.nodes: dict[Inception, Member] = {}
-        self.revocations: dict[RecordId, None] = {}
+        self.revocations: dict[RecordId, int] = {}
+        """When the log recorded each; 0 if it came in a snapshot, which has no times."""
         self._is_reporting = False
         self._noticed: dict[Inception, None] = {}
         self._expected: dict[RecordId, int] = {}
@@ -105,20 +106,21 @@ class Members(Application):
         return "" if described == listed else "a listed node does not match a valid record"
 
     def apply(self, command: Command, at: Applied) -> str:
-        self._add(Roster.from_body_untrusted(command.payload), command.node)
+        self._add(Roster.from_body_untrusted(command.payload), command.node, at.at_ms)
         oldest_ms = at.at_ms - EXPIRED_KEPT_MS
         for each in list(self.nodes.values()):
             if each.not_after_ms < oldest_ms and each.fenced_after_ms < at.at_ms:
                 del self.nodes[each.node]
         return ""
 
-    def _add(self, roster: Roster, reporter: bytes = b"") -> None:
+    def _add(self, roster: Roster, reporter: bytes = b"", at_ms: int = 0) -> None:
         for member in roster.nodes:
             listed = self.nodes.get(member.node)
             is_correction = listed and (listed.node, listed.record) == (reporter, member.record)
             if is_correction or member.replaces(listed):
                 self.nodes[member.node] = member
-        self.revocations |= dict.fromkeys(roster.revocations)
+        for revocation in roster.revocations:
+            self.revocations.setdefault(revocation, at_ms)
 
     def snapshot(self) -> bytes:
         return Roster(tuple(self.nodes.values()), tuple(self.revocations)).to_body()

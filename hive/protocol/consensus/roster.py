@@ -11,24 +11,37 @@ that this node holds. Without a log it has only the nodes that this node has met
 | retired | It was retired, or its organisation has left | No |
 
 A key rotation changes no state: the node continues under a record that may not be known yet.
+
+A revocation's date does not say when peers stopped serving its subject: it may have been signed
+offline or behind a partition. `history` therefore counts from when the revocation was *published*:
+when the log recorded it or, without a log, when it reached this node.
 """
 
 from __future__ import annotations
 
 from collections.abc import Container, Iterable
 from dataclasses import replace
-from typing import Literal, TypeAlias, cast
+from typing import Final, Literal, TypeAlias, cast
 
+from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
+from hive.protocol.consensus.entries import Id, Number
 from hive.protocol.consensus.members import Member, Members
 from hive.protocol.core import Core
 from hive.trust.identity.departures import departures
-from hive.trust.records import NodeRecord, RevocationRecord
+from hive.trust.records import NODE_LIFE_MS, NodeRecord, RevocationRecord
 from hive.trust.revocation import RETIRED, ROTATED
 from hive.trust.verification.chain import Chain
-from hive.wire.ids import Inception, PeerId, RecordId, peer_id
+from hive.wire.ids import DIGEST_BYTES, Inception, PeerId, RecordId, peer_id
+from hive.wire.schema import Record, record
 
 NodeState: TypeAlias = Literal["active", "expired", "revoked", "retired"]
+
+CUT_OFF_MS: Final = 45_000
+"""How long a node can write without knowing a published revocation: the 40 s for which a freshness
+statement counts (P4), and 5 s of clock skew."""
+FORMER_META: Final = "former-node/"
+NO_RECORD: Final = bytes(DIGEST_BYTES)
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,11 +83,39 @@ class RosterEntry:
         return "expired" if self.member.not_after_ms < now_ms else "active"
 
 
+@dataclass(frozen=True, slots=True)
+class Tenure:
+    """How long a node belonged to the federation."""
+
+    entry: RosterEntry
+    cut_off_ms: int
+    """It receives nothing that is written after this time, unless it gets a new record."""
+
+
+@record("former-node", 1, bytes_max=1_024)
+@dataclass(frozen=True, slots=True)
+class FormerNode(Record):
+    """The stored note about a removed node. It cites no node record, which could then not be
+    collected."""
+
+    member: Member
+    revocation: Id
+    published_ms: Number
+
+    @classmethod
+    def parse(cls, stored: bytes | None) -> FormerNode | None:
+        """None if the note is absent or damaged. It is then written again if the node is known."""
+        try:
+            return cls.from_body_untrusted(stored) if stored else None
+        except MalformedFrame:
+            return None
+
+
 class NodeRoster:
     """A view with no state of its own. A listing reads every node record in memory."""
 
     def __init__(self, core: Core, members: Members) -> None:
-        self._trust, self._members = core.trust, members
+        self._trust, self._reader, self._members = core.trust, core.reader, members
 
     def entries(self) -> list[RosterEntry]:
         """Every known node, including this one, in any state."""
@@ -106,6 +147,22 @@ class NodeRoster:
         """The roster by the governance log alone, for decisions that all voters must share."""
         log = self._members
         return [self.entry_of(each, log.revocations) for each in log.nodes.values()]
+
+    def history(self) -> list[Tenure]:
+        """Every node of `entries`, and the removed nodes that it has dropped. Reads the store."""
+        notes = {each.member.node: each for each in self._notes()}
+        found = {each.member.node: each for each in self.entries()}
+        for node, note in notes.items():
+            if node not in found and (entry := self.entry_of(note.member)).is_removed:
+                found[node] = entry
+        return [Tenure(x, _end_ms(x, notes.get(node)) + CUT_OFF_MS) for node, x in found.items()]
+
+    def _notes(self) -> Iterable[FormerNode]:
+        key = FORMER_META
+        while (stored := self._reader.meta_after(key)) and stored[0].startswith(FORMER_META):
+            key = stored[0]
+            if note := FormerNode.parse(stored[1]):
+                yield note
 
     def entry_of(self, member: Member, counted: Container[bytes] | None = None) -> RosterEntry:
         """Applies the known revocations to a node, or only those with an id in `counted`."""
@@ -139,14 +196,26 @@ class NodeRoster:
             ids = trust.revocations_of_node(member.org, member.node, member.generation)
             ids += self._departure_of(member.org)
         for id in ids:
-            record = signed.record if (signed := trust.signed(id)) else None
-            if isinstance(record, RevocationRecord) and record.reason != ROTATED:
-                is_retired = (record.subject, record.reason) == (member.node, RETIRED)
+            found = signed.record if (signed := trust.signed(id)) else None
+            if isinstance(found, RevocationRecord) and found.reason != ROTATED:
+                is_retired = (found.subject, found.reason) == (member.node, RETIRED)
                 is_final = is_retired or id in self._departure_of(member.org)
-                yield Removal(id, record.at_ms, record.reason, is_final)
+                yield Removal(id, found.at_ms, found.reason, is_final)
 
     def _departure_of(self, org: Inception) -> list[RecordId]:
         """The revocation by which an organisation has left, if it has."""
         trust = self._trust
         departure = departures(trust).get(org) if trust.is_ever_revoked(org, org) else None
         return [departure.revocation.id] if departure else []
+
+
+def _end_ms(entry: RosterEntry, note: FormerNode | None) -> int:
+    """When a node's last record expired or its revocation was published, whichever came first."""
+    if not entry.is_removed:
+        return entry.member.not_after_ms
+    removal = entry.removals[0]
+    # It may have been renewed just before its revocation, without this node's knowledge.
+    expired_ms = max(entry.member.not_after_ms, removal.at_ms + NODE_LIFE_MS)
+    if note is None or note.revocation != removal.revocation:
+        return expired_ms
+    return min(expired_ms, max(removal.at_ms, note.published_ms))

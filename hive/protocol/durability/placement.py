@@ -8,7 +8,8 @@ from typing import Final
 from hive.memory.durability import LMDB, LOCAL, Copy
 from hive.policy.regions import admits
 from hive.protocol.connections.handshake import Handshakes
-from hive.protocol.consensus.members import Members
+from hive.protocol.consensus.members import Member, Members
+from hive.protocol.consensus.roster import NodeRoster
 from hive.protocol.core import Core
 from hive.protocol.limits.bounded import BoundedMap
 from hive.trust.records import NodeRecord
@@ -40,7 +41,7 @@ class Placement:
     """
 
     def __init__(self, core: Core, handshakes: Handshakes, members: Members) -> None:
-        self._core, self._handshakes, self._members = core, handshakes, members
+        self._core, self._handshakes, self._roster = core, handshakes, NodeRoster(core, members)
         self.backends: BoundedMap[PeerId, tuple[tuple[str, str], ...]]
         self.backends = BoundedMap(REMEMBERED_COUNT_MAX)
         """The name and zone of each node's backends other than LMDB."""
@@ -49,7 +50,7 @@ class Placement:
         self._cached_until_us = 0
 
     def invalidate(self) -> None:
-        """Makes the next call reread the node records."""
+        """Makes the next call read the roster again."""
         self._cached_until_us = 0
 
     def note_declined(self, peer: PeerId, namespace: str, now: Now) -> None:
@@ -77,13 +78,11 @@ class Placement:
         }
 
     def node_count(self, now: Now) -> int:
-        """How many unrevoked nodes are known. Rereads their records if the cache is old."""
-        core = self._core
+        """How many members the roster has. Reads it again if the cache is old."""
         if now.monotonic_us >= self._cached_until_us:
             self._nodes = {
-                peer_id(node, org): (org, Copy(node, LMDB, region, self.zone_of(record)))
-                for node, org, region, record in self._known_nodes()
-                if not core.is_known_revoked(record)
+                peer_id(each.node, each.org): (each.org, self._copy_on(each))
+                for each in self._roster.members()
             }
             self._cached_until_us = now.monotonic_us + CACHE_US
         return len(self._nodes)
@@ -94,14 +93,8 @@ class Placement:
         regions = [(x, access.rules.declared_regions(x)) for x in access.rules.region_prefixes()]
         return sorted(self._nodes.items()), access.holders.table(), sorted(regions)
 
-    def _known_nodes(self) -> Iterator[tuple[Inception, Inception, str, RecordId]]:
-        trust = self._core.trust
-        for each in self._members.nodes.values():
-            yield each.node, each.org, each.region, RecordId(each.record)
-        records = (each.record for each in trust.records_of(NodeRecord))
-        for node in dict.fromkeys(r.inception for r in records if isinstance(r, NodeRecord)):
-            if chain := trust.node_chain(Inception(node)):
-                yield chain.identity, chain.org, chain.region, chain.leaf
+    def _copy_on(self, member: Member) -> Copy:
+        return Copy(member.node, LMDB, member.region, self.zone_of(RecordId(member.record)))
 
     def signers(self, namespace: str, now: Now) -> dict[PeerId, Copy]:
         """The holders, without those known to be unsubscribed or too old to sign receipts."""

@@ -40,12 +40,12 @@ from hive.policy.approvals import Approvals
 from hive.protocol.consensus.application import Validation
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.consensus.members import Member
+from hive.protocol.consensus.roster import RosterEntry
 from hive.protocol.core import Core
 from hive.protocol.policy.leases import LEASE_WAIT_US
 from hive.protocol.policy.proposals import binding, newest_orgs
 from hive.protocol.state.write_gate import Ticket
 from hive.trust.identity.departures import departures
-from hive.trust.records import RevocationRecord
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import Inception, RecordId
@@ -131,42 +131,25 @@ class Activation:
         now_owning = (binding(o, proposal.namespace) for o in self.roster_orgs(check).values())
         owners = {each.party.org for each in (*proposal.orgs, *now_owning) if each.is_owner}
         return [
-            each
-            for each in self._log.members.nodes.values()
-            if each.org in owners and each.node not in confirmed and not _is_fenced(each, check)
+            each.member
+            for each in self._log.roster.agreed()
+            if each.member.org in owners and each.member.node not in confirmed
+            if not _is_fenced(each, check)
         ]
 
     def roster_orgs(self, check: Validation) -> dict[Inception, Chain]:
         """The trust chain of each live organisation on the roster, from its last renewed node."""
-        members = sorted(self._log.members.nodes.values(), key=lambda each: each.not_after_ms)
-        records = {each.org: RecordId(each.record) for each in members}
+        entries = sorted(self._log.roster.agreed(), key=lambda each: each.member.not_after_ms)
+        records = {each.member.org: RecordId(each.member.record) for each in entries}
         nodes = [check.trust.chain_of(id) for id in records.values() if check.record(id)]
         return newest_orgs(check.chain(each.record_ids[1]) for each in nodes if each)
 
 
-def _is_named_by_revocation(member: Member, check: Validation) -> bool:
-    """Whether the member's issuer revoked it. Works even if its expired record was dropped."""
-    for signed in check.trust.records_of(RevocationRecord):
-        record = signed.record
-        if (
-            isinstance(record, RevocationRecord)
-            and (record.org, record.subject) == (member.org, member.node)
-            and signed.id in check.revocations
-            and record.reason != "rotated"
-            and record.generation >= member.generation
-            and (signer := check.trust.chain_of(RecordId(record.signer_record)))
-            and (signer.kind, signer.org) == ("issuer", member.org)
-        ):
-            return True
-    return False
-
-
-def _is_fenced(member: Member, check: Validation) -> bool:
+def _is_fenced(entry: RosterEntry, check: Validation) -> bool:
+    """Whether the node can no longer hold a valid record."""
+    member = entry.member
     if member.fenced_after_ms < check.at_ms:
         return True
-    if member.not_after_ms < check.at_ms and _is_named_by_revocation(member, check):
-        return True
-    chain = check.trust.chain_of(RecordId(member.record)) if check.record(member.record) else None
-    ended = check.trust.ended_by(chain) if chain else None
-    # A node that rotated its key goes on under a record that the roster may not have yet.
-    return ended is not None and ended.reason != "rotated" and ended.revocation in check.revocations
+    if not entry.is_removed or member.not_after_ms >= check.at_ms:
+        check.record(member.record)  # a voter needs it to see a revocation of the node's issuer
+    return entry.is_removed

@@ -17,6 +17,7 @@ from hive.memory.deltas.log import Head, Held, State
 from hive.policy.regions import admits
 from hive.protocol.component import Component, Cost
 from hive.protocol.consensus.members import Member, Members
+from hive.protocol.consensus.roster import NodeRoster
 from hive.protocol.core import Core, Effects
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.machine import Token
@@ -31,7 +32,7 @@ from hive.protocol.state.write_gate import handed_over_meta
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text
-from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, PeerId, RecordId, peer_id
+from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, PeerId, peer_id
 from hive.wire.schema import Record, record
 from hive.wire.version import EXTENSIONS
 
@@ -101,7 +102,8 @@ class Handover(Component):
         self, core: Core, members: Members, write_queue: WriteQueue, wants: Callable[[str], bool]
     ) -> None:
         super().__init__(core)
-        self._members, self._write_queue, self._wants = members, write_queue, wants
+        self._roster = NodeRoster(core, members)
+        self._write_queue, self._wants = write_queue, wants
         self.transfers: dict[str, Transfer] = {}
         self._noting: Token | None = None
 
@@ -111,10 +113,8 @@ class Handover(Component):
         orgs, regions = core.access.holders.of(namespace), core.access.rules.regions(namespace)
         found = [
             each
-            for each in self._members.nodes.values()
+            for each in self._roster.active(now.wall_us // MILLISECOND_US)
             if each.node != own and each.org in orgs and admits(regions, each.region)
-            if each.not_after_ms >= now.wall_us // MILLISECOND_US
-            if not core.is_known_revoked(RecordId(each.record))
         ]
         return sorted(found, key=lambda each: (each.node < own, each.node))
 

@@ -110,7 +110,7 @@ class Vouching:
             each.node
             for each in log.members.nodes.values()
             if each.org == core.own.org and each.may_issue
-            if not core.trust.is_ever_revoked(each.org, each.node)
+            if not log.roster.entry_of(each).is_removed
         ]
         return not log.is_copy if core.own.inception in issuers else not issuers
 

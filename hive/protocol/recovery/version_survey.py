@@ -17,15 +17,15 @@ from hive.protocol.commands import Answer, BackgroundCommand, Command
 from hive.protocol.component import Component, Cost
 from hive.protocol.connections.pins import StreamPins
 from hive.protocol.consensus.members import EXPIRED_KEPT_MS, Member, Members
+from hive.protocol.consensus.roster import NodeRoster
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.limits.requests import RequestTracker
 from hive.protocol.machine import earliest
-from hive.protocol.seals.head_collection import known_nodes
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.framing import FRAME_BYTES_MAX
-from hive.wire.ids import PeerId, RecordId, peer_id
+from hive.wire.ids import PeerId, peer_id
 from hive.wire.schema import Many, Record, record
 from hive.wire.version import NEW_FORMATS
 
@@ -93,20 +93,17 @@ class VersionSurvey(Component):
         listed: Callable[[Sequence[Member], PeerId, Now], Effects] = lambda nodes, sender, now: [],
     ) -> None:
         super().__init__(core)
-        self._members, self._listed = members, listed
+        self._roster, self._listed = NodeRoster(core, members), listed
         self._surveys: dict[RequestId, _Survey] = {}
         self._requests = RequestTracker[RequestId](pins, DELAYS)
 
     def nodes(self, now: Now) -> list[Member]:
         """The known nodes that may still take part in the federation."""
         oldest_ms = now.wall_us // MILLISECOND_US - EXPIRED_KEPT_MS
-        known = known_nodes(self.core, self._members)
-        return [each for each in known if each.not_after_ms >= oldest_ms and self._counts(each)]
+        return [each for each in self._roster.members() if each.not_after_ms >= oldest_ms]
 
     def _counts(self, member: Member) -> bool:
-        trust = self.core.trust
-        is_revoked = trust.is_ever_revoked(member.org, member.node)
-        return not is_revoked and not self.core.is_known_revoked(RecordId(member.record))
+        return not self._roster.entry_of(member).is_removed
 
     def cost(self, message: Record) -> Cost:
         return (LIST_CHECKS, 1) if isinstance(message, WantKnownNodes) else (1, 0)

@@ -47,6 +47,7 @@ from hive.memory.proofs.evidence import header_fault
 from hive.protocol.commands import Answer, BackgroundCommand, Command
 from hive.protocol.component import Component, Cost
 from hive.protocol.consensus.members import Member, Members
+from hive.protocol.consensus.roster import NodeRoster
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, SendFrame
 from hive.protocol.limits.backoff import Delays
@@ -234,19 +235,6 @@ def rests_on(core: Core, head: Head, authority: Inception) -> bool:
     return any(chain is None or authority in (chain.issuer, chain.org) for chain in chains)
 
 
-def known_nodes(core: Core, members: Members) -> list[Member]:
-    """Every node on the governance roster or in the trust state, by its newest record."""
-    found: dict[Inception, Member] = dict(members.nodes)
-    for signed in core.trust.records_of(NodeRecord):
-        chain = core.trust.chain_of(signed.id)
-        if chain is None:
-            continue
-        member = replace(Member.of(chain), not_after_ms=core.trust.accepted_until_ms(chain))
-        if member.replaces(found.get(chain.identity)):
-            found[member.node] = member
-    return list(found.values())
-
-
 def _records_of(delta: Delta) -> tuple[RecordId, RecordId]:
     receipt = parse_receipt_untrusted(delta.receipt).receipt
     return RecordId(delta.header.leaf), RecordId(receipt.node_record)
@@ -312,7 +300,8 @@ class HeadCollection(Component):
 
     def __init__(self, core: Core, members: Members, pins: Pins) -> None:
         super().__init__(core)
-        self._members, self._requests = members, RequestTracker[RequestId](pins, DELAYS)
+        self._roster = NodeRoster(core, members)
+        self._requests = RequestTracker[RequestId](pins, DELAYS)
         self._collections: dict[RequestId, _Collection] = {}
 
     def cost(self, message: Record) -> Cost:
@@ -449,9 +438,8 @@ class HeadCollection(Component):
         core = self.core
         found = [
             each
-            for each in known_nodes(core, self._members)
+            for each in self._roster.members()
             if each.node != core.own.inception and not self._is_subject(each, command)
-            if not core.is_known_revoked(RecordId(each.record))
         ]
         return sorted(
             found,
@@ -643,7 +631,7 @@ class HeadCollection(Component):
     def _unknown_orgs(self, command: CollectHeads) -> tuple[str, ...]:
         trust = self.core.trust
         known = dict.fromkeys(
-            [command.subject, *(m.org for m in known_nodes(self.core, self._members))]
+            [command.subject, *(each.member.org for each in self._roster.entries())]
         )
         chains = filter(None, (trust.chain_of(each.id) for each in trust.records_of(OrgRecord)))
         names = (c.org_name for c in chains if c.org not in known and not trust.is_revoked(c))
