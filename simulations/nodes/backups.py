@@ -47,9 +47,12 @@ class Backups:
     def has_backup(self, node: str) -> bool:
         return self._folder(node).exists()
 
+    def discard(self, node: str) -> None:
+        shutil.rmtree(self._folder(node), ignore_errors=True)
+
     async def back_up(self, node: str) -> None:
         """Replaces the node's last backup."""
-        shutil.rmtree(self._folder(node), ignore_errors=True)
+        self.discard(node)
         await self._session.call(node, "backup", path=str(self._folder(node)))
 
     async def restore(self, node: str) -> None:
@@ -58,7 +61,7 @@ class Backups:
         world, home = self._world, self._world.machines[node].home.path
         before = self._observer.model(node).seen_by(None)
         known = set(self._observer.writes.values())
-        self._session.former_identities.add(world.node(node).own.inception.hex())
+        self._session.note_lost(node)
         self._observer.expired_before_restore[node] = self._expired_and_removed(node)
         await world.stop(node)
         world.heal()

@@ -9,8 +9,11 @@ from typing import Final
 
 from hive.errors import ConfigError
 
-FAULTS: Final = ("crash", "partition", "revert", "revoke", "skew", "away", "jump")
-OTHER_FAULTS: Final = ("absent-founder", "offline", "restore-backup")
+FAULTS: Final = (
+    *("crash", "partition", "revert", "revoke", "skew", "away", "jump"),
+    *("join", "replace", "rotate"),
+)
+OTHER_FAULTS: Final = ("absent-founder", "offline", "restore-backup", "retire-node")
 """A run counts these too, but they are no features of their own."""
 FEATURES: Final = (
     *("put", "ttl", "scope", "update", "tag", "remove", "invalidate", "dispute", "link"),

@@ -60,6 +60,9 @@ WEIGHTS: Final = {
     "skew": 1,
     "jump": 1,
     "away": 2,
+    "join": 2,
+    "replace": 2,
+    "rotate": 3,
 }
 FEATURE_OF: Final = {
     "answer-requests": "erase-subject",
@@ -101,7 +104,7 @@ PLANNED: Final = {
 """The first and last step at which each of these verbs is planned, and the percentage of seeds."""
 OFFLINE_STEP_COUNT: Final = 12
 """After `offline`, this many steps mostly queue writes on that node."""
-ONCE: Final = ("jump", "away", "coordinate", "retire")
+ONCE: Final = ("jump", "away", "coordinate", "retire", "join", "replace")
 """The verbs that a script has at most once, because each can cost as much as a whole run."""
 AFTER: Final = {
     "outbox-retry": "offline",
@@ -234,6 +237,8 @@ class _Generator:
     def _node(self, verb: str, drawn: str) -> str:
         if verb == "away" and self._chance(50):
             return FOUNDER
+        if verb == "join":
+            drawn = self._choose(NODES[:3])  # cora holds only one of the namespaces
         if verb == "restart" and self._down:
             return self._down.pop()
         if drawn in self._down and (running := [x for x in NODES if x not in self._down]):
@@ -242,7 +247,7 @@ class _Generator:
             return self._offline
         # The voter never lacks a lease. Only its colleague can meet conflicts in its organisation.
         is_laptop = verb == "offline" and (drawn == FOUNDER or self._chance(40))
-        return BACKED_UP if is_laptop or verb in ("backup", "restore-backup") else drawn
+        return BACKED_UP if is_laptop or verb in ("backup", "restore-backup", "replace") else drawn
 
     def _options(self, verb: str, node: str, known: dict[str, str]) -> dict[str, str]:
         required, optional = (each.split() for each in VERBS[verb])
@@ -294,13 +299,15 @@ class _Generator:
         elif step.verb == "offline":
             self._offline, self._offline_until = step.node, step.number + OFFLINE_STEP_COUNT
             self._plan("settle", self._offline_until + 1)
-        elif step.verb in ("settle", "skew", "jump", "away", "coordinate"):
+        elif step.verb in ("settle", "skew", "jump", "away", "coordinate", "replace"):
             self._down.clear()
             self._offline_until = 0
             later = self._planned.items()
             self._planned = {at: x for at, x in later if x not in ("settle", "restart")}
         elif step.verb == "backup" and "backup" not in self._drawn:
             self._plan("restore-backup", step.number + 5 + self._stream.below(15))
+        elif step.verb == "join":
+            self._plan("retire-node", step.number + 3 + self._stream.below(15))
         elif "audit" in step.options:
             self._plan("snoop", step.number + 1 + self._stream.below(20))
         if step.verb == "coordinate":

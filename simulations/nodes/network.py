@@ -75,6 +75,11 @@ class Network(LoopbackNetwork):
         self._sides |= dict.fromkeys(addresses, next(self._side_numbers))
         self._resume()
 
+    def put_beside(self, host: str, other: str) -> None:
+        """Puts a new host on another one's side of the partitions."""
+        if other in self._sides:
+            self._sides[host] = self._sides[other]
+
     def cut(self, one: str, other: str) -> None:
         """Removes only the route between two hosts."""
         self._cuts |= {(one, other), (other, one)}

@@ -43,8 +43,12 @@ class Observer:
         self._world, self._federation = world, world.node(world.names[0]).federation
         self._holdings: dict[str, tuple[ports.StoreReader, Holdings]] = {}
         self._models: dict[str, Model] = {}
-        for name, machine in world.machines.items():
-            machine.home.watchers.append(partial(self._before_commit, name))
+        for name in world.machines:
+            self.watch(name)
+
+    def watch(self, node: str) -> None:
+        """Follows the commits of a machine."""
+        self._world.machines[node].home.watchers.append(partial(self._before_commit, node))
 
     def _before_commit(
         self, node: str, store: ports.StoreReader, batch: Sequence[ports.Write]

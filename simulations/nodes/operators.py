@@ -42,9 +42,9 @@ async def enrol_org(founder: Machine, machine: Machine, org: str, **terms: Any) 
     await _first_start(machine)
 
 
-async def enrol_node(issuer: Machine, machine: Machine) -> None:
-    """`hive invite --writer` and `hive join --up`."""
-    text = (await _call(issuer, "invite", name=machine.name, writer=True))["invite"]
+async def enrol_node(issuer: Machine, machine: Machine, name: str = "") -> None:
+    """`hive invite --writer` and `hive join --up`. The name defaults to the machine's."""
+    text = (await _call(issuer, "invite", name=name or machine.name, writer=True))["invite"]
     await trio.to_thread.run_sync(
         partial(join, machine.home.path, text, listen=machine.listen, run=trio.from_thread.run)
     )

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from hive.api.erasure.certificates import verify_certificate
+from hive.protocol.consensus.members import EXPIRED_KEPT_MS
 
 from .model import Write
 from .session import Session
@@ -57,17 +58,30 @@ async def check_proofs(session: Session, node: str, *, must_be_complete: bool = 
         _check_certificate(session, node, found["certificate"], since_ms)
         memory = model.memory_of(write.id)
         if must_be_complete and not (memory and set(memory.versions) - model.erased):
-            holders = (
-                x for x in found["unconfirmed"] if x["node"] not in session.former_identities
-            )
-            waiting = [(each["name"], each["state"]) for each in holders]
+            waiting = [(each["name"], each["state"]) for each in found["unconfirmed"]]
             session.expect("P11", node, f"holders without a receipt: {write.id}", waiting, [])
+            unproven = found["certificate"]["entries"][0]["unconfirmed"]
+            session.expect("P11", node, f"holders without a proof: {write.id}", unproven, {})
 
 
 def _is_gone(session: Session, node: str, write: Write) -> bool:
     """Whether a forget of this node's organisation names the write."""
     forgets = session.observer.model(node).statements("forget")
     return write.org == session.world.org_of(node) and any(write.id in x.targets for x in forgets)
+
+
+def _check_lost_nodes(
+    session: Session, node: str, certificate: Mapping[str, Any], write: Write
+) -> None:
+    """A certificate must name every lost node that had the text, and no running one as retired.
+
+    A node that joins or is reverted after the log has dropped a retired node cannot know of it.
+    """
+    named = {each["node"] for each in certificate.get("retired_nodes", ())}
+    since_ms = session.world.now_ms - EXPIRED_KEPT_MS
+    holders = {id for id, x in session.lost.items() if write in x.held and x.at_ms > since_ms}
+    wrong = sorted((holders - named) | (named - session.lost.keys()))
+    session.expect("P11", node, f"retired nodes in a certificate: {write.id}", wrong, [])
 
 
 def _check_certificate(
@@ -77,13 +91,15 @@ def _check_certificate(
     problems = verify_certificate(certificate, None, session.world.now_ms)["problems"]
     session.expect("P11", node, "invalid certificate", problems, [])
     files: dict[str, dict[bytes, str]] = {}
+    running = {session.world.node(x).own.inception.hex(): x for x in session.world.running}
     for entry in certificate["entries"]:
         if (write := session.observer.writes.get(entry["id"])) is None:
             continue  # a pending write that was never made
         session.touch([write], "prove")
+        if session.is_calm and entry["state"] == "forgotten":
+            _check_lost_nodes(session, node, certificate, write)
         for receipt in entry["receipts"]:
-            signer = certificate["nodes"][receipt["node"]]["name"]
-            if receipt["at_ms"] >= since_ms and signer in session.world.running:
+            if receipt["at_ms"] >= since_ms and (signer := running.get(receipt["node"])):
                 if signer not in files:
                     files[signer] = _unexpected(session, signer)
                 left = [files[signer][x] for x in markers_in(write.text) if x in files[signer]]

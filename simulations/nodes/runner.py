@@ -17,6 +17,7 @@ from ..peers.invariants.guarantees import Violation
 from . import properties
 from .absence import Absences
 from .backups import Backups
+from .churn import CHURN_VERBS, Churn
 from .claims import Claims
 from .clients import Clients
 from .features import FAULTS
@@ -83,18 +84,22 @@ def run_checked(
 
 async def _set_up(world: World) -> None:
     for node in NODES:
-        grants = (await world.call(node, "capabilities", agent=""))["grants"]
-        roles = {
-            "temp": grants,
-            "weak": [{**each, "actions": ["remember", "recall"]} for each in grants],
-            "outsider": [{**grants[0], "prefix": f"{world.org_of(node)}/elsewhere"}],
-        }
-        for role, capabilities in roles.items():
-            name = agent_name(role, node)
-            await world.call(node, "agent_issue", name=name, capabilities=capabilities)
-        file = world.machines[node].home.config_file
-        file.write_text(SETTINGS + file.read_text())
+        await _set_up_node(world, node)
     await world.call(FOUNDER, "policy_propose", source=Policy().text(GRANTED), approve=True)
+
+
+async def _set_up_node(world: World, node: str) -> None:
+    grants = (await world.call(node, "capabilities", agent=""))["grants"]
+    roles = {
+        "temp": grants,
+        "weak": [{**each, "actions": ["remember", "recall"]} for each in grants],
+        "outsider": [{**grants[0], "prefix": f"{world.org_of(node)}/elsewhere"}],
+    }
+    for role, capabilities in roles.items():
+        name = agent_name(role, node)
+        await world.call(node, "agent_issue", name=name, capabilities=capabilities)
+    file = world.machines[node].home.config_file
+    file.write_text(SETTINGS + file.read_text())
 
 
 class Runner:
@@ -103,8 +108,9 @@ class Runner:
         self._outboxes, self._claims = Outboxes(session), Claims(session)
         self._backups, self._settler = Backups(session), Settler(session, self._outboxes)
         self._operator = OperatorSteps(session, self._settler, self._outboxes, self._backups)
+        self._churn = Churn(session, self._settler, self._backups, _set_up_node)
         self._at_risk: set[Write] = set()
-        """Writes of which a revert or a restore destroyed the only copy."""
+        """Writes of which a revert, a restore or a replacement destroyed the only copy."""
 
     async def run(self, script: Sequence[Step]) -> None:
         counts = self._session.report.counts
@@ -136,6 +142,8 @@ class Runner:
                 return await self._operator.coordinate(step.namespace)
             case _ if node not in world.running:
                 return "skipped"
+            case verb if verb in CHURN_VERBS:
+                return await self._churn.run(step)
             case verb if verb in (*FAULTS, "offline", "restore-backup"):
                 return await self._fault(step)
             case "read":
@@ -212,10 +220,9 @@ class Runner:
         if node == FOUNDER:
             await self._settler.converge()
         await self._world.revert(node)
-        self._settler.revert_count += 1
-        if node == FOUNDER or self._settler.revert_count > 1:  # an orderer may have lost changes
+        self._settler.note_lost_replica()
+        if node == FOUNDER:  # an orderer may have lost changes
             self._session.keys.doubt(self._session.observer.writes.values())
-        if node == FOUNDER:
             await self._settler.converge()
 
     def _is_revoked(self, step: Step) -> bool:
@@ -240,7 +247,7 @@ class Runner:
             await properties.check_agreement(session, node)
         await compare_replicas(session)
         self._check_acknowledged()
-        for node in NODES:
+        for node in world.names:
             await session.call(node, "compact")
             check_files(session, node)
             await Reader(session, node).check_listing()
@@ -256,6 +263,7 @@ class Runner:
         writes = self._session.observer.writes.values()
         # A forget that is later lost or held back may already have erased the only body.
         named = {id for each in writes if each.kind == "forget" for id in each.targets}
+        self._at_risk |= self._churn.destroyed
         for step, write in self._clients.acknowledged:
             model = models[step.node]
             if write in self._at_risk or model.is_retired(write.namespace):

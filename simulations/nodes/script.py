@@ -19,7 +19,7 @@ from hive.errors import ConfigError
 NODES: Final = ("acme-1", "acme-2", "bell-1", "cora-1")
 FOUNDER: Final = NODES[0]
 BACKED_UP: Final = NODES[1]
-"""The node that is restored from backups. It neither votes nor issues."""
+"""The node that is restored from backups, or replaced. It neither votes nor issues."""
 COMMON: Final = "commons/notes"
 """All three organisations own and hold it. It starts without a policy."""
 GRANTED: Final = "acme/shared"
@@ -100,6 +100,10 @@ VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "bundle": ("of", ""),
     "backup": ("", ""),
     "restore-backup": ("", ""),
+    "join": ("", ""),
+    "retire-node": ("", ""),
+    "replace": ("", ""),
+    "rotate": ("", ""),
     "survey": ("of", ""),
     "snoop": ("of", "with"),
     "wait": ("seconds", ""),

@@ -46,6 +46,17 @@ class Report:
     digest: str = ""
 
 
+@dataclass(slots=True)
+class LostNode:
+    """An identity that will never answer again: its machine was destroyed or restored."""
+
+    machine: str
+    at_ms: int
+    held: frozenset[Write]
+    """The writes whose text it had at the end."""
+    is_retired: bool = False
+
+
 class Session:
     def __init__(self, world: World, report: Report) -> None:
         self.world, self.report, self.observer = world, report, Observer(world)
@@ -57,8 +68,8 @@ class Session:
         """The texts of calls that timed out. Their nodes keep the drafts in case of an approval."""
         self.without_orderer: set[str] = set()
         """The nodes that found no orderer since the last recovery. Each attempt takes 15 s."""
-        self.former_identities: set[str] = set()
-        """Those of restored nodes. They count as holders, and never answer."""
+        self.lost: dict[str, LostNode] = {}
+        """By inception, in hex."""
         self.policies, self.keys = Policies(), OrderedKeys(self.observer)
         self.answers = sha256()
         self._features: dict[str, set[str]] = defaultdict(set)
@@ -67,6 +78,12 @@ class Session:
         self.report.call_count += 1
         self.report.operations.add(operation)
         return await self.world.call(node, operation, **arguments)
+
+    def note_lost(self, node: str) -> None:
+        """Call it just before a running node loses its identity."""
+        held = frozenset(self.observer.model(node).readable)
+        identity = self.world.node(node).own.inception.hex()
+        self.lost[identity] = LostNode(node, self.world.now_ms, held)
 
     def expect(self, promise: str, node: str, check: str, found: object, expected: object) -> None:
         """Raises `Mismatch` unless the values are equal."""

@@ -16,8 +16,6 @@ from .world import NotSettled
 SWEEP_S: Final = 2.1
 """Enough for two of a node's sweeps for expired and forgotten bodies."""
 ACTION_S_MAX: Final = 60
-POLICY_S_MAX: Final = 15
-"""A later policy takes effect within this time, because it waits only for leases."""
 ORDERER_ATTEMPT_COUNT: Final = 4
 
 
@@ -25,7 +23,26 @@ class Settler:
     def __init__(self, session: Session, outboxes: Outboxes) -> None:
         self._session, self._world, self._outboxes = session, session.world, outboxes
         self.revert_count = 0
-        """The reverts since the nodes last settled."""
+        """The reverts and lost machines since the nodes last settled."""
+
+    def note_lost_replica(self) -> None:
+        """An orderer's table survives the loss of one replica, but not of two in a row."""
+        self.revert_count += 1
+        if self.revert_count > 1:
+            self._session.keys.doubt(self._session.observer.writes.values())
+
+    async def retire_lost_nodes(self, machine: str = "") -> bool:
+        """Retires the lost identities, or one machine's, as `hive doctor` advises. A restored node
+        keeps its new identity. Returns whether there were any."""
+        world, lost = self._world, self._session.lost
+        due = {id: x for id, x in lost.items() if not x.is_retired and machine in ("", x.machine)}
+        for identity, each in reversed(due.items()):
+            is_restored = each.machine in world.running
+            keep = [world.node(each.machine).own.inception.hex()] if is_restored else []
+            arguments = {"name": identity, "reason": "retired", "keep": keep, "wait_s": 1}
+            await self._session.call(world.issuer_of(each.machine), "revoke", **arguments)
+            each.is_retired, self._session.is_calm = True, False
+        return bool(due)
 
     async def open_actions(self) -> list[dict[str, Any]]:
         return list((await self._session.call(FOUNDER, "policy_pending"))["actions"])
@@ -46,16 +63,15 @@ class Settler:
         """Also waits for approved actions, outboxes, missing bodies and orderers, and learns the
         policies in force."""
         session, queued_reads = self._session, await self._outboxes.read_as_authors()
-        for waited_s in range(ACTION_S_MAX):
+        for _ in range(ACTION_S_MAX):
             await self.converge()
+            if await self.retire_lost_nodes():
+                await self.converge()
             actions = await self.open_actions()
             running = [each for each in actions if each["state"] in ("prepared", "approved")]
             running = [each for each in running if not self._is_abandoned(each)]
             if not (running or self._unfetched() or await self._outboxes.unsent()):
                 break
-            if running and session.former_identities and waited_s == POLICY_S_MAX:
-                session.is_calm = False
-                await self._world.jump(2)  # a first policy waits until their records expire
             await self._world.advance(1)
         stuck = [(each["kind"], each["state"], each["proposer"]) for each in running]
         session.expect("L1", FOUNDER, "approved actions that never end", stuck, [])
@@ -69,7 +85,7 @@ class Settler:
         await self._outboxes.compare_with_sent(queued_reads)
 
     def _is_abandoned(self, action: dict[str, Any]) -> bool:
-        """Whether an action is of a restored node's former identity, and no node has its drafts.
+        """Whether an action is of a lost identity, and no node has its drafts.
 
         Only that identity could complete it, so it stays `approved` until it expires.
         """
@@ -77,7 +93,7 @@ class Settler:
         found = self._world.node(FOUNDER).approvals.action(id)
         if not (found and found.proposal.writes):
             return False
-        is_former = found.proposal.node.hex() in self._session.former_identities
+        is_former = found.proposal.node.hex() in self._session.lost
         return is_former and not any(each.approvals.drafts.waiting(id) for each in nodes)
 
     async def await_orderers(self) -> None:
@@ -102,7 +118,7 @@ class Settler:
         try:
             await self._world.settle()
         except NotSettled:
-            if not any([await self._repeat_cut_off_forgets(node) for node in NODES]):
+            if not any([await self._repeat_cut_off_forgets(x) for x in self._world.running]):
                 raise
             await self._world.settle()
 

@@ -17,7 +17,8 @@ import itertools
 import json
 import os
 import tempfile
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from contextlib import contextmanager
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final, TypeAlias, TypeVar
@@ -86,6 +87,15 @@ class World:
         await self.stop(name)
         self.names = tuple(each for each in self.names if each != name)
 
+    @contextmanager
+    def without(self, name: str) -> Iterator[None]:
+        """Keeps `settle` from starting a stopped node."""
+        names, self.names = self.names, tuple(each for each in self.names if each != name)
+        try:
+            yield
+        finally:
+            self.names = names
+
     # Clients and inspection.
 
     async def call(
@@ -114,8 +124,8 @@ class World:
         """The running nodes that no running node knows to be revoked."""
         nodes = [self.node(name) for name in self.running]
         return tuple(
-            node.own.name
-            for node in nodes
+            name
+            for name, node in zip(self.running, nodes, strict=True)
             if (chain := node.trust.chain_of(node.own.record)) is None
             or not any(other.trust.is_revoked(chain) for other in nodes)
         )
@@ -168,6 +178,10 @@ class World:
     def partition(self, *nodes: str) -> None:
         """Lets these nodes reach only each other, until `heal`."""
         self._network.partition(self.machines[name].ip for name in nodes)
+
+    def put_beside(self, node: str, other: str) -> None:
+        """Puts a node on another one's side of the partitions."""
+        self._network.put_beside(self.machines[node].ip, self.machines[other].ip)
 
     def cut(self, one: str, other: str) -> None:
         """Removes only the route between two nodes, until `heal`."""

@@ -189,6 +189,11 @@ def reissue_without_tags(*arguments):
 
 QUEUED = "1 acme-2 offline at=start\n2 acme-2 remember in=acme/shared tag=red queue=yes"
 MUTANTS = {
+    "retired nodes in a certificate": (
+        "hive.api.erasure.holders.Holders.left_before",
+        lambda *_: True,
+        "1 acme-2 remember in=acme/shared\n2 acme-2 replace\n3 acme-1 forget of=1",
+    ),
     "list after a refusal": (
         "hive.node.facades.writes.Writes.exceeded_quota",
         lambda *_: "",
@@ -230,6 +235,13 @@ def test_a_mutant_fails_the_check(monkeypatch, check):
 
 
 FOUND = {
+    "nodes join, rotate, and are replaced and retired before an erasure": """
+        1 acme-2 remember in=acme/shared
+        2 bell-1 join
+        3 acme-1 rotate
+        4 acme-2 replace
+        5 bell-1 retire-node
+        6 acme-1 forget of=1""",
     "a backup has a queued write that was sent since": """
         1 acme-2 offline at=start
         2 acme-2 remember in=acme/shared queue=yes
