@@ -59,5 +59,8 @@ SCREENING: Final = 8
 RELAYED_RECEIPTS: Final = 9
 """The first version whose nodes carry receipts between holders that have no link."""
 
-OWN: Final = Versions(4, 9)
+ANCHOR_ROUNDS: Final = 10
+"""The first version whose nodes give writers more time to anchor in a larger federation."""
+
+OWN: Final = Versions(4, 10)
 """The versions that this code speaks."""

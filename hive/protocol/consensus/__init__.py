@@ -12,6 +12,7 @@ roster                  that list with local records and revocations: who belong
 former_nodes            the stored notes that keep removed nodes in the roster's history
 upgrades                built in: the oldest protocol that may take part
 anchors, anchoring, finality    built in: which part of the past is final
+schedule, unanchored    when a node anchors, and which logs
 roots/                  anchors as one Merkle root per node and interval, after the upgrade
 history/                pruning, snapshots in chunks, and the checkpoint in an invite
 service                 the adapter between the log and the peer

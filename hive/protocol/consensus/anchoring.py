@@ -1,15 +1,15 @@
 """Anchors new heads of author logs in the governance log and, as leader, moves the frontier.
 
 The *frontier* is the time up to which as-of answers are final (see `finality`). A writer anchors
-its own logs. Any other owner of the namespace anchors what stays unanchored, which covers writers
-that are gone or run an older release. An idle log adds no entries: its frontier moves when a query
-asks for it.
+its own logs in its turn. One other owner of the namespace anchors what stays unanchored, which
+covers writers that are gone or run an older release (see `schedule`). An idle log adds no entries:
+its frontier moves when a query asks for it.
 
 Until the log is upgraded, a command lists each anchor. After that it holds only their root (see
 `roots`), and the frontier waits until every node has reported its logs again.
 
-When a node is revoked or leaves the roster, the other owners anchor its logs. The leader drops its
-branches a minute later, so the snapshot grows with the live nodes only.
+When a node is revoked or leaves the roster, another owner anchors its logs. The leader drops its
+branches at least a minute later, so the snapshot grows with the live nodes only.
 """
 
 from __future__ import annotations
@@ -65,12 +65,14 @@ class Anchoring(Application):
     """The replicated frontier, and this node's proposals that anchor logs and move it."""
 
     name = "anchors"
-    kinds = (ANCHOR, CLOSE)
+    kinds = idempotent_kinds = (ANCHOR, CLOSE)
+    background_kinds = (ANCHOR,)
     _closed_ms: int
     _reported: dict[bytes, None]
 
     def __init__(self, log: GovernanceLog) -> None:
         self._log, self._core, self._config = log, log.core, log.config
+        self._schedule = log.schedule
         self.index = AnchorIndex(log.storage, log.ledger, log.core.federation)
         self.branches = Branches(log.core, log.storage)
         root_index = RootIndex(log.core, log.storage, self.branches, self._stored_chain)
@@ -160,7 +162,7 @@ class Anchoring(Application):
 
     def is_closable(self, at_ms: int, now: Now) -> bool:
         """Whether `at_ms` is after the frontier but old enough for the frontier to pass it."""
-        return self.frontier_ms < at_ms <= (now.wall_us - self._config.grace_us) // MILLISECOND_US
+        return self.frontier_ms < at_ms <= (now.wall_us - self._schedule.grace_us) // MILLISECOND_US
 
     def request_close(self, at_ms: int, now: Now) -> None:
         """Asks the leader to move the frontier past `at_ms`."""
@@ -178,7 +180,8 @@ class Anchoring(Application):
     def poll(self, now: Now) -> None:
         is_due = now.monotonic_us >= self._due_us
         if is_due:
-            self._due_us = now.monotonic_us + self._config.anchor_us
+            self._schedule.advance(now)
+            self._due_us = min(now.monotonic_us + self._config.anchor_us, self._schedule.turn_at_us)
             held = self._core.access.holders.prefixes(self._core.own.org)
             self.index.cover((*held, *owned_prefixes(self._core.trust, self._core.own.record)))
         is_stale = self.index.cursor.rollbacks != self._log.ledger.position.rollbacks
@@ -212,13 +215,15 @@ class Anchoring(Application):
             self.roots.reports.discard()
         if outcome.ok and is_complete:
             self._close(began)
-        elif outcome.ok:
+            return
+        self._schedule.is_turn = True
+        if outcome.ok:
             self.deadline = self._due_us = 0
 
     def _close(self, now: Now) -> None:
-        """Proposes a new frontier if one is due. This node's writes until `now` are anchored."""
+        """Proposes a new frontier if one is due. This node has taken its last turn."""
         if self._should_close(now):
-            at_ms = (now.wall_us - self._config.grace_us) // MILLISECOND_US
+            at_ms = (now.wall_us - self._schedule.grace_us) // MILLISECOND_US
             self._is_proposing = True
             kind, payload = CLOSE, Close(at_ms).to_body()
             if self.roots.is_enabled:
@@ -234,13 +239,14 @@ class Anchoring(Application):
             return False
         # After an outage, writers get the grace period to anchor what they wrote meanwhile.
         is_new = now.monotonic_us - log.voter.raft.led_since_us < self._config.grace_us
+        is_new |= log.voter.was_paused_within(self._config.anchor_us)
         now_ms = now.wall_us // MILLISECOND_US
         writer_count = sum(each.not_after_ms >= now_ms for each in log.members.nodes.values())
         if (is_new and writer_count > 1) or self.awaited(now):
             return False
         if self._first_reports is not None and not log.members.is_complete(now):
             return False
-        step_ms = self._config.grace_us // MILLISECOND_US // 2
+        step_ms = self._schedule.grace_us // MILLISECOND_US // 2
         has_news = max(self._anchored_ms, self.roots.table.anchored_ms) > frontier_ms
         has_news |= bool(self.roots.retirable(now))
         is_due = has_news and self.is_closable(frontier_ms + step_ms, now)
@@ -254,20 +260,22 @@ class Anchoring(Application):
         logs, reported = self._unanchored_logs(), self._first_reports
         is_first = reported is not None and self._core.own.inception not in reported
         awaited = {each.node for each in self.awaited(now)} if roots.is_enabled else set()
+        must_report = is_first or bool(roots.reports.lost(roots.table))
+        self._schedule.is_turn |= must_report
         due, is_complete = logs.due(
-            now.monotonic_us,
-            self._config.anchor_us,
+            now,
             is_first=is_first,
             count_max=NEW_HEAD_COUNT_MAX if roots.is_enabled else 0,
             is_awaited=awaited.__contains__,
         )
+        self._schedule.is_turn &= not is_complete
         if not is_first and (mark := logs.next_mark(self._marker)):
             self._log.storage.put(MARK, mark)
         described = (self.finality.describe(x, logs.scope_of(x.namespace) or "") for x in due)
         anchors = tuple(filter(None, described))
         if not due and not is_complete:
             self.deadline = self._due_us = now.monotonic_us + MILLISECOND_US
-        elif not anchors and not is_first and not roots.reports.lost(roots.table):
+        elif not anchors and not must_report:
             self._close(now)
         elif roots.is_enabled:
             report = roots.reports.build(roots.table, anchors, is_complete=is_complete)
@@ -284,7 +292,8 @@ class Anchoring(Application):
         owned = owned_prefixes(core.trust, core.own.record)
         basis = owned, roots.is_enabled, tuple(roots.departed)
         if self._unanchored is None or basis != self._basis:
-            self._unanchored, self._basis = UnanchoredLogs(core, self.finality, owned), basis
+            self._unanchored = UnanchoredLogs(core, self.finality, self._schedule, owned)
+            self._basis = basis
             inputs = (
                 owned,
                 roots.is_enabled,

@@ -94,6 +94,11 @@ class Application(ABC):
 
     name: str
     kinds: tuple[str, ...]
+    idempotent_kinds: tuple[str, ...] = ()
+    """The kinds that a node proposes again after a timeout. The log takes only one of the copies,
+    and its outcome answers them all."""
+    background_kinds: tuple[str, ...] = ()
+    """The kinds for which no client waits. The leader takes them last, and in larger batches."""
     deadline: int | None = None
     """When to call `poll` next, in monotonic microseconds."""
 

@@ -26,7 +26,8 @@ class GovernanceConfig:
     anchor_us: int = 3 * SECOND_US
     """The interval at which a node looks for writes to anchor and nodes to add to the roster."""
     grace_us: int = 10 * SECOND_US
-    """How far the frontier stays behind the clock, so that writers anchor in time."""
+    """How far the frontier stays behind the clock, so that writers anchor in time. `schedule`
+    adds to it in a large federation."""
     is_archive: bool = False
     """Keeps the whole log, as voters do. Other nodes prune it once it is upgraded."""
 

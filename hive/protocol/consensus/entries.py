@@ -93,6 +93,12 @@ class Command(Part):
         """The digest of every field but the signature."""
         return digest(COMMAND_LABEL, encode(self.to_plain()[:-1]))
 
+    @property
+    def content_id(self) -> Digest:
+        """The same for all copies of a proposal, which differ in their nonce and base."""
+        content = [self.kind, self.payload, self.node, self.generation]
+        return digest("hive/command-content", encode(content))
+
 
 @record("governance-entry", 1, bytes_max=ENTRY_BYTES_MAX)
 @dataclass(frozen=True)

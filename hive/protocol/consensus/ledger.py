@@ -109,6 +109,8 @@ class Ledger:
         self.governing: Entry | None = None
         self.seen: dict[bytes, int] = {}
         self.outcomes: BoundedMap[bytes, Outcome] = BoundedMap(8_192)
+        self._by_content: BoundedMap[bytes, Outcome] = BoundedMap(8_192)
+        """The latest outcome of each recent idempotent command."""
         self.protocol = EXTENSIONS
         """The oldest wire protocol that understands every entry; see `upgrades`."""
         self.version = 0
@@ -293,9 +295,22 @@ class Ledger:
             command_id = command.id
             if command_id not in self.seen:
                 self.seen[command_id] = entry.index
-                self.outcomes.put(command_id, Outcome(entry.index, self._run(command, at)))
+                outcome = Outcome(entry.index, self._run(command, at))
+                self.outcomes.put(command_id, outcome)
+                if self.is_idempotent(command):
+                    self._by_content.put(command.content_id, outcome)
         while self.seen and next(iter(self.seen.values())) < entry.index - COMMAND_LIFE_ENTRIES:
             del self.seen[next(iter(self.seen))]
+
+    def is_idempotent(self, command: Command) -> bool:
+        """See `Application.idempotent_kinds`."""
+        application = self.by_kind.get(command.kind)
+        return application is not None and command.kind in application.idempotent_kinds
+
+    def outcome_of_copy(self, command: Command) -> Outcome | None:
+        """The outcome of a copy of an idempotent command that its proposer had not yet applied."""
+        outcome = self._by_content.get(command.content_id) if self.is_idempotent(command) else None
+        return outcome if outcome and command.base < outcome.index <= self.index else None
 
     def _run(self, command: Command, at: Applied) -> str:
         application = self.by_kind.get(command.kind)

@@ -23,6 +23,7 @@ from hive.protocol.consensus.raft import Role
 from hive.protocol.consensus.reconfiguration import Reconfiguration
 from hive.protocol.consensus.requests import Requests
 from hive.protocol.consensus.roster import NodeRoster
+from hive.protocol.consensus.schedule import AnchorSchedule
 from hive.protocol.consensus.storage import Output, SignRequest, Storage
 from hive.protocol.consensus.sync import Sync
 from hive.protocol.consensus.upgrades import Upgrades
@@ -59,6 +60,7 @@ class GovernanceLog:
         self.voter: VoterRole | None = None
         self.members = Members(core, config, self.ledger, self.requests)
         self.roster = NodeRoster(core, self.members)
+        self.schedule = AnchorSchedule(core, config, self.ledger, self.roster, self.requests)
         self.reconfiguration = Reconfiguration(core, config, self.ledger, self.requests)
         self.upgrades = Upgrades(core, self.ledger, self.members, self.reconfiguration, self)
         for application in (self.members, self.reconfiguration, self.upgrades, Probe()):
@@ -142,7 +144,7 @@ class GovernanceLog:
         if isinstance(message, m.Append | m.ReadReply):
             self.sync.heard(sender, message.generation, message.index)
         if isinstance(message, m.ReadReply | m.Rejected):
-            self.requests.receive(sender, message)
+            self.requests.receive(sender, message, now)
         if isinstance(message, m.Read):
             self._answer_read(sender, message.nonce)
         elif self.voter and isinstance(message, m.VoterMessage):
@@ -156,8 +158,12 @@ class GovernanceLog:
         if self.voter is not None:
             generation, index = self.voter.raft.generation, self.voter.read_index
             reply = m.ReadReply(nonce, generation, index, self.is_leader)
-        if self.is_enabled:
+        if not self.is_enabled:
+            return
+        if self.storage.is_pending("raft") or self.storage.is_pending("position"):
             self.storage.send(sender, reply)
+        else:  # a lease does not wait for the index of anchors
+            self.storage.send_now(sender, reply)
 
     def advance(self, now: Now) -> tuple[list[Output], tuple[PutMeta | DropMeta, ...]]:
         """Does all that is due. Returns the outputs to perform now and a batch to store.

@@ -77,7 +77,7 @@ class Members(Application):
     """Maintains the roster, and proposes the nodes and revocations that are missing from it."""
 
     name = "members"
-    kinds = ("members",)
+    kinds = idempotent_kinds = ("members",)
 
     def __init__(
         self, core: Core, config: GovernanceConfig, ledger: Ledger, requests: Requests
@@ -103,7 +103,17 @@ class Members(Application):
             replace(each, may_issue=True) if each.node == command.node else each
             for each in roster.nodes
         )
-        return "" if described == listed else "a listed node does not match a valid record"
+        if described != listed:
+            return "a listed node does not match a valid record"
+        # Every node that has met a newcomer reports it if the voters are slow.
+        has_news = any(self._is_news(each, command.node) for each in roster.nodes)
+        has_news |= any(each not in self.revocations for each in roster.revocations)
+        return "" if has_news or not check.is_leader else "the roster already has all of this"
+
+    def _is_news(self, member: Member, reporter: bytes) -> bool:
+        listed = self.nodes.get(member.node)
+        is_correction = listed and (listed.node, listed.record) == (reporter, member.record)
+        return member != listed if is_correction else member.replaces(listed)
 
     def apply(self, command: Command, at: Applied) -> str:
         self._add(Roster.from_body_untrusted(command.payload), command.node, at.at_ms)
@@ -115,9 +125,7 @@ class Members(Application):
 
     def _add(self, roster: Roster, reporter: bytes = b"", at_ms: int = 0) -> None:
         for member in roster.nodes:
-            listed = self.nodes.get(member.node)
-            is_correction = listed and (listed.node, listed.record) == (reporter, member.record)
-            if is_correction or member.replaces(listed):
+            if self._is_news(member, reporter):
                 self.nodes[member.node] = member
         for revocation in roster.revocations:
             self.revocations.setdefault(revocation, at_ms)

@@ -42,6 +42,9 @@ class _Request:
     refusals: dict[PeerId, str] = field(default_factory=dict)
     indexes: dict[PeerId, tuple[int, int]] = field(default_factory=dict)
     outcome: Outcome | None = None
+    is_periodic: bool = False
+    sent_to: set[PeerId] = field(default_factory=set)
+    """For a periodic read, the voters that were sent it on a stream that is still open."""
 
 
 class Requests:
@@ -56,6 +59,8 @@ class Requests:
         self.open: dict[int, _Request] = {}
         self.finished_count = 0
         self.reported_leader: PeerId | None = None
+        self._answered_us: dict[PeerId, int] = {}
+        """When each voter last answered a read, even one that had timed out."""
 
     @property
     def deadline(self) -> int | None:
@@ -64,9 +69,20 @@ class Requests:
             return None
         return min(min(each.retry.due_us, each.ends_us) for each in self.open.values())
 
-    def read(self, now: Now, done: Done) -> None:
-        """Starts a linearizable read."""
-        self._begin(now, done)
+    def read(self, now: Now, done: Done, *, timeout_us: int = 0, is_periodic: bool = False) -> None:
+        """Starts a linearizable read. A periodic one is sent once on each stream, because every
+        node's retransmissions together would keep a slow voter overloaded."""
+        self._begin(now, done, timeout_us)[1].is_periodic = is_periodic
+
+    def has_quorum_answered(self, since_us: int) -> bool:
+        """Whether a quorum has answered any read since then. If so, it is at worst slow."""
+        voters = [peer for peer, at_us in self._answered_us.items() if at_us >= since_us]
+        return bool(voters) and self._ledger.voters.configuration.is_quorum(voters)
+
+    def connected(self, peer: PeerId) -> None:
+        """A stream has opened, so whatever was sent to this peer before may be lost."""
+        for request in self.open.values():
+            request.sent_to.discard(peer)
 
     def propose(self, kind: str, payload: bytes, now: Now, done: Done | None = None) -> None:
         """Starts a proposal."""
@@ -75,8 +91,8 @@ class Requests:
         if len(payload) > PAYLOAD_BYTES_MAX:
             request.outcome = Outcome(refusal=f"the proposal exceeds {PAYLOAD_BYTES_MAX} bytes")
 
-    def _begin(self, now: Now, done: Done | None) -> tuple[int, _Request]:
-        ends_us = now.monotonic_us + self._config.request_timeout_us
+    def _begin(self, now: Now, done: Done | None, timeout_us: int = 0) -> tuple[int, _Request]:
+        ends_us = now.monotonic_us + (timeout_us or self._config.request_timeout_us)
         request = _Request(done, ends_us, Retry(self._delays))
         if self._ledger.charter is None:
             request.outcome = Outcome(refusal="governance is not enabled")
@@ -86,7 +102,7 @@ class Requests:
         self.open[nonce] = request
         return nonce, request
 
-    def receive(self, sender: PeerId, message: ReadReply | Rejected) -> None:
+    def receive(self, sender: PeerId, message: ReadReply | Rejected, now: Now) -> None:
         """Takes a voter's answer."""
         if sender not in self._ledger.voters.configuration.electorate:
             return
@@ -95,6 +111,7 @@ class Requests:
                 if each.command_id == message.command:
                     each.refusals[sender] = message.reason or "refused"
             return
+        self._answered_us[sender] = now.monotonic_us
         if message.is_leader or sender == self.reported_leader:
             self.reported_leader = sender if message.is_leader else None
         if request := self.open.get(message.nonce):
@@ -122,6 +139,8 @@ class Requests:
             return Outcome(ledger.index) if self.is_confirmed(request.indexes) else None
         if request.command_id in ledger.seen:
             return ledger.outcomes.get(request.command_id)
+        if request.command_id and (outcome := ledger.outcome_of_copy(request.command)):
+            return outcome
         if len(request.refusals) > ledger.voters.configuration.liars:
             return Outcome(refusal=next(reversed(request.refusals.values())))
         return None
@@ -138,15 +157,24 @@ class Requests:
 
     def _send(self, nonce: int, request: _Request) -> None:
         command, ledger = request.command, self._ledger
-        if command is None or command.signature:
-            message = Read(nonce) if command is None else Submit(command)
+        if command is None:
+            self._send_read(nonce, request)
+            return
+        if command.signature:
             for peer in ledger.voters.configuration.electorate:
-                self._storage.send(peer, message)
+                self._storage.send(peer, Submit(command))
             return
         record = self._core.own.record
         command = replace(command, record=record, generation=ledger.generation, base=ledger.index)
         done = partial(self._signed, request, command)
         self._storage.emit(SignRequest(COMMAND_LABEL, command.id, done))
+
+    def _send_read(self, nonce: int, request: _Request) -> None:
+        for peer in self._ledger.voters.configuration.electorate:
+            if peer not in request.sent_to:
+                self._storage.send_now(peer, Read(nonce))
+            if request.is_periodic and peer in self._core.connected:
+                request.sent_to.add(peer)
 
     def _signed(self, request: _Request, command: Command, signature: bytes) -> None:
         if not request.command_id:

@@ -169,6 +169,7 @@ class Governance(Component):
         return [] if deadline is None or deadline > now.monotonic_us else self._advance(now)
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
+        self.log.requests.connected(peer)
         # The greeting holds only certified data, so it need not wait for pending writes.
         return self.send(peer, self.log.sync.greeting) if self.log.is_enabled else []
 

@@ -1,4 +1,4 @@
-"""The log's durable values. No message or signature is released before they are stored."""
+"""The log's durable values. A message or signature that depends on them waits for the disk."""
 
 from __future__ import annotations
 
@@ -67,8 +67,7 @@ class Storage:
 
     def may_contain(self, name: str, octets: bytes) -> bool:
         """False if the value's encoding lacks these bytes. Cheaper than decoding it."""
-        is_pending = name in self._dirty or name in self._writing
-        return is_pending or octets in (self._reader.meta(PREFIX + name) or octets)
+        return self.is_pending(name) or octets in (self._reader.meta(PREFIX + name) or octets)
 
     def is_stored_as(self, name: str, cls: type[Record]) -> bool:
         """Whether the durable value is a record of this type."""
@@ -90,6 +89,14 @@ class Storage:
     def send(self, peer: PeerId, message: Record) -> None:
         """Queues a message."""
         self.emit((peer, message))
+
+    def send_now(self, peer: PeerId, message: Record) -> None:
+        """Queues a message that does not depend on any pending write."""
+        self._ready.append((peer, message))
+
+    def is_pending(self, name: str) -> bool:
+        """Whether the newest value is not yet durable."""
+        return name in self._dirty or name in self._writing
 
     def when_durable(self, done: Callable[[], None]) -> None:
         """Registers `done`, which the first `flush` with nothing left to write calls."""

@@ -1,25 +1,27 @@
 """Tracks the author logs that may lack an anchor, at a cost proportional to the writes.
 
 A node's own logs are urgent, because the frontier waits for them only for the grace period. Other
-writers' logs are checked in rotation, and become due if they stay unanchored for an interval. After
-a start, the stored logs of other writers are added a page at a time, newest first. With a
-saved mark, only its pending logs and the later rows are checked.
+writers' logs are checked a round after they change, and become due if they stay unanchored for this
+node's back-off (see `schedule`). After a start, the stored logs of other writers are added a page
+at a time, newest first. With a saved mark, only its pending logs and the later rows are checked.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
 from hive.memory.deltas.log import Head, head_after
 from hive.protocol.consensus.anchors import ANCHOR_COUNT_MAX
 from hive.protocol.consensus.finality import Finality
+from hive.protocol.consensus.schedule import AnchorSchedule
 from hive.protocol.core import Core
 from hive.protocol.ports import Row
 from hive.protocol.state.marks import Mark, Marker
 from hive.protocol.state.namespace_scan import namespaces_under
 from hive.trust.capability import covers_namespace
+from hive.wire.clock import Now, hlc_wall_us
 from hive.wire.ids import Digest
 
 CHECK_COUNT_MAX: Final = 512
@@ -29,17 +31,28 @@ HEADS_PER_ROW: Final = 4
 """About how many heads can be read for the cost of one delta."""
 
 
+class _Watch(NamedTuple):
+    """What this node expects of a log that another node writes."""
+
+    sequence: int = 0
+    """The length that should be anchored by `check_at_us`."""
+    check_at_us: int = 0
+    late_since: int | None = None
+    """The schedule's `confirmed_count` when the log was first found late."""
+
+
 class UnanchoredLogs:
     """The author logs that may need an anchor, under the prefixes that this organisation owns."""
 
-    def __init__(self, core: Core, finality: Finality, owned: tuple[str, ...]) -> None:
+    def __init__(
+        self, core: Core, finality: Finality, schedule: AnchorSchedule, owned: tuple[str, ...]
+    ) -> None:
+        self._schedule = schedule
         self._core, self._finality, self.owned = core, finality, owned
         self._row = Row(0)
         self._is_initial = True
         self._urgent: dict[Digest, None] = {}
-        self._watched: dict[Digest, tuple[int, int]] = {}
-        """For each log that another node writes: its length when it was found unanchored (0 before
-        the first check), and the time after which this node may anchor it instead."""
+        self._watched: dict[Digest, _Watch] = {}
         self._backlog: list[Digest] = []
         self._head_count = 0
         """How many heads the last scan found before it ended or gave up."""
@@ -67,12 +80,11 @@ class UnanchoredLogs:
             if head.writer == self._core.own.inception:
                 self._urgent[head.chain] = None
             elif head.chain not in self._urgent:
-                self._watched.setdefault(head.chain, (0, 0))
+                self._watched.setdefault(head.chain, _Watch())
 
     def due(
         self,
-        now_us: int,
-        patience_us: int,
+        now: Now,
         *,
         is_first: bool,
         count_max: int = 0,
@@ -80,16 +92,18 @@ class UnanchoredLogs:
     ) -> tuple[list[Head], bool]:
         """The heads to anchor in one command, and whether no other head is known to be due.
 
-        Before a node's first report (`is_first`), every log is urgent, except those of writers
-        whose own first report `is_awaited`.
+        Urgent logs are due in this node's turn. Before its first report (`is_first`), every log is
+        urgent, except those of writers whose own first report `is_awaited`.
         """
-        self._collect(is_first=is_first)
+        self._collect(now, is_first=is_first)
         due: list[Head] = []
         urgent_max, count_max = count_max or CHECK_COUNT_MAX, count_max or ANCHOR_COUNT_MAX
-        is_complete = len(self._urgent) <= urgent_max
-        chains = *islice(self._urgent, urgent_max), *islice(self._watched, CHECK_COUNT_MAX)
-        for chain in chains:
-            seen, overdue_us = self._watched.get(chain, (0, 0))
+        urgent = self._urgent if self._schedule.is_turn else {}
+        is_complete, now_us = len(urgent) <= urgent_max, now.monotonic_us
+        watched = (
+            x for x, watch in self._watched.items() if is_first or watch.check_at_us <= now_us
+        )
+        for chain in (*islice(urgent, urgent_max), *islice(watched, CHECK_COUNT_MAX)):
             head = self._core.reader.head(chain)
             sequence, is_held = self._finality.covered(head) if head else (0, True)
             is_open = head is not None and sequence < head.sequence
@@ -98,21 +112,36 @@ class UnanchoredLogs:
             # A log that is still unanchored moves to the back, so busy logs cannot starve the
             # others.
             self._urgent.pop(chain, None)
-            self._watched.pop(chain, None)
+            watch = self._watched.pop(chain, _Watch())
             if head is None or not is_open:
                 continue
             is_history = is_first and is_held and not is_awaited(head.writer)
             if head.writer == self._core.own.inception or is_history:
                 self._urgent[chain] = None
                 due.append(head)
-            elif seen > sequence:
-                self._watched[chain] = seen, overdue_us
-                due += [head] if is_held and now_us >= overdue_us else []
+            elif watch.sequence <= sequence:
+                waited_us = self._age_us(chain, sequence + 1, now) if watch.sequence else 0
+                check_at_us = now_us + self._schedule.round_us - waited_us
+                self._watched[chain] = _Watch(sequence + 1, check_at_us)
             else:
-                self._watched[chain] = head.sequence, now_us + patience_us
+                self._watched[chain] = watch
+                due += [head] if is_held and self._is_back_off_over(head, now) else []
         return due, is_complete
 
-    def _collect(self, *, is_first: bool) -> None:
+    def _age_us(self, chain: Digest, sequence: int, now: Now) -> int:
+        """The time since a delta was written, by its stamp."""
+        found = self._core.reader.chain_slice(chain, sequence, 1)
+        return max(0, now.wall_us - hlc_wall_us(found[0].delta.header.hlc)) if found else 0
+
+    def _is_back_off_over(self, head: Head, now: Now) -> bool:
+        """Starts or continues the back-off for a late log."""
+        schedule, watch = self._schedule, self._watched[head.chain]
+        since = schedule.confirmed_count if watch.late_since is None else watch.late_since
+        self._watched[head.chain] = watch._replace(late_since=since)
+        schedule.confirm(now)
+        return schedule.confirmed_count - since >= schedule.back_off_count(head)
+
+    def _collect(self, now: Now, *, is_first: bool) -> None:
         for head in self._changed():
             if head.chain in self._watched or head.chain in self._urgent:
                 continue
@@ -121,10 +150,11 @@ class UnanchoredLogs:
             elif self._is_initial:
                 self._backlog.append(head.chain)
             else:
-                self._watched[head.chain] = 0, 0
+                check_at_us = now.monotonic_us + self._schedule.round_us
+                self._watched[head.chain] = _Watch(head.sequence, check_at_us)
         self._is_initial = False
         for chain in self._backlog[-PAGE_COUNT:]:
-            self._watched.setdefault(chain, (0, 0))
+            self._watched.setdefault(chain, _Watch())
         del self._backlog[-PAGE_COUNT:]
 
     def _changed(self) -> list[Head]:

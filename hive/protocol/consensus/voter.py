@@ -3,6 +3,9 @@
 The leader batches the waiting proposals into one entry, and starts the next entry when that one is
 certified. Every voter therefore validates against the same applied state. Proposals go to all
 voters, so a new leader already has them and followers notice a leader that ignores one.
+
+A slow voter must not get more work because it is slow. So a proposal expires unless its node keeps
+retransmitting it, and only one copy of an idempotent command enters the log.
 """
 
 from __future__ import annotations
@@ -43,6 +46,7 @@ from hive.protocol.consensus.messages import (
 )
 from hive.protocol.consensus.raft import HardState, Raft, Role
 from hive.protocol.consensus.reconfiguration import Reconfiguration
+from hive.protocol.consensus.schedule import AnchorSchedule
 from hive.protocol.consensus.storage import SignRequest, Storage
 from hive.protocol.consensus.sync import Sync
 from hive.protocol.core import Core
@@ -66,6 +70,7 @@ class Host(Protocol):
     storage: Storage
     ledger: Ledger
     members: Members
+    schedule: AnchorSchedule
     sync: Sync
     reconfiguration: Reconfiguration
     admit_records: Callable[[tuple[bytes, ...], Now], None]
@@ -103,6 +108,7 @@ class VoterRole:
         self._progress_us = self._review_at_us = int(now.monotonic_us)
         self._distrusted_until_us: dict[PeerId, int] = {}
         self._catch_up_until_us = now.monotonic_us + self._config.stall_us
+        self._resumed_us: int | None = None
         self.has_client = False
         """Whether a client of this node has proposed something since a start or clock jump."""
 
@@ -119,8 +125,11 @@ class VoterRole:
 
     def receive(self, sender: PeerId, message: VoterMessage, now: Now) -> None:
         """Takes one message."""
-        self._now, now_us = now, now.monotonic_us
+        self._set_time(now)
+        now_us = now.monotonic_us
         match message:
+            case Submit() if self.was_paused_within(self._config.retry_us) and sender != self._own:
+                pass
             case Submit():
                 self._enqueue(sender, message.command)
             case Rejected():
@@ -133,9 +142,26 @@ class VoterRole:
             case _:
                 self.raft.step(sender, message, now_us)
 
+    def _set_time(self, now: Now) -> None:
+        """Detects a pause of this node, which otherwise gets here in every `anchor_us`.
+
+        The proposals that follow it have waited in the sockets, and may have timed out. They carry
+        no time, so they are ignored for a moment. Those that are still wanted are retransmitted.
+        """
+        config = self._config
+        if now.monotonic_us - self._now.monotonic_us > config.anchor_us + 4 * config.retry_us:
+            self._resumed_us = now.monotonic_us
+        self._now = now
+
+    def was_paused_within(self, duration_us: int) -> bool:
+        """Whether a pause of this node has ended so recently."""
+        resumed_us = self._resumed_us
+        return resumed_us is not None and self._now.monotonic_us - resumed_us <= duration_us
+
     def advance(self, now: Now) -> None:
         """Runs timers, proposes and signs. Raft's messages are sent once its state is stored."""
-        self._now, now_us, raft = now, now.monotonic_us, self.raft
+        self._set_time(now)
+        now_us, raft = now.monotonic_us, self.raft
         base = self._ledger.last
         if base is not None and base is not raft.base:
             raft.compact(base, self._ledger.voters.configuration, now_us)
@@ -190,6 +216,9 @@ class VoterRole:
         is_old = command.base + COMMAND_LIFE_ENTRIES <= ledger.index
         if is_old or command.generation != ledger.generation:
             return "the proposal is stale: its node is behind the log"
+        # Not refused, because an older node would then discard the heads behind its anchor.
+        if check.is_leader and ledger.outcome_of_copy(command):
+            return RETRY
         node = check.chain(command.record)
         if node is None or node.kind != "node":
             return "the proposing node's record is expired or revoked"
@@ -270,7 +299,7 @@ class VoterRole:
         promoted = step.configuration.voters if step else ()
         learners = [peer for peer in promoted if peer in raft.configuration.learners]
         is_ready = step is not None and all(map(self._has_caught_up, learners))
-        if not is_ready and not len(self._pool):
+        if not is_ready and (not len(self._pool) or self._is_gathering()):
             return
         check = self._check()
         entry = replace(raft.base.successor(raft.term), at_ms=check.at_ms)
@@ -284,6 +313,21 @@ class VoterRole:
             entry = replace(entry, checkpoint=ledger.snapshot().digest)
         self._progress_us = self._now.monotonic_us
         raft.append(Slot(entry, self._evidence(check)), self._now.monotonic_us)
+
+    def _is_background(self, command: Command) -> bool:
+        application = self._ledger.by_kind.get(command.kind)
+        return application is not None and command.kind in application.background_kinds
+
+    def _is_gathering(self) -> bool:
+        """Whether the pool has only background commands, and others may soon share their entry."""
+        if not self._host.schedule.is_large or len(self._pool) >= COMMAND_COUNT_MAX:
+            return False
+        now_us, config = self._now.monotonic_us, self._config
+        pool = [pooled for id, pooled in self._pool.items() if id not in self._ledger.seen]
+        if not pool or not all(self._is_background(each.command) for each in pool):
+            return False
+        is_new = now_us - min(each.since_us for each in pool) < config.heartbeat_us
+        return is_new or now_us - self._progress_us < config.retry_us
 
     def _may_be_reverted(self) -> bool:
         """Whether a sole voter that has just started should first compare its log with a peer's.
@@ -314,14 +358,15 @@ class VoterRole:
         return is_close and silent_us < self._config.election_us
 
     def _batch(self, check: Validation) -> tuple[Command, ...]:
-        """Takes valid proposals from the pool, from each organisation in turn."""
-        commands: list[Command] = []
+        """Takes valid proposals from each organisation in turn, and background commands last."""
+        commands: dict[bytes, Command] = {}
         room, now_us = PAYLOAD_BYTES_MAX, self._now.monotonic_us
-        for command_id, pooled in in_turn(self._pool.items(), lambda item: item[1].command.org):
+        queue = in_turn(self._pool.items(), lambda item: item[1].command.org)
+        for command_id, pooled in sorted(queue, key=lambda x: self._is_background(x[1].command)):
             command = pooled.command
             if len(commands) == COMMAND_COUNT_MAX:
                 break
-            if command_id in self._ledger.seen:
+            if command_id in self._ledger.seen or self._ledger.outcome_of_copy(command):
                 self._pool.pop(command_id)
             elif now_us >= pooled.check_at_us and len(command.payload) <= room:
                 verdict = self._verdict(command, check, pooled.sender)
@@ -330,9 +375,10 @@ class VoterRole:
                 elif verdict:
                     self._refuse(command, verdict, self.raft.configuration.electorate)
                 else:
-                    commands.append(command)
+                    key = command.content_id if self._ledger.is_idempotent(command) else command_id
+                    commands.setdefault(key, command)
                     room -= len(command.payload)
-        return tuple(commands)
+        return tuple(commands.values())
 
     def _evidence(self, check: Validation) -> tuple[bytes, ...]:
         """The records that validation used. Followers fetch any that do not fit."""

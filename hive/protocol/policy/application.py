@@ -36,6 +36,7 @@ class PolicyApplication(Application):
 
     name = "policy"
     kinds = (a.PROPOSE, a.VOTE, a.DISCOUNT, a.RELEASE, *_TRANSITIONS)
+    idempotent_kinds = (a.DISCOUNT, a.RELEASE, *_TRANSITIONS)
 
     def __init__(
         self,

@@ -3,6 +3,10 @@
 If a read does not see an entry, it began before the voters committed that entry. So once a voter
 has applied a policy change and waited `LEASE_WAIT_US`, every lease from before the change has
 ended. Voters keep no table of leases, and only clock rates matter, not their readings.
+
+A renewal starts on time even if earlier ones are unanswered, and waits as long as its lease would
+last. So a node keeps its lease while the voters answer within 7 s, and asks no more often when they
+are slow.
 """
 
 from __future__ import annotations
@@ -31,9 +35,10 @@ class Leases:
 
     def __init__(self, core: Core, log: GovernanceLog, wake: Callable[[], None]) -> None:
         self._core, self._log, self._wake = core, log, wake
-        self._renew_at_us: int | None = 0
-        """None while a read is under way."""
-        self._answer: tuple[int, Outcome] | None = None
+        self._renew_at_us = 0
+        self._unanswered_since_us: int | None = None
+        """The start of the first renewal after the last successful one."""
+        self._answers: list[tuple[int, Outcome]] = []
 
     def is_behind(self, now: Now) -> bool:
         """Whether a namespace may have an active first policy that this node does not know.
@@ -94,22 +99,34 @@ class Leases:
         return sent_at_us
 
     def advance(self, now: Now) -> None:
-        """Applies the result of a finished renewal, and starts the next one when it is due."""
-        gate = self._core.access.gate
-        if self._answer is not None:
-            (sent_at_us, outcome), self._answer = self._answer, None
-            self._renew_at_us = sent_at_us + RENEW_US
-            if outcome.ok and self._core.own.inception in self._log.members.nodes:
-                gate.lease = outcome.index
-                gate.lease_until_us = self.lease_start(sent_at_us, now) + LEASE_US
-            elif outcome.ok:  # an activation would not wait for a node that the roster lacks
-                self._renew_at_us = now.monotonic_us + RENEW_US // 10
-            gate.is_unavailable = not outcome.ok
+        """Applies the results of finished renewals, and starts the next one when it is due."""
+        gate, now_us = self._core.access.gate, now.monotonic_us
+        answers, self._answers = self._answers, []
+        for sent_at_us, outcome in answers:
+            if outcome.ok:
+                self._renewed(sent_at_us, outcome.index, now)
+        gate.is_unavailable = self._are_voters_silent(now_us)
+        if answers or gate.is_unavailable:
             self._note_progress(now)
-        is_due = self._renew_at_us is not None and self._renew_at_us <= now.monotonic_us
-        if is_due and self._core.policies.versions:
-            self._renew_at_us = None
-            self._log.read(now, partial(self._answered, now.monotonic_us))
+        if self._renew_at_us <= now_us and self._core.policies.versions:
+            self._renew_at_us = now_us + RENEW_US
+            if self._unanswered_since_us is None:
+                self._unanswered_since_us = now_us
+            done = partial(self._answered, now_us)
+            self._log.read(now, done, timeout_us=LEASE_US, is_periodic=True)
+
+    def _renewed(self, sent_at_us: int, index: int, now: Now) -> None:
+        gate, self._unanswered_since_us = self._core.access.gate, None
+        if self._core.own.inception in self._log.members.nodes:
+            until_us = self.lease_start(sent_at_us, now) + LEASE_US
+            gate.lease, gate.lease_until_us = index, max(gate.lease_until_us, until_us)
+        else:  # an activation would not wait for a node that the roster lacks
+            self._renew_at_us = now.monotonic_us + RENEW_US // 10
+
+    def _are_voters_silent(self, now_us: int) -> bool:
+        since_us = now_us - self._log.config.request_timeout_us
+        is_overdue = self._unanswered_since_us is not None and self._unanswered_since_us <= since_us
+        return is_overdue and not self._log.requests.has_quorum_answered(since_us)
 
     def _note_progress(self, now: Now) -> None:
         core = self._core
@@ -121,5 +138,5 @@ class Leases:
         core.stalls.waiting(Work.LEASES, None, "the write lease", awaited, now.monotonic_us)
 
     def _answered(self, sent_at_us: int, outcome: Outcome) -> None:
-        self._answer = sent_at_us, outcome
+        self._answers.append((sent_at_us, outcome))
         self._wake()

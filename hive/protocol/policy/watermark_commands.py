@@ -70,7 +70,7 @@ class WatermarkCommands(Application):
     """Applies both commands to `PolicyTable.watermarks`."""
 
     name = "policy-cuts"
-    kinds = (CONFIRM_HEADS, CLOSE_WATERMARK)
+    kinds = idempotent_kinds = (CONFIRM_HEADS, CLOSE_WATERMARK)
 
     def __init__(
         self, log: GovernanceLog, anchoring: Anchoring, pages: HeadPages, approvals: Approvals

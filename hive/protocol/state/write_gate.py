@@ -48,7 +48,7 @@ class WriteGate:
         means that no policy applies."""
         self.lease_until_us = 0
         self.is_unavailable = False
-        """Whether the last renewal failed. Writes then fail at once instead of waiting."""
+        """Whether the voters have stopped answering. Writes then fail instead of waiting."""
         self.is_behind = is_behind
         """Whether there may be active policies that this node has never heard of."""
         self._is_private, self._knows_own_policies = is_private, knows_own_policies

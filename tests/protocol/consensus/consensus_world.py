@@ -1,6 +1,9 @@
 """Complete simulated peers with a governance log, driven step by step."""
 
+from dataclasses import replace
+
 from hive.protocol.consensus.charter import ENABLE
+from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.service import Propose
 from simulations.engine.link_faults import Cut
 from simulations.peers.faults.catalogue import start_again
@@ -11,10 +14,12 @@ from simulations.sweeps.trial import Trial, case_of
 
 
 class Governed:
-    def __init__(self, nodes=3, voters=3, faults=0, **world):
+    def __init__(self, nodes=3, voters=3, faults=0, shipped_timers=False, **world):
         data = {"world": {"nodes": nodes, "network": "lan", **world}, "governance": {"voters": 1}}
         self.trial = Trial(case_of(of_plain(data, "test", SCENARIOS), 1))
         self.world, self.cluster = self.trial.world, self.trial.governance.cluster
+        if shipped_timers:
+            self.world._config = replace(self.world._config, governance=GovernanceConfig())
         self.nodes, self.log, self.tokens = self.world.nodes, self.cluster.log, 0
         for node in self.nodes:
             self.start(node)

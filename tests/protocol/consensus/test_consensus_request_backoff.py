@@ -14,5 +14,5 @@ def test_an_unanswered_request_backs_off_until_it_times_out():
     requests.read(Mock(monotonic_us=0), done)
     while (due_us := requests.deadline) is not None:
         requests.advance(Mock(monotonic_us=due_us))
-    assert storage.send.call_count == 6
+    assert storage.send_now.call_count == 6
     done.assert_called_once_with(NO_QUORUM)

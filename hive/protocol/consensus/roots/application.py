@@ -29,14 +29,15 @@ from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now
 from hive.wire.ids import Inception, PeerId, RecordId
 
 RETIRE_GRACE_PERIODS: Final = 6
-"""How long other owners have to anchor a departed node's logs before its branches are dropped."""
+"""The least time for other owners to anchor a departed node's logs before its branches go."""
 
 
 class AnchorRoots(Application):
     """Applies `anchor-root` and `close-roots`. `Anchoring` proposes them."""
 
     name = "anchor-roots"
-    kinds = (REPORT, CLOSE_ROOTS)
+    kinds = idempotent_kinds = (REPORT, CLOSE_ROOTS)
+    background_kinds = (REPORT,)
 
     def __init__(
         self,
@@ -164,7 +165,8 @@ class AnchorRoots(Application):
         has_more |= self.index.advance(log.index)
         if self.index.uncovered:
             self._on_uncovered()
-        self.branches.advance(now_us)
+        is_batched = log.schedule.is_large and log.voter is None
+        self.branches.advance(now_us, log.ledger.voters.configuration.voters if is_batched else ())
         next_us = now_us + MILLISECOND_US if has_more else self._review_us
         self.deadline = earliest(next_us, self.branches.deadline)
 
@@ -192,7 +194,9 @@ class AnchorRoots(Application):
 
     def retirable(self, now: Now) -> tuple[bytes, ...]:
         """The departed nodes whose logs the other owners have had time to anchor."""
-        latest_us = now.monotonic_us - RETIRE_GRACE_PERIODS * self._log.config.grace_us
+        log = self._log
+        wait_us = max(RETIRE_GRACE_PERIODS * log.config.grace_us, log.schedule.last_stand_in_us)
+        latest_us = now.monotonic_us - wait_us
         nodes = (node for node, since_us in self.departed.items() if since_us <= latest_us)
         due = (each for each in nodes if each in self.table.by_node and self.has_departed(each))
         return tuple(due)[:RETIRED_COUNT_MAX]

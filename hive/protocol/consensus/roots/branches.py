@@ -1,8 +1,13 @@
-"""The heads of each branch: stored on the holders of its prefix, and fetched from any of them."""
+"""The heads of each branch: stored on the holders of its prefix, and fetched from any of them.
+
+A node asks a branch's reporter first. In a large federation only the voters have a stream to every
+reporter, and an entry adds many branches. There, another node waits a random time, asks one
+neighbour for all of them, and asks a voter for those that the neighbour lacked.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
@@ -23,6 +28,8 @@ from hive.wire.schema import Many, Record, record
 
 WANTED_COUNT_MAX: Final = 64
 DELAYS: Final = Delays(100 * MILLISECOND_US, 10 * SECOND_US)
+BATCH_WAIT_US: Final = 400 * MILLISECOND_US
+"""The least wait before each request of a batch. The first wait is up to four times as long."""
 
 
 @record("gov-want-branches", 1, bytes_max=1_024)
@@ -97,16 +104,21 @@ class Branches:
     def want(self, branch: Branch) -> None:
         """Fetches a branch until it arrives or is removed from `wanted`."""
         if branch.number not in self.wanted or self.wanted[branch.number].branch != branch:
-            chain = self._core.trust.node_chain(branch.node)
-            reporter = peer_id(chain.identity, chain.org) if chain else None
-            self.wanted[branch.number] = _Wanted(branch, Fetch(DELAYS, reporter, branch.number))
+            fetch = Fetch(DELAYS, self._reporter(branch), branch.number)
+            self.wanted[branch.number] = _Wanted(branch, fetch)
+
+    def _reporter(self, branch: Branch) -> PeerId | None:
+        chain = self._core.trust.node_chain(branch.node)
+        return peer_id(chain.identity, chain.org) if chain else None
 
     def attempts(self, branch: Branch) -> int:
         """How often a missing branch has been asked for."""
         return self.wanted[branch.number].fetch.attempt_count if branch.number in self.wanted else 0
 
-    def advance(self, now_us: int) -> None:
-        """Sends the requests that are due, with exponential backoff."""
+    def advance(self, now_us: int, voters: Sequence[PeerId] = ()) -> None:
+        """Sends the requests that are due, with exponential backoff. With `voters`, in batches."""
+        if voters:
+            self._start_batch(now_us)
         requests: dict[PeerId, list[int]] = {}
         holders: dict[str, list[PeerId]] = {}
         for number, wanted in self.wanted.items():
@@ -121,8 +133,25 @@ class Branches:
                     continue
                 requests[peer].append(number)
             wanted.fetch.attempted(now_us)
+            if voters:
+                wanted.fetch.due_us = max(wanted.fetch.due_us, now_us + BATCH_WAIT_US)
+            if voters and wanted.fetch.attempt_count == 1:
+                sources = (*voters, self._reporter(wanted.branch))
+                wanted.fetch.source = next((x for x in sources if x in holders[scope]), None)
         for peer, numbers in requests.items():
             self._storage.send(peer, WantBranches(tuple(numbers)))
+
+    def _start_batch(self, now_us: int) -> None:
+        """Gives the newly wanted branches one time and one order of peers."""
+        if new := [each for each in self.wanted.values() if not each.fetch.due_us]:
+            stream = self._core.stream
+            due_us, offset = (
+                now_us + BATCH_WAIT_US + stream.below(3 * BATCH_WAIT_US),
+                stream.bits(16),
+            )
+            for each in new:
+                each.fetch = Fetch(DELAYS, offset=offset)
+                each.fetch.due_us = due_us
 
     def _holders(self, scope: str) -> list[PeerId]:
         held = self._core.access.prefixes_for
