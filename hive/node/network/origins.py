@@ -10,6 +10,8 @@ from collections.abc import Iterable
 from typing import Final
 
 from hive.errors import StoreError
+from hive.protocol.consensus.messages import Submit, WantClose
+from hive.protocol.consensus.roots.branches import BranchHeads, WantBranches
 from hive.protocol.core import Core
 from hive.protocol.dissemination.messages import IHave, Push
 from hive.protocol.messages import MESSAGE_BYTES, Deltas
@@ -25,7 +27,8 @@ CONTROL: Final = b"!"
 """The lane of the frames that overtake bulk data."""
 
 _FIRST_ENVELOPE: Final = {Push.LABEL: (5, 0), Deltas.LABEL: (2, 0)}
-_BULK: Final = (*_FIRST_ENVELOPE, IHave.LABEL)
+_BULK: Final = (*_FIRST_ENVELOPE, IHave.LABEL, BranchHeads.LABEL)
+_ROUTINE: Final = (Submit.LABEL, WantClose.LABEL, WantBranches.LABEL, BranchHeads.LABEL)
 _GOSSIP: Final = (Push.LABEL, IHave.LABEL)
 _REPLY: Final = (Deltas.LABEL, Served.LABEL)
 _LEAF_IN_RUN: Final = (5, 4)
@@ -57,7 +60,7 @@ def ends_reply(untrusted: bytes) -> bool:
 
 
 def is_bulk(untrusted: bytes) -> bool:
-    """Whether a frame holds deltas, or announces some and so must not overtake their push."""
+    """Whether a frame holds deltas or anchors, or announces deltas and must follow their push."""
     return label_of_untrusted(untrusted) in _BULK
 
 
@@ -83,5 +86,10 @@ def overtaken_count(untrusted: bytes, newest_first: Iterable[bytes]) -> int:
 
 
 def is_consensus(untrusted: bytes) -> bool:
-    """Whether a frame belongs to the governance log or to an orderer. Leases depend on these."""
+    """Whether a frame belongs to the governance log or to an orderer."""
     return label_of_untrusted(untrusted).startswith(("gov-", "order-"))
+
+
+def is_urgent(untrusted: bytes) -> bool:
+    """Whether a lease may be waiting for a frame: any of consensus but proposals and anchors."""
+    return is_consensus(untrusted) and label_of_untrusted(untrusted) not in _ROUTINE

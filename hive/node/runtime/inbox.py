@@ -2,14 +2,18 @@
 
 Only a bounded number of local events are taken in a row. Events from peers wait in *lanes*, and
 each organisation's lanes are served round-robin too. Each peer has one lane for datagrams, so that
-large frames do not delay membership, one for consensus, so that they do not delay leases, one for
-the rest of its stream, and one for each other organisation whose deltas it relays. Each lane keeps
-its order, except that pushes overtake reconciliation replies.
+large frames do not delay membership, one for proposals and anchors, one for the rest of its stream,
+and one for each other organisation whose deltas it relays. Each lane keeps its order, except that
+pushes overtake reconciliation replies.
+
+A node without a lease or without freshness cannot write at all. So each peer has two *urgent* lanes
+for these, which go first, also while the disk lags. Their turns in a row are bounded too.
 
 A stream that fills the queue is not read further. For relayed frames that would be unfair: an
 honest relay of one organisation's flood would be blocked with all its other frames. So relayed
-frames are dropped instead, from the longest lane, and reconciliation fetches them later. Stale
-discovery requests are dropped so that an overloaded node can catch up.
+frames are dropped instead, from the longest lane, and reconciliation fetches them later. Requests
+of discovery and governance are dropped once their sender has stopped waiting, and so are copies of
+a queued governance request, so that an overloaded node can catch up.
 
 Lanes go by sender first and only then by author, because the author is unverified until ingress.
 """
@@ -23,12 +27,23 @@ from typing import Final, TypeAlias
 
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
-from hive.node.network.origins import CONTROL, DIRECT, ends_reply, is_consensus, overtaken_count
+from hive.node.network.origins import (
+    CONTROL,
+    DIRECT,
+    ends_reply,
+    is_consensus,
+    is_urgent,
+    overtaken_count,
+)
 from hive.node.runtime.scheduling import Flow
+from hive.protocol.consensus.config import GovernanceConfig
+from hive.protocol.consensus.messages import Fetch, Read, Submit
+from hive.protocol.consensus.roots.branches import WantBranches
 from hive.protocol.discovery.messages import is_request_untrusted
 from hive.protocol.events import (
     DISCOVERY,
     SCOPED_DISCOVERY,
+    SMALL_TALK,
     DatagramOpened,
     Event,
     FrameReceived,
@@ -36,17 +51,31 @@ from hive.protocol.events import (
     StreamClosed,
     StreamOpened,
 )
+from hive.protocol.messages import Records, StatementsWanted
+from hive.protocol.policy.leases import LEASE_US
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import PeerId
+from hive.wire.schema import label_of_untrusted
 
 OWN_IN_A_ROW: Final = 16
 """The most local events handled in a row while a peer's event waits. More would delay peers during
 bulk writes."""
+URGENT_IN_A_ROW: Final = 8
+"""The most urgent events handled in a row while another event of a peer waits."""
 DATAGRAMS_OF_PEER_MAX: Final = 1_024
 """The most queued datagrams of one peer, or greetings of all unknown senders together. Above it the
 oldest is dropped."""
 QUESTION_LIFE_US: Final = 2 * SECOND_US
 """How long a discovery request stays useful: its sender waits no longer for one attempt."""
+REQUEST_LIFE_US: Final = {
+    Read.LABEL: LEASE_US,
+    Submit.LABEL: GovernanceConfig().request_timeout_us,
+    Fetch.LABEL: LEASE_US,
+    WantBranches.LABEL: LEASE_US,
+}
+"""For each governance request, the time after which its sender has given up or asked again."""
+COPY_DISTANCE_MAX: Final = 16
+"""How many of a lane's newest events are searched for a copy of a request."""
 RELAYED_BYTES_MAX: Final = 32 * 1024 * 1024
 RELAYED_FRAME_BYTES_MIN: Final = 16 * 1024
 """A relayed frame counts as at least this size, so at most 2,048 are queued."""
@@ -54,7 +83,10 @@ RELAYED_FRAME_BYTES_MIN: Final = 16 * 1024
 _Queued: TypeAlias = tuple[Event, int | None]
 """An event and the monotonic time at which it becomes stale, if any."""
 _Key: TypeAlias = tuple[PeerId, bytes | None]
-"""A sender and the origin of its frames, or None for its datagrams."""
+"""A sender and the origin of its frames, None for its datagrams, or one of the urgent lanes."""
+_LEASES: Final = b"leases"
+_FRESHNESS: Final = b"freshness"
+_Turns: TypeAlias = "OrderedDict[tuple[bytes, bool], deque[_Lane]]"
 _UNKNOWN_SENDERS: Final[_Key] = (PeerId(b""), None)
 
 
@@ -69,11 +101,12 @@ class _Lane:
 
     @property
     def group(self) -> tuple[bytes, bool]:
-        return self.org, self.key[1] is None
+        return self.org, self.key[1] in (None, _FRESHNESS)
 
     @property
     def flow(self) -> Flow | None:
-        return None if self.key[1] is None else (self.org, self.key[1])
+        origin = self.key[1]
+        return None if origin is None or origin == _FRESHNESS else (self.org, origin)
 
 
 class Inbox:
@@ -92,9 +125,10 @@ class Inbox:
         self._origin_of = origin_of
         self._is_paused = is_paused
         self._local: deque[Event] = deque()
-        self._local_in_a_row = 0
+        self._local_in_a_row = self._urgent_in_a_row = 0
         self._lanes: dict[_Key, _Lane] = {}
-        self._turns: OrderedDict[tuple[bytes, bool], deque[_Lane]] = OrderedDict()
+        self._turns: _Turns = OrderedDict()
+        self._urgent_turns: _Turns = OrderedDict()
         self._relayed: dict[_Lane, int] = {}
         """The counted bytes in each lane of relayed frames, ordered by the lane's latest frame."""
         self._lane_count = 0
@@ -109,7 +143,9 @@ class Inbox:
         """Appends the event to its lane."""
         match event:
             case DatagramOpened():
-                self._put_datagram((event.sender, None), event)
+                self._put_datagram(
+                    (event.sender, _FRESHNESS if _is_freshness(event) else None), event
+                )
             case FrameReceived():
                 self._put_frame(event)
             case StreamOpened() | StreamClosed():
@@ -135,15 +171,27 @@ class Inbox:
         if direct is not None and direct.barrier_count:
             origin = DIRECT
         elif is_consensus(untrusted):
-            origin = CONTROL
+            self._put_consensus((sender, _LEASES if is_urgent(untrusted) else CONTROL), event)
+            return
         elif self._relayed and ends_reply(untrusted):
             origin = next((lane.key[1] for lane in reversed(self._relayed_by(sender))), DIRECT)
         else:
             origin = self._origin_of(untrusted, self._org_of(sender))
         lane = self._append((sender, origin), event)
-        if origin not in (DIRECT, CONTROL):
+        if origin != DIRECT:
             self._relayed[lane] = self._relayed.pop(lane, 0) + _weight(event)
             self._shed()
+
+    def _put_consensus(self, key: _Key, event: FrameReceived) -> None:
+        """Queues a frame. A retransmitted request only prolongs the life of its queued copy."""
+        life_us = REQUEST_LIFE_US.get(label_of_untrusted(event.untrusted_payload))
+        stale_at = self._read().monotonic_us + life_us if life_us else None
+        if life_us and (lane := self._lanes.get(key)):
+            for distance in range(1, min(len(lane.events), COPY_DISTANCE_MAX) + 1):
+                if _frame_of(lane.events[-distance][0]) == event.untrusted_payload:
+                    lane.events[-distance] = event, stale_at
+                    return
+        self._append(key, event, stale_at)
 
     def _shed(self) -> None:
         """Drops relayed frames above the limit, newest first, so that the rest have no gaps."""
@@ -157,7 +205,8 @@ class Inbox:
 
     def _put_barrier(self, event: StreamOpened | StreamClosed) -> None:
         key = event.peer, DIRECT
-        for lane in (*self._relayed_by(event.peer), self._lanes.get((event.peer, CONTROL))):
+        consensus = (self._lanes.get((event.peer, each)) for each in (_LEASES, CONTROL))
+        for lane in (*self._relayed_by(event.peer), *consensus):
             while lane and lane.events:
                 self._append(key, *self._removed(lane, lane.events.popleft()))
         self._append(key, event).barrier_count += 1
@@ -165,11 +214,14 @@ class Inbox:
     def _relayed_by(self, sender: PeerId) -> list[_Lane]:
         return [lane for lane in self._relayed if lane.key[0] == sender]
 
+    def _turns_of(self, lane: _Lane) -> _Turns:
+        return self._urgent_turns if lane.key[1] in (_LEASES, _FRESHNESS) else self._turns
+
     def _append(self, key: _Key, event: Event, stale_at: int | None = None) -> _Lane:
         lane = self._lanes.get(key)
         if lane is None:
             lane = self._lanes[key] = _Lane(key, self._org_of(key[0]))
-            self._turns.setdefault(lane.group, deque()).append(lane)
+            self._turns_of(lane).setdefault(lane.group, deque()).append(lane)
         queued = (_frame_of(each) for each, _ in reversed(lane.events))
         passed = overtaken_count(_frame_of(event), queued) if lane.events and lane.flow else 0
         lane.events.insert(len(lane.events) - passed, (event, stale_at))
@@ -188,15 +240,15 @@ class Inbox:
         if not lane.events:
             del self._lanes[lane.key]
             self._relayed.pop(lane, None)
-            lanes = self._turns[lane.group]
-            lanes.remove(lane)
-            if not lanes:
-                del self._turns[lane.group]
+            turns, group = self._turns_of(lane), lane.group
+            turns[group].remove(lane)
+            if not turns[group]:
+                del turns[group]
         return waiting
 
     def has_frames_of(self, sender: PeerId) -> bool:
         """True if the sender's stream has queued events. Relayed deltas do not count."""
-        return (sender, DIRECT) in self._lanes or (sender, CONTROL) in self._lanes
+        return any((sender, each) in self._lanes for each in (DIRECT, CONTROL, _LEASES))
 
     def flows(self) -> list[Flow]:
         """The flows that have frames waiting."""
@@ -207,7 +259,7 @@ class Inbox:
         return bool(self._local) or self._lane(with_streams) is not None
 
     def take(self, *, with_streams: bool = True) -> Event | None:
-        """The next event, or None. `with_streams=False` leaves the streams' lanes queued."""
+        """The next event, or None. `with_streams=False` leaves all but urgent frames queued."""
         lane = self._lane(with_streams)
         if self._local and (self._local_in_a_row < OWN_IN_A_ROW or lane is None):
             self._local_in_a_row += 1
@@ -223,18 +275,25 @@ class Inbox:
 
     def _lane(self, with_streams: bool) -> _Lane | None:
         """The lane whose turn it is."""
-        for (_, is_datagram), lanes in self._turns.items():
+        urgent = self._first(self._urgent_turns, True) if self._urgent_turns else None
+        if urgent is not None and self._urgent_in_a_row < URGENT_IN_A_ROW:
+            return urgent
+        return self._first(self._turns, with_streams) or urgent
+
+    def _first(self, turns: _Turns, with_streams: bool) -> _Lane | None:
+        for (_, is_datagram), lanes in turns.items():
             for lane in lanes if is_datagram or with_streams else ():
                 if (flow := lane.flow) is None or not self._is_paused(flow):
                     return lane
         return None
 
     def _pop(self, lane: _Lane) -> _Queued:
-        group = lane.group
-        self._turns.move_to_end(group)
+        turns, group = self._turns_of(lane), lane.group
+        self._urgent_in_a_row = self._urgent_in_a_row + 1 if turns is self._urgent_turns else 0
+        turns.move_to_end(group)
         if len(lane.events) > 1:
-            self._turns[group].remove(lane)
-            self._turns[group].append(lane)
+            turns[group].remove(lane)
+            turns[group].append(lane)
         self.last_flow = lane.flow or self.last_flow
         return self._removed(lane, lane.events.popleft())
 
@@ -249,6 +308,11 @@ def _frame_of(event: Event) -> bytes:
 
 def _frame_bytes(event: Event) -> int:
     return len(_frame_of(event))
+
+
+def _is_freshness(event: DatagramOpened) -> bool:
+    labels = Records.LABEL, StatementsWanted.LABEL
+    return event.kind == SMALL_TALK and label_of_untrusted(event.untrusted_payload) in labels
 
 
 def _is_discovery_request(event: Event) -> bool:
