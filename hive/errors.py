@@ -73,7 +73,10 @@ class ProtocolViolation(RemoteError):
 
 
 class Refused(RemoteError):
-    """Ingress refused a delta or record; `step` is the ingress step and `reason` its name."""
+    """Ingress refused a delta or record; `step` is the ingress step and `reason` its name.
+
+    If a call with several writes was refused part of the way, `ids` has those that were stored.
+    """
 
     def __init__(self, reason: str, step: int, *, detail: str = "", hint: str = "") -> None:
         super().__init__(
@@ -81,6 +84,7 @@ class Refused(RemoteError):
         )
         self.reason = reason
         self.step = step
+        self.ids: list[str] = []
 
     def __reduce__(self) -> tuple[object, ...]:
         """Exceptions are copied by their message; this one is made of its reason and step."""

@@ -76,6 +76,9 @@ async def conclude_write(call: Call, operation: Operation, result: View) -> View
     """
     if result.get("dry_run") or not (operation.is_write or call.stored or call.repeated):
         return result
+    if call.unconfirmed:
+        stored = await paced_map(call.require_stored, dict.fromkeys(call.stored))
+        raise _not_yet_durable(call, stored, call.unconfirmed)
     outbox = call.node.outbox.entries
     if call.queued or (outbox and any(id in outbox for id in acknowledged_ids(result))):
         await await_durable(call, call.stored)

@@ -64,12 +64,14 @@ def from_plain(plain: Mapping[str, Any]) -> HiveError:
     if cls is not Refused:
         return cls(message, hint=hint)
     refused = Refused(plain["reason"], plain["step"], hint=hint)
-    refused.args = (message,)
+    refused.args, refused.ids = (message,), list(plain.get("ids", ()))
     return refused
 
 
 def _fields(error: HiveError) -> dict[str, Any]:
     code = next(cls.__name__ for cls in type(error).__mro__ if cls in _CLASSES.values())
     refusal = {"reason": error.reason, "step": error.step} if isinstance(error, Refused) else {}
-    stored = {"ids": error.ids} if isinstance(error, errors.NotYetDurable) else {}
+    stored = {}
+    if isinstance(error, errors.NotYetDurable) or (isinstance(error, Refused) and error.ids):
+        stored = {"ids": error.ids}
     return {"code": code, "hint": error.hint, **refusal, **stored}

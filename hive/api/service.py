@@ -194,6 +194,13 @@ class Api:
                 raise
             told = f"{error}; {len(call.stored)} earlier writes of this request were stored"
             raise StateError(told, hint=error.hint) from None
+        except Refused as error:
+            error.ids = [each.hex() for each in call.stored]
+            if error.ids and error.reason != refusals.APPROVAL_REQUIRED.code:
+                error.args = (
+                    f"{error}; {len(error.ids)} earlier writes of this request were stored",
+                )
+            raise
         finally:
             self._shared.reading_count -= is_brief_read
         if self.node.access.policies.audited:

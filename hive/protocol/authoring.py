@@ -3,7 +3,8 @@
 Each log has one batch in progress, so a sequence number is used once. Writes that queue meanwhile
 share a signature, up to 64 deltas. `Stored` releases the reply and `StoreFailed` turns it into a
 refusal. Under a policy, writes wait (are *parked*) while this node has no lease, until its renewal
-succeeds or fails, and the lease is checked again before the reply (see `write_gate`). A write also
+succeeds or fails. The lease is checked again before the reply (see `write_gate`), which waits for a
+renewal in the same way. A refusal lists every delta of its request that was stored. A write also
 waits while its log is being fetched or repaired after a revert (see `recovery`); only the repair's
 own writes (`reissue`) go ahead. The node itself is the author of its read logs, which need no lease
 (see `read_log`).
@@ -82,7 +83,10 @@ class _Request:
     written: list[DeltaId] = field(default_factory=list)
     durable_count: int = 0
     is_declined: bool = False
-    has_lost_lease: bool = False
+    refusal: Refusal | None = None
+    """Why the remaining drafts were refused, while earlier ones are on their way to the disk."""
+    unconfirmed: list[Ticket] = field(default_factory=list)
+    """The batches whose lease had ended when they were stored."""
     is_reissue: bool = False
     presigned: tuple[Unsigned, bytes] | None = None
     done: Callable[[Answer], None] | None = None
@@ -132,6 +136,8 @@ class Authoring(Component):
         self._storing: dict[Token, list[tuple[_Request, int, Ticket]]] = {}
         self._parked: dict[tuple[Inception, str], _Job] = {}
         self._delayed: dict[tuple[Inception, str], _Job] = {}
+        self._unconfirmed: dict[_Request, int] = {}
+        """The stored requests whose reply waits for a lease, and until when."""
         self._queued = 0
 
     @property
@@ -142,7 +148,7 @@ class Authoring(Component):
     @property
     def has_parked(self) -> bool:
         """Whether writes wait for a lease."""
-        return bool(self._parked)
+        return bool(self._parked or self._unconfirmed)
 
     @property
     def has_delayed(self) -> bool:
@@ -192,7 +198,8 @@ class Authoring(Component):
     def resume(self, now: Now) -> Effects:
         """Retries the writes that wait for a lease."""
         parked, self._parked = self._parked, {}
-        return [effect for job in parked.values() for effect in self._start_batch(job, now)]
+        replies = [x for each in list(self._unconfirmed) for x in self._acknowledge(each, now)]
+        return replies + [x for job in parked.values() for x in self._start_batch(job, now)]
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         """Queues a command's drafts, or declines it at once if it cannot succeed."""
@@ -482,7 +489,11 @@ class Authoring(Component):
         """Declines every queued request of a log."""
         effects: Effects = []
         while job.requests:
-            effects += self._decline(job.requests.popleft(), refusal)
+            request = job.requests.popleft()
+            if request.durable_count < len(request.written):
+                request.refusal = refusal
+            else:
+                effects += self._decline(request, refusal)
         return effects
 
     def _decline(self, request: _Request, refusal: Refusal) -> Effects:
@@ -498,23 +509,34 @@ class Authoring(Component):
     def stored(self, token: Token, now: Now) -> Effects:
         """Replies to the writes that needed a lease. `_assign_ids` has replied to the others."""
         effects: Effects = []
-        gate = self.core.access.gate
         for request, count, ticket in self._storing.pop(token, ()):
             request.durable_count = count
+            if request.refusal and count == len(request.written):
+                effects += self._decline(request, request.refusal)
             if not (ticket.header.lease or request.done) or request.is_declined:
                 continue
-            if ticket.header.lease and not (
-                gate.epochs_hold_at_ack(ticket) and gate.lease_holds_at_ack(ticket, now)
-            ):
-                request.has_lost_lease = True
-            if request.drafts or count < len(request.written):
-                continue
-            if request.has_lost_lease:
-                detail = "the lease ended during the disk write: stored, but not acknowledged"
-                effects += self._decline(request, Refusal(refusals.NO_LEASE, detail))
-            else:
-                effects += _answer(request, Authored(tuple(request.written)))
+            if ticket.header.lease and not self._is_confirmed(ticket, now):
+                request.unconfirmed.append(ticket)
+            if not request.drafts and count == len(request.written):
+                effects += self._acknowledge(request, now)
         return effects
+
+    def _is_confirmed(self, ticket: Ticket, now: Now) -> bool:
+        gate = self.core.access.gate
+        return gate.epochs_hold_at_ack(ticket) and gate.lease_holds_at_ack(ticket, now)
+
+    def _acknowledge(self, request: _Request, now: Now) -> Effects:
+        """Replies to a stored request, unless a renewal of its ended lease may still confirm it."""
+        gate = self.core.access.gate
+        until_us = self._unconfirmed.pop(request, now.monotonic_us + PARKED_US_MAX)
+        if all(self._is_confirmed(each, now) for each in request.unconfirmed):
+            return _answer(request, Authored(tuple(request.written)))
+        is_current = all(gate.is_current(each.header) for each in request.unconfirmed)
+        if is_current and not gate.is_unavailable and now.monotonic_us < until_us:
+            self._unconfirmed[request] = until_us
+            return []
+        detail = "the policy lease ended during the disk write"
+        return self._decline(request, Refusal(refusals.NO_LEASE, detail))
 
     def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
         """Declines every request that had a delta in the failed store."""

@@ -54,7 +54,7 @@ from hive.node.node import Node
 from hive.node.outbox.reader import OutboxReader
 from hive.node.views import is_damaged
 from hive.policy.model import CLIENT_CUSTODY
-from hive.protocol.commands import Author, Authored, Declined
+from hive.protocol.commands import Answer, Author, Authored, Declined
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.policy.queued_writes import Queued
 from hive.protocol.refusals import (
@@ -229,6 +229,8 @@ class Call:
         self.durability = ""
         self.timeout_s: float = DURABILITY_TIMEOUT_S
         self.stored: list[DeltaId] = []
+        self.unconfirmed = ""
+        """Why writes that are wholly stored may not be acknowledged (P6), if there are any."""
         self.repeated: list[DeltaId] = []
         """Writes of an earlier request that this one acknowledges, beside those in its result."""
         self.may_queue = outbox.may_queue
@@ -583,7 +585,7 @@ class Call:
             self._destinations.add(namespace)
             return preparation.add(batches)
         self.require_key_on_node("sign this write")
-        answer = await self.node.driver.ask(command)
+        answer = await self._author(command)
         if isinstance(answer, Declined) and answer.refusal.reason is APPROVAL_REQUIRED:
             action = await request_approval(
                 self.node,
@@ -603,6 +605,20 @@ class Call:
         self.stored += answer.ids
         self._destinations.add(namespace)
         return answer.ids
+
+    async def _author(self, command: Author) -> Answer:
+        """Submits a write, and notes what a refusal has left stored.
+
+        If that is everything, the call goes on, and `conclude_write` withholds its result.
+        """
+        answer = await self.node.driver.ask(command)
+        if not isinstance(answer, Declined) or not answer.already:
+            return answer
+        if len(answer.already) < len(command.drafts):
+            self.stored += answer.already
+            return answer
+        self.unconfirmed = answer.refusal.detail or answer.refusal.reason.code
+        return Authored(answer.already)
 
     def _explain(self, error: HiveError, namespace: str, drafts: Sequence[Draft]) -> None:
         if not isinstance(error, Refused):
@@ -625,7 +641,7 @@ class Call:
         else:
             command = Author(self.agent, namespace, drafts_of(batch), (batch, signature))
             await require_storable(self, namespace, command.drafts)
-            if isinstance(answer := await self.node.driver.ask(command), Declined):
+            if isinstance(answer := await self._author(command), Declined):
                 raise refused(Declined(with_nodes(self.node, answer.refusal, namespace)))
         self.stored += batch.ids
         self._destinations.add(namespace)

@@ -43,7 +43,9 @@ class _Problem(TypedDict):
     hint: Annotated[str, "What to do about it."]
     reason: NotRequired[Annotated[str, "The refusal code, if `code` is Refused."]]
     step: NotRequired[Annotated[int, "The ingress step that refused it."]]
-    ids: NotRequired[Annotated[list[str], "What was stored, if `code` is NotYetDurable."]]
+    ids: NotRequired[
+        Annotated[list[str], "What was stored, with NotYetDurable or Refused."]
+    ]
 
 
 def document() -> dict[str, Any]:
