@@ -152,10 +152,11 @@ class Federation:
         )
         return host
 
-    def invited(self, org: str, name: str, **options: str) -> Host:
+    def invited(self, org: str, name: str, *, writer: bool = False, **options: str) -> Host:
         """One more node of an organisation, enrolled over the network by nothing but an invite."""
         host = self._host(name)
-        invite = self[f"{org}-1"].call("invite", name=name, region=host.place.region)["invite"]
+        terms = {"name": name, "region": host.place.region, "writer": writer}
+        invite = self[f"{org}-1"].call("invite", **terms)["invite"]
         words = {"invite_text": invite, "listen": f"{host.place.address}:{PORT}"} | options
         job = self.launcher.start(host.home, namespace=self._space(host), join=words)
         assert job.wait() == 0

@@ -1,0 +1,41 @@
+"""Twenty node processes in one cell, on the current formats."""
+
+from contextlib import contextmanager
+
+from network_federation import Federation
+from network_hosts import network, place
+from node_world import found
+
+from tests.cli.shell import done
+
+NODE_COUNT = 20
+ORG_NAMES = ("acme", "bell", "corp", "dune", "echo")
+
+
+@contextmanager
+def twenty(folder, launcher, *, org_count):
+    """A `Federation` whose nodes can all write. `acme-1` is the only voter."""
+    orgs = ORG_NAMES[:org_count]
+    with network([place(number, "eu-west") for number in range(NODE_COUNT)], "twenty") as joined:
+        made = Federation(found(folder, orgs, threshold=1), joined, launcher)
+        try:
+            made.start(voter := made.first("acme"))
+            root = f"--dir {made.realm.founder('acme')} --home {voter.home.path}"
+            done(f"governance enable --voter acme-1 {root}")
+            made.start(*(made.first(org) for org in orgs[1:]))
+            _await_roster(made)
+            voter.call("upgrade")
+            for number in range(org_count, NODE_COUNT):
+                org = orgs[number % org_count]
+                made.start(made.invited(org, f"{org}-{number // org_count + 1}", writer=True))
+            _await_roster(made)
+            yield made
+        finally:
+            for host in made.running:
+                made.kill(host)
+
+
+def _await_roster(made):
+    count = len(made.hosts)
+    made.everywhere(lambda host: host.call("governance_status")["nodes"] == count, "on the roster")
+    made.everywhere(lambda host: host.call("capabilities")["can_write"], "can write")
