@@ -43,9 +43,7 @@ class _Problem(TypedDict):
     hint: Annotated[str, "What to do about it."]
     reason: NotRequired[Annotated[str, "The refusal code, if `code` is Refused."]]
     step: NotRequired[Annotated[int, "The ingress step that refused it."]]
-    ids: NotRequired[
-        Annotated[list[str], "What was stored, with NotYetDurable or Refused."]
-    ]
+    ids: NotRequired[Annotated[list[str], "What was stored, with NotYetDurable or Refused."]]
 
 
 def document() -> dict[str, Any]:
