@@ -122,6 +122,7 @@ nav:
           - reference/aggregates.md
       - reference/limits.md
       - reference/formats.md
+      - reference/datagrams.md
       - reference/glossary.md
   - Internals:
       - internals/architecture.md

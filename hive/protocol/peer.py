@@ -22,6 +22,7 @@ from hive.protocol.assembly import Assembly
 from hive.protocol.component import ANY_VERSION, REQUEST_DATAGRAM, Component, Cost
 from hive.protocol.config import PeerConfig, PeerPorts
 from hive.protocol.core import Effects, OwnNode
+from hive.protocol.datagram_frames import needs_stream
 from hive.protocol.discovery.records import SignedRecord
 from hive.protocol.ingress.checks import STEPS
 from hive.protocol.ingress.verdicts import Step
@@ -164,7 +165,8 @@ class Peer(Assembly):
 
     def _datagram(self, event: ev.DatagramOpened, now: Now) -> Effects:
         sender, kind, untrusted = event.sender, event.kind, event.untrusted_payload
-        if kind == ev.SMALL_TALK and sender in self.core.connected:
+        is_linked, is_misplaced = sender in self.core.connected, needs_stream(kind, untrusted)
+        if kind == ev.SMALL_TALK and is_linked and not is_misplaced:
             return self._frame(sender, untrusted, now, by_datagram=True)
         if kind == ev.DISSEMINATION:
             route = self._by_label.get(label_of_untrusted(untrusted))
@@ -174,8 +176,10 @@ class Peer(Assembly):
         cost = component.datagram_cost(event) if component else REQUEST_DATAGRAM
         if cost and (refused := metering.charge(sender, len(untrusted), cost, "datagrams", now)):
             return refused
-        if kind == ev.SMALL_TALK:
+        if kind == ev.SMALL_TALK and not is_linked:
             return [ev.RefusedNews(Refusal(refusals.NO_SESSION), sender, b"")]
+        if is_misplaced:
+            return metering.malformed(sender, "a frame that needs a stream", now)
         effects = component.datagram(event, now) if component else []
         if cost:
             metering.charge_replies(sender, effects, now)

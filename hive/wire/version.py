@@ -31,7 +31,7 @@ class Versions:
 
 
 def versions_untrusted(two: bytes) -> Versions:
-    """What two bytes say; a range that is none is met by nobody."""
+    """Decodes a version range. An empty range matches no peer."""
     return Versions(two[0], two[1])
 
 

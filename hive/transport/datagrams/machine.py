@@ -1,6 +1,6 @@
 """The sans-I/O state machine for encrypted ("sealed") datagrams between peers.
 
-The handshake in `first_contact` verifies a peer's datagram key, address and boot number, which
+The handshake in `handshake` verifies a peer's datagram key, address and boot number, which
 grows with every start of a node. The peer is then a contact, and this module carries its messages.
 
 The tag in a datagram's nonce identifies the contact. The boot number and replay window are checked
@@ -8,9 +8,10 @@ before decryption, and the inner header after it: sender, receiver, both boot nu
 replay is rejected by the window within one boot, by a boot number after either side restarts, and
 by the new handshake's counter floor after the contact was evicted.
 
-Nonces never repeat under a key. A key belongs to one (sender, receiver) pair of datagram keys and
-ids. The nonce holds the sender's boot number and a counter, which starts at 2^30 times the number
-of handshakes in this boot.
+A key belongs to one (sender, receiver) pair of datagram keys and ids. The nonce holds the sender's
+boot number and a counter, which starts at 2^30 times the number of handshakes in this boot. So a
+nonce repeats only if that state is rolled back: when a machine is reverted with its memory, or a
+disk is reverted while its boot number is ahead of the clock.
 
 A restarted peer cannot decrypt this node's datagrams and replies with RESET, which is smaller than
 the datagram and rate-limited per subnet. This node then starts a new handshake, backing off if the

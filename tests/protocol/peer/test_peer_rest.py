@@ -12,6 +12,7 @@ import pytest
 from hive.protocol import events as ev
 from hive.protocol import refusals
 from hive.protocol.attestation.freshness_gossip import FreshnessGossip
+from hive.protocol.dissemination.messages import Prune
 from hive.protocol.messages import Records, StatementsWanted, WantRecords, WantRevocations
 from hive.protocol.reconciliation.messages import Probe
 from hive.trust.envelope import parse_untrusted
@@ -170,13 +171,28 @@ def test_a_frame_by_datagram_without_a_link_is_refused() -> None:
     records = there.peer.core.trust.records_of(FreshnessRecord)
     said = Records(tuple(each.to_bytes() for each in records)).to_body()
     talk = ev.DatagramOpened(sender, ev.SMALL_TALK, said)
-    wanted = ev.DatagramOpened(sender, ev.SMALL_TALK, WantRevocations(bytes(32)).to_body())
+    wanted = ev.DatagramOpened(sender, ev.SMALL_TALK, StatementsWanted(1).to_body())
     assert any(is_frame(each) for each in here.peer.handle(wanted, world.now(here)))
     here.peer.handle(ev.StreamClosed(sender), world.now(here))
     for each in (talk, wanted):
         (refused,) = here.peer.handle(each, world.now(here))
         assert isinstance(refused, ev.RefusedNews)
         assert refused.refusal.reason == refusals.NO_SESSION
+
+
+@pytest.mark.parametrize("kind", [ev.SMALL_TALK, ev.DISSEMINATION])
+def test_a_frame_that_no_release_sends_by_datagram_is_refused_there(kind: int) -> None:
+    """Threat (key thief): Posing as a peer towards the node whose datagram key was stolen.
+    Defence: Only the frames of idle links and of the overlay are accepted in a datagram.
+    """
+    world, (here, there, _) = mesh(3)
+    sender, now = there.peer.core.own.peer, world.now(here)
+    request = WantRevocations(bytes(32)).to_body()
+    assert any(map(is_frame, here.peer.handle(ev.FrameReceived(sender, request), now)))
+    for frame in (request, Prune("commons").to_body()):
+        (refused,) = here.peer.handle(ev.DatagramOpened(sender, kind, frame), now)
+        assert isinstance(refused, ev.RefusedNews)
+        assert refused.refusal.reason == refusals.MALFORMED
 
 
 class Censored(Overheard):
