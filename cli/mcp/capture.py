@@ -1,44 +1,30 @@
-"""Stores a finished conversation through the importers, without credentials or tool output."""
+"""Reads the transcript of a finished conversation, and gives its messages to the node."""
 
 from __future__ import annotations
 
-import re
+import os
 import subprocess
 import sys
-import time
+from collections.abc import Iterator
 from contextlib import closing, suppress
-from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Any, Final
 
-from hive.client.client import Client, connect
-from hive.errors import NotPermitted, StateError
-from hive.memory.credentials import credential_in
-from hive.memory.projects import Project
-from hive.node.hosts.repositories import Repository
+from hive.client.client import connect
+from hive.errors import ConfigError, HiveError, StateError
+from hive.node.hosts.capture_failures import Capture, clear_failure, failures, record_failure
 
+from ..common.builds import RESTART_HINT, is_unknown_to_node
 from ..common.session import Session
-from .connection import LocalNode, agent_options
-from .projects import open_project
-
-if TYPE_CHECKING:
-    from hive.importers.marks import Marks
-    from hive.importers.model import Item
+from .connection import LocalNode, agent_options, own_token
+from .projects import project_of
 
 WAIT_S: Final = 2
-"""Codex gives the hook at most 3 s, so the import runs in a process that can outlive it."""
-TURN_WAIT_S: Final = 600
-"""How long a capture waits for another import in the home."""
-_SECRET: Final = re.compile(
-    r"(://[^\s:/@]{0,64}:)[^\s/]{1,256}(?=@)"
-    r"|((?:passw(?:or)?d|passphrase|secret|token|(?:api|access|private|secret)[_-]?key)"
-    r"""["']?(?:[ \t]{0,32}[=:]\s{0,32}|\sis:\s|\sis\s(?=[^\s\d]{0,64}\d))["']?"""
-    r"""|--(?:password|token|api-key)\s["']?(?!-)"""
-    r"|Bearer\s(?=\S{16})|Authorization:\sBasic\s)"
-    r"""[^\s"'(\[]{6,}+(?![(\[])""",
-    re.IGNORECASE,
-)
-"""A secret without a published format, after the text that introduces it."""
+"""Codex gives the hook at most 3 s, so the capture runs in a process that can outlive it."""
+RETRY_COUNT_MAX: Final = 16
+"""The failed captures that one capture repeats."""
+BATCH_COUNT_MAX: Final = 256
+BATCH_BYTES_MAX: Final = 2**20
 
 
 def start(session: Session, agent: str, folder: str, transcript: str) -> None:
@@ -58,53 +44,76 @@ def start(session: Session, agent: str, folder: str, transcript: str) -> None:
     process.returncode = 0  # it outlives us; this prevents Popen's ResourceWarning
 
 
-def destination_of(client: Client, project: str) -> str:
-    """The namespace of captures. Raises `NotPermitted` if other organisations may hold it."""
-    found = client.capabilities()
-    if (default := found["default_namespace"]).partition("/")[0] != found["org"]:
-        raise NotPermitted(
-            f"conversations are not captured below {default}, which may be shared",
-            hint=f"set `namespace` in config.toml to {found['org']} or a namespace below it",
-        )
-    return Project(default, project).conversations
+def capture(session: Session, agent: str, folder: str, transcript: Path) -> None:
+    """Captures a conversation, and then the earlier ones that failed."""
+    _attempt(session, Capture(agent, os.path.abspath(folder), str(transcript.absolute())))
+    for earlier in list(failures(session.home))[:RETRY_COUNT_MAX]:
+        if not os.path.exists(earlier.transcript):
+            session.say(f"warning: {earlier.transcript} was deleted before it could be captured")
+            clear_failure(session.home, earlier)
+            continue
+        with suppress(HiveError):  # it is recorded again
+            _attempt(session, earlier)
 
 
-def capture(session: Session, agent: str, repository: Repository | None, transcript: Path) -> None:
-    """Stores the messages that the project's conversations do not have yet."""
-    from hive.importers.files import read
-    from hive.importers.model import destination
-    from hive.importers.writing import Importer
+def send(session: Session, agent: str, project: str, items: list[dict[str, Any]]) -> str:
+    """Returns the namespace. Without items, it only checks that the node would accept them."""
+    try:
+        done = session.call("capture", items=items, project=project, author=agent)
+    except ConfigError as error:
+        if is_unknown_to_node(error):
+            error.hint = RESTART_HINT
+        raise
+    session.warn(done)
+    return str(done["namespace"])
 
-    document = read(transcript, transcript.name)
+
+def _attempt(session: Session, wanted: Capture) -> None:
+    try:
+        _capture(session, wanted)
+    except Exception as error:
+        if LocalNode(session).has_home:
+            hint = f"; {error.hint}" if isinstance(error, HiveError) and error.hint else ""
+            record_failure(session.home, wanted, f"{error}{hint}")
+        raise
+    clear_failure(session.home, wanted)
+
+
+def _capture(session: Session, wanted: Capture) -> None:
+    agent = wanted.agent
     with closing(LocalNode(session)) as node:
         node.ensure(agent, may_create=False)
-    with connect(session.home, **agent_options(agent)) as client, _marks(session.home) as marks:
-        if (project := open_project(client, repository, session.home)).is_off:
-            return
-        namespace = destination_of(client, project.name)
-        where = marks.name_of(destination(namespace, client.call("destination")["author"]))
-        # By text, because a resumed or forked session repeats its messages under new ids.
-        by_text = {item.digest(where): item for item in _screened(document.items)[::-1]}
-        document.items = [item for key, item in by_text.items() if key not in marks.taken][::-1]
-        if document.items:
-            Importer(client, marks, [document], namespace=namespace, keep_old=True).run()
+    if own_token() and not agent:
+        with connect(session.home, **agent_options(agent)) as client:
+            agent = client.call("destination")["author"]
+    project = project_of(wanted.folder, session.home)
+    for batch in _batches(_messages(session, Path(wanted.transcript))):
+        send(session, agent, project, batch)
 
 
-def _screened(items: list[Item]) -> list[Item]:
-    """Drops each message with a key or token in any of its pieces, and masks passwords."""
-    dropped = {x.source for x in items if credential_in(f"{x.text}\0{x.metadata}".encode())}
-    return [
-        replace(each, text=_SECRET.sub(r"\1\2***", each.text))
-        for each in items
-        if each.kind == "message" and each.source not in dropped
-    ]
+def _messages(session: Session, transcript: Path) -> list[dict[str, Any]]:
+    from hive.importers.files import read
+    from hive.importers.model import UnknownFormat
+    from hive.memory.conversations import MESSAGE_KIND
+    from hive.node.hosts.masking import without_credentials
+
+    try:
+        document = read(transcript, transcript.name)
+    except UnknownFormat:
+        content = transcript.read_bytes()
+        if b'"sessionId"' in content and b'"user"' not in content:  # it ended before any prompt
+            return []
+        raise
+    if count := document.left_out_count:
+        session.say(f"warning: lines of {transcript} that could not be read: {count}")
+    # The node checks this too, but the pieces of one message may fall into two batches.
+    return without_credentials([x.as_argument() for x in document.items if x.kind == MESSAGE_KIND])
 
 
-def _marks(home: Path) -> Marks:
-    from hive.importers.marks import Marks, marks_file
-
-    for _ in range(TURN_WAIT_S):
-        with suppress(StateError):
-            return Marks(marks_file(home))
-        time.sleep(1)
-    return Marks(marks_file(home))
+def _batches(items: list[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
+    first = size = 0
+    for end, item in enumerate(items, 1):
+        size += len(str(item).encode())
+        if end in (len(items), first + BATCH_COUNT_MAX) or size >= BATCH_BYTES_MAX:
+            yield items[first:end]
+            first, size = end, 0

@@ -85,10 +85,9 @@ def install(
 
 def _prepare(session: Session, setup: Setup) -> list[str]:
     """Creates the home, the running node and the agent as needed, and describes them."""
-    from hive.client.client import connect
 
-    from ..mcp.capture import destination_of
-    from ..mcp.connection import LocalNode, agent_options
+    from ..mcp.capture import send
+    from ..mcp.connection import LocalNode
 
     with closing(LocalNode(session)) as node:
         is_new = not node.has_home
@@ -111,8 +110,7 @@ def _prepare(session: Session, setup: Setup) -> list[str]:
                 raise
     notes = [f"{INSTALLABLE[setup.host].title} writes as the agent {setup.agent}."]
     if setup.captures:
-        with connect(session.home, **agent_options(setup.agent)) as client:
-            place = destination_of(client, "")
+        place = send(session, setup.agent, "", [])
         notes.append(f"Conversations go to {place}, which only your organisation's nodes hold.")
     elif INSTALLABLE[setup.host].events[2]:
         notes.append("Conversations are not stored: that needs --capture, at each install.")

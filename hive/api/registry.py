@@ -19,6 +19,7 @@ TOPICS: Final = (
     "capabilities",
     "memories.context",
     "hosts.projects",
+    "hosts.capture",
     "coordination.claims",
     "credentials.tasks",
     "graph.queries",

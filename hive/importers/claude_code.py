@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from hive.importers.claude import text_of
@@ -18,6 +18,7 @@ _GENERATED: Final = re.compile(
     re.DOTALL,
 )
 """What the program itself puts into a user's message."""
+_COMMAND: Final = re.compile(r"<command-(name|args)>(.*?)(?:</command-\1>|\Z)", re.DOTALL)
 
 
 def matches(record: Mapping[str, Any]) -> bool:
@@ -43,6 +44,18 @@ def _as_prompt(record: Mapping[str, Any]) -> Mapping[str, Any] | None:
     return None
 
 
+def _typed_command(text: str) -> str:
+    """A slash command as the user typed it; "" if it has no arguments."""
+    parts = dict(_COMMAND.findall(text)) if text.lstrip().startswith("<command-") else {}
+    return f"{parts.get('name', '')} {parts['args']}" if parts.get("args", "").strip() else ""
+
+
+def read_all(document: Document, records: Iterable[tuple[str, Mapping[str, Any]]]) -> None:
+    for place, record in records:
+        with document.skipping(place):
+            read(document, record, place)
+
+
 def read(document: Document, record: Mapping[str, Any], place: str) -> None:
     record = _as_prompt(record) or record
     role = member(record, "type", str)
@@ -54,7 +67,8 @@ def read(document: Document, record: Mapping[str, Any], place: str) -> None:
         return
     text = text_of(document, member(record, "message", dict))
     if role == "user":
-        text, count = _GENERATED.subn("", text)
+        own_words, count = _GENERATED.subn("", text)
+        text = own_words.strip() or _typed_command(text)
         document.left_out.update(["command or reminder"] * count)
     if not text.strip():
         return

@@ -28,7 +28,7 @@ def read_all(document: Document, records: Iterable[tuple[str, Mapping[str, Any]]
     session: Mapping[str, Any] = {}
     messages = []
     for place, record in records:
-        with located(place):
+        with document.skipping(place):
             kind, payload = member(record, "type", str), member(record, "payload", dict)
             role = payload.get("role") if kind == "response_item" else None
             if kind == "session_meta":

@@ -27,15 +27,16 @@ _GENERATED: Final = re.compile(
 
 def matches(record: Mapping[str, Any]) -> bool:
     """Whether the record shows that its whole file is a session."""
-    return "sessionId" in record and "projectHash" in record
+    is_answer = record.get("type") == "gemini" and {"id", "timestamp", "content"} <= record.keys()
+    return is_answer or ("sessionId" in record and "projectHash" in record)
 
 
 def read_all(document: Document, records: Iterable[tuple[str, Mapping[str, Any]]]) -> None:
     session: Mapping[str, Any] = {}
     messages: dict[str, Message] = {}
     for place, record in records:
-        with located(place):
-            session = session or (record if matches(record) else {})
+        with document.skipping(place):
+            session = session or (record if "sessionId" in record else {})
             if rewound := member(record, "$rewindTo", str):
                 messages = {id: messages[id] for id in takewhile(rewound.__ne__, messages)}
             elif "type" in record:
@@ -51,7 +52,7 @@ def read_all(document: Document, records: Iterable[tuple[str, Mapping[str, Any]]
         document.left_out["subagent's session"] += 1
         return
     with located(document.name):
-        name = f"gemini/{session['sessionId']}"
+        name = f"gemini/{session['sessionId']}" if session else ""
         add_conversation(document, name, document.name, "", messages.values())
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from itertools import chain, islice
 from typing import Any, Final
 
@@ -12,14 +12,13 @@ from hive.importers import (
     ai_memory,
     chatgpt,
     claude,
-    claude_code,
     claude_projects,
-    codex,
     gemini,
     letta,
     mcp_memory,
     mem0,
     records,
+    transcripts,
 )
 from hive.importers.json_values import InvalidJson, values_of
 from hive.importers.model import Document, Edits, UnknownFormat, located
@@ -28,8 +27,6 @@ _READERS: Final = (mem0, records, letta, chatgpt, claude, claude_projects, ai_me
 _REWRITTEN: Final = (mcp_memory, claude_projects)
 """Each export of these formats is complete, so what it lacks was edited or deleted."""
 _WRAPPERS: Final = ("memories", "items", "messages", "conversations", "results", "data", "hits")
-_PREAMBLE_COUNT_MAX: Final = 16
-"""A transcript can start with entries that look like plain records."""
 _HINT: Final = (
     'use objects such as {"text": "…", "source": "…", "tags": ["…"]}, or an export of ai-memory, '
     "ChatGPT, Claude, Claude Code, Codex, Gemini CLI, Letta, mem0 or the MCP memory server; "
@@ -38,18 +35,17 @@ _HINT: Final = (
 
 
 def read(document: Document, text: str) -> None:
-    text = _without_partial_line(document, text)
+    if host := transcripts.reader_of_lines(text):
+        host.read_all(document, transcripts.records_of(document, text))
+        return
     found = _records(document, text)
-    first = list(islice(found, _PREAMBLE_COUNT_MAX))
-    heads = [each for _, each in first if isinstance(each, dict)]
-    for session_reader in (codex, gemini):
-        if any(map(session_reader.matches, heads)):
-            session_reader.read_all(document, _objects(document, chain(first, found)))
-            return
-    is_transcript = any(map(claude_code.matches, heads))
+    first = list(islice(found, transcripts.PREAMBLE_COUNT_MAX))
+    if host := transcripts.reader_of(value for _, value in first):
+        host.read_all(document, transcripts.objects_of(document, chain(first, found)))
+        return
     for place, value in chain(first, found):
         record = {"text": value} if isinstance(value, str) else value
-        reader = claude_code if is_transcript and isinstance(record, dict) else _reader_of(record)
+        reader = _reader_of(record)
         if reader is None and _is_empty(document, record):
             document.skip(place, "the text is empty")
             continue
@@ -59,28 +55,6 @@ def read(document: Document, text: str) -> None:
             document.edits = Edits.DOCUMENT
         with located(place):
             reader.read(document, record, place)
-
-
-def _objects(
-    document: Document, found: Iterable[tuple[str, object]]
-) -> Iterator[tuple[str, dict[str, Any]]]:
-    for place, value in found:
-        if isinstance(value, dict):
-            yield place, value
-        else:
-            document.skip(place, "it is not an object")
-
-
-def _without_partial_line(document: Document, text: str) -> str:
-    """A transcript that is still being written can end within a line."""
-    complete, _, last = text.rpartition("\n")
-    if last.startswith("{") and ('"sessionId"' in complete or '"session_meta"' in complete):
-        try:
-            json.loads(last)
-        except (ValueError, RecursionError):
-            document.skip(document.name, "the last line is incomplete")
-            return complete
-    return text
 
 
 def _is_empty(document: Document, record: object) -> bool:

@@ -17,6 +17,7 @@ from hive.node.approvals.held_review import HeldReview, Reviewing
 from hive.node.coordination.claim_names import ClaimNames
 from hive.node.erasure.places import Place, Places
 from hive.node.home import Home
+from hive.node.hosts import capture_history
 from hive.node.inventory.declarations import INVENTORY
 from hive.node.inventory.items import Restore
 from hive.node.inventory.stored import meta_that_is
@@ -196,5 +197,6 @@ def places_of(node: Holding) -> Places:
 def carried_over(newer: LmdbReader, restored: LmdbReader) -> Iterator[Write]:
     """What a restore takes from the store that it replaces."""
     yield from meta_that_is(newer, Restore.KEPT)
+    yield from capture_history.kept_in_restore(newer)
     for place in PLACES:
         yield from place.carried_over(newer, restored)

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from hive.importers.files import read
+from hive.node.hosts.masking import masked
 
 AT = "2026-03-14T09:00:00.000Z"
 TOKEN = "ghp_" + "aB3dE6gH9" * 4
@@ -98,16 +99,17 @@ def test_a_capture_has_no_credentials_and_is_never_repeated(session, project, tm
         "the password is tr0ub4dor, and the token is invalid",
         "my password is: correcthorse for mysql --password hunter22 with api_key   =  abcdefgh",
     )
-    first, count = capture("a.jsonl", session("Oil the hinge", *secrets))
+    prompt = f"Oil the hinge, {session.__name__}"  # once forgotten, no project captures it
+    first, count = capture("a.jsonl", session(prompt, *secrets))
     assert sorted(first) == [
-        "Oil the hinge",
+        prompt,
         "The hinge is oiled",
         "my password is: *** for mysql --password *** with api_key   =  ***",
         "run DB_PASSWORD=*** psql postgres://ann:***@db, then token = get_token()",
         "the password is *** and the token is invalid",
     ]
-    project.client.forget([first["Oil the hinge"]])
-    resumed = session("Oil the hinge", *secrets, "Now the lock", id="resumed")
+    project.client.forget([first[prompt]])
+    resumed = session(prompt, *secrets, "Now the lock", id="resumed")
     assert capture("b.jsonl", resumed)[1] == capture("b.jsonl", resumed)[1] == count
     assert not any("hinge" in each for each in project.hook() + project.hook("is the hinge oiled?"))
     assert project.client.recall("oiled hinge", project=project.folder.name)["hits"]
@@ -115,3 +117,86 @@ def test_a_capture_has_no_credentials_and_is_never_repeated(session, project, tm
 
 def test_a_session_without_a_transcript_is_no_error(project):
     assert project.hook(hook_event_name="SessionEnd", transcript_path=None) == []
+
+
+@pytest.mark.parametrize("session", [codex, gemini, claude])
+@pytest.mark.parametrize(
+    "damage",
+    [b'{"type": "us\n', b'{"a": "\xf0\x9f\n', b"\0" * 9_000, b"12\n", b'{"type": 3}\n', b"{\n"],
+    ids=["torn", "torn character", "NULs", "number", "wrong type", "brace"],
+)
+def test_a_damaged_line_costs_only_that_line(session, damage, tmp_path):
+    lines = [f"{json.dumps(each)}\n".encode() for each in session("Oil it", "Half \ud83d")]
+    variants = [[*lines[:at], damage, *lines[at:]] for at in range(len(lines) + 1)]
+    for variant in (*variants, [damage, *lines[1:]]):
+        (path := tmp_path / "a.jsonl").write_bytes(b"".join(variant))
+        assert [x.text for x in read(path, "a").items] == ["The hinge is oiled", "Oil it", "Half ?"]
+
+
+def test_the_words_after_a_slash_command_are_kept(tmp_path):
+    form = "<command-name>/fix</command-name>\n<command-args>{}</command-args>"
+    path = saved(tmp_path / "a.jsonl", claude(form.format("the hinge"), form.format("")))
+    assert [each.text for each in read(path, "a").items][1:] == ["/fix the hinge"]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "PASSWORD=ab(zq1",
+        "PASSWORD=ab(zq1)",
+        'PASSWORD="correct horse zq"',
+        "password: 'a zq'",
+        r'{"password": "a\" zq", "user": "ann"}',
+        r'"{\"dbPass\": \"a zq\"}"',
+        "'pwd' => 'a zq'",
+        'env["DB_PASS"] = "a zq"',
+        'password: str = "a zq"',
+        "DB_PASS=zq",
+        "db_pass: zqzqzq",
+        "export MYSQL_PWD=zqzq",
+        "Server=db;Pwd=zqzq;",
+        "SECRET_KEY_BASE=zq0123",
+        "**Password:** `zq5xyz`",
+        "**Password**: zq5xyz",
+        'the password is "a zq b"',
+        "psql --password 'a zq'",
+        "mysql -u root -pzq shop",
+        "curl -u ann:zq localhost",
+    ],
+)
+def test_a_password_is_masked(text):
+    assert "zq" not in masked(text)
+    assert masked(f"{text} and more").endswith(" and more")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "token = get_token()",
+        'password = os.environ["PASSWORD"]',
+        "def login(password: str) -> None:",
+        "first pass: parse the file",
+        'pass "--force" to it',
+        "bypass=true max_tokens=4096 PWD=/srv/shop",
+        "if password == other:",
+    ],
+)
+def test_code_and_prose_are_not_masked(text):
+    assert masked(text) == text
+
+
+def test_doctor_reports_a_failed_capture_until_a_later_one_repeats_it(project, tmp_path):
+    def capture(name, *options):
+        path = saved(tmp_path / f"{name}.jsonl", claude(name))
+        words = f"--project={project.folder}", f"--transcript={path}", *options
+        return project.type("mcp", "hook", *words).exit_code
+
+    def reported():
+        findings = project.client.call("doctor")["findings"]
+        return " ".join(each["detail"] for each in findings if each["code"] == "capture_failed")
+
+    assert (capture("alpha", "--agent=late"), capture("beta")) == (1, 0)
+    assert "no agent 'late'" in reported()
+    project.ask("agent", "issue", "late")
+    assert (capture("gamma"), reported()) == (0, "")
+    assert project.client.search("alpha")["hits"]

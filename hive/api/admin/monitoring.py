@@ -8,6 +8,7 @@ import trio
 
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
+from hive.node.hosts import capture_failures
 from hive.node.metrics import ARRIVAL_COUNT_MAX
 from hive.node.monitoring import (
     fleet,
@@ -98,6 +99,7 @@ async def doctor(call: Call) -> View:
     found["findings"] += await embedder_findings(call.node)
     found["findings"] += outbox.findings(call.node) + progress.findings(call.node)
     found["findings"] += fleet.findings(call.node)
+    found["findings"] += capture_failures.findings(call.node.home.path)
     return {**found, "advice": advice + await embedder_advice(call.node)}
 
 

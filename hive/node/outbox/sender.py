@@ -34,6 +34,8 @@ from hive.node.approvals.held_review import Reviewing
 from hive.node.approvals.pending_writes import request_approval
 from hive.node.erasure.remains import remains_of, versions_of
 from hive.node.facades.network import Network
+from hive.node.hosts.capture_history import is_captured
+from hive.node.hosts.privacy import require_private
 from hive.node.outbox.queue import FORGOTTEN_CONFLICT, Outbox
 from hive.protocol import refusals
 from hive.protocol.commands import Author, Declined
@@ -204,6 +206,8 @@ class OutboxSender:
         try:  # the rules may be newer than the write. Ingress refuses an agent without a chain.
             if agent := node.facades.records.live_chain(record) if record else None:
                 await require_admissible(node, agent, write.namespace, drafts)
+            if any(is_captured(node.store, each.id, each.content) for each in batch):
+                require_private(node, write.namespace)
         except (ConfigError, NotPermitted, Refused, StateError) as error:
             raise _Conflict(str(error)) from None
         if write.kind != Kind.FORGET and node.facades.writes.depends_on_replicas(write.namespace):

@@ -1,0 +1,127 @@
+"""Stores the new messages of a conversation where no other organisation gets them.
+
+Only the operator may call it, because its answer depends on what was erased in any project. The
+write itself is an ordinary `remember_many` by the host's agent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Annotated, Final
+
+import trio
+
+from hive.api.calls.arguments import ITEM_COUNT_MAX, Item
+from hive.api.calls.call import Call, Caller, find_agent
+from hive.api.calls.drafts import checked_content
+from hive.api.calls.operation import operation
+from hive.api.calls.results import Warned
+from hive.api.calls.schema import Range
+from hive.api.service import Api
+from hive.memory.conversations import MESSAGE_KIND
+from hive.memory.deltas.bodies import TEXT_BYTES_MAX, ForgetBody
+from hive.memory.projects import Project
+from hive.node.committing import commit_in_order
+from hive.node.hosts import capture_history as history
+from hive.node.hosts import capture_marks
+from hive.node.hosts.masking import masked, masked_words, without_credentials
+from hive.node.hosts.privacy import require_private
+from hive.node.node import Node
+from hive.wire.ids import DeltaId, Digest
+
+_LOCK: Final = Digest(b"capture")
+
+
+class Captured(Warned):
+    """The namespace of the project's conversations, and the ids of the new messages."""
+
+    namespace: str
+    ids: list[str]
+    queued: Annotated[bool, "They wait in the outbox."]
+
+
+@operation()
+async def capture(
+    call: Call,
+    items: Annotated[Sequence[Item], Range(0, ITEM_COUNT_MAX), "Messages, tagged by role."] = (),
+    project: Annotated[str, "The project's name; empty outside one."] = "",
+    author: Annotated[str, "The host's agent. Default: the node's."] = "",
+) -> Captured:
+    """Store the messages that a project's conversations lack, without secrets.
+
+    It fails if another organisation may hold or read them. Erased messages are left out.
+    """
+    node, api, host = call.node, Api(call.node), Caller(find_agent(call.node, author))
+    personal = await _default_namespace(call, host)
+    namespace = call.namespace(Project(personal, project).conversations)
+    require_private(node, namespace)
+    result = Captured(namespace=namespace, ids=[], queued=False)
+    if not items:
+        return result
+    prefix = Project(personal, "").conversations
+    async with call.shared.locks.of(_LOCK):
+        await _update_history(node, prefix, namespace)
+        if not (new := await _new_messages(node, namespace, without_credentials(items))):
+            return result
+        require_private(node, namespace)  # a policy may have arrived meanwhile
+        request = {"items": list(new.values()), "namespace": namespace, "queue": True}
+        with trio.CancelScope(shield=True):
+            done = await api.call("remember_many", request, host)
+            ids = map(bytes.fromhex, done["ids"])
+            await commit_in_order(node.store, list(map(history.entry, new, ids)))
+        await _update_history(node, prefix, namespace)
+    call.warnings += done.get("warnings", ())
+    return {**result, "ids": done["ids"], "queued": bool(done.get("queued"))}
+
+
+async def _default_namespace(call: Call, host: Caller) -> str:
+    await Api(call.node).prepare(host)
+    return Call(call.node, call.shared, host, None, read_only=True).namespace(None)
+
+
+async def _update_history(node: Node, prefix: str, namespace: str) -> None:
+    store, writes = node.store, node.outbox.entries.values()
+    queued = [(each.id, each.content) for each in writes if each.write.namespace == namespace]
+
+    def update() -> None:
+        first = capture_marks.migration(store, node.home.path)
+        if first := [*first, *history.missing_entries(store, queued)]:
+            store.apply(first)
+        for page in history.catch_up(store, prefix):
+            store.apply(page)
+
+    await trio.to_thread.run_sync(update)
+
+
+async def _new_messages(node: Node, namespace: str, items: Sequence[Item]) -> dict[str, Item]:
+    """Masked, and by their digests."""
+    found: dict[str, Item] = {}
+    bodies = (each.body for each in node.outbox.entries.values())
+    forgetting = {id for each in bodies if isinstance(each, ForgetBody) for id in each.targets}
+    for item in items:
+        await trio.lowlevel.checkpoint()
+        content = checked_content(item)
+        earlier_text = masked_words(content.text)  # as release 0.5 stored it
+        # A mask can be longer than a short password.
+        text = masked(content.text).encode()[:TEXT_BYTES_MAX].decode(errors="ignore")
+        digests = [history.digest_of(x, content.tags) for x in dict.fromkeys((text, earlier_text))]
+        if digests[0] in found or capture_marks.was_erased(node.store, earlier_text, content.tags):
+            continue
+        copies = [id for each in digests for id in history.copies_of(node.store, each)]
+        if forgetting.isdisjoint(copies) and await _are_live_elsewhere(node, copies, namespace):
+            found[digests[0]] = {**item, "text": text, "kind": MESSAGE_KIND}
+    return found
+
+
+async def _are_live_elsewhere(node: Node, copies: Sequence[DeltaId], namespace: str) -> bool:
+    """False if a copy is in this namespace or is erased. A discarded or retired one is absent."""
+    for id in map(node.outbox.real_id, copies):
+        queued = node.outbox.entries.get(id)
+        held = queued.held if queued else node.store.delta(id)
+        if held is None or held.delta.header.namespace == namespace:
+            return False
+        if not queued:
+            life = await node.lives.of(id)
+            if not ((version := life.get(id)) and life.is_readable(version)):
+                return False
+    return True
