@@ -13,11 +13,12 @@ from typing import Any, Final
 from hive.client.client import connect
 from hive.errors import ConfigError, HiveError, StateError
 from hive.node.hosts.capture_failures import Capture, clear_failure, failures, record_failure
+from hive.node.hosts.repositories import repository_of
 
 from ..common.builds import RESTART_HINT, is_unknown_to_node
 from ..common.session import Session
-from .connection import LocalNode, agent_options, own_token
-from .projects import project_of
+from .connection import LocalNode, agent_options
+from .projects import open_project
 
 WAIT_S: Final = 2
 """Codex gives the hook at most 3 s, so the capture runs in a process that can outlive it."""
@@ -83,12 +84,13 @@ def _capture(session: Session, wanted: Capture) -> None:
     agent = wanted.agent
     with closing(LocalNode(session)) as node:
         node.ensure(agent, may_create=False)
-    if own_token() and not agent:
-        with connect(session.home, **agent_options(agent)) as client:
-            agent = client.call("destination")["author"]
-    project = project_of(wanted.folder, session.home)
+    with connect(session.home, **agent_options(agent)) as client:
+        project = open_project(client, repository_of(wanted.folder), session.home)
+        agent = agent or client.call("destination")["author"]  # a token may name it
+    if project.is_off:
+        return
     for batch in _batches(_messages(session, Path(wanted.transcript))):
-        send(session, agent, project, batch)
+        send(session, agent, project.name, batch)
 
 
 def _messages(session: Session, transcript: Path) -> list[dict[str, Any]]:

@@ -37,6 +37,7 @@ LEFT_OUT: Final[Mapping[str, str]] = {
     "audit_access": "it lists rights, not memories",
     "audit_export": "it exports the entries that `audit_log` lists, which have no text",
     "capabilities": "it shows rights, not memories",
+    "capture": "it writes through `remember_many`; the scenario `captures` checks the rest",
     "confirm": "it writes the same kind of link as `dispute`, through the same handler",
     "confirm_clock": "a `skew` step corrects the clock, so there is no jump to confirm",
     "resume_writes": "no client writes during a `skew` step",

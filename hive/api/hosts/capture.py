@@ -13,10 +13,11 @@ import trio
 
 from hive.api.calls.arguments import ITEM_COUNT_MAX, Item
 from hive.api.calls.call import Call, Caller, find_agent
-from hive.api.calls.drafts import checked_content
+from hive.api.calls.content import checked_content
 from hive.api.calls.operation import operation
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
+from hive.api.memories.scoping import project_named
 from hive.api.service import Api
 from hive.memory.conversations import MESSAGE_KIND
 from hive.memory.deltas.bodies import TEXT_BYTES_MAX, ForgetBody
@@ -52,16 +53,18 @@ async def capture(
     It fails if another organisation may hold or read them. Erased messages are left out.
     """
     node, api, host = call.node, Api(call.node), Caller(find_agent(call.node, author))
-    personal = await _default_namespace(call, host)
-    namespace = call.namespace(Project(personal, project).conversations)
+    await api.prepare(host)
+    found = project_named(Call(node, call.shared, host, None, read_only=True), project)
+    namespace = call.namespace(found.conversations)
     require_private(node, namespace)
     result = Captured(namespace=namespace, ids=[], queued=False)
-    if not items:
+    if found.is_off or not items:
         return result
-    prefix = Project(personal, "").conversations
+    prefix = Project(found.personal, "").conversations
+    places = {namespace, *(f"{prefix}/{name}" for name in found.other_names)}
     async with call.shared.locks.of(_LOCK):
         await _update_history(node, prefix, namespace)
-        if not (new := await _new_messages(node, namespace, without_credentials(items))):
+        if not (new := await _new_messages(node, places, without_credentials(items))):
             return result
         require_private(node, namespace)  # a policy may have arrived meanwhile
         request = {"items": list(new.values()), "namespace": namespace, "queue": True}
@@ -72,11 +75,6 @@ async def capture(
         await _update_history(node, prefix, namespace)
     call.warnings += done.get("warnings", ())
     return {**result, "ids": done["ids"], "queued": bool(done.get("queued"))}
-
-
-async def _default_namespace(call: Call, host: Caller) -> str:
-    await Api(call.node).prepare(host)
-    return Call(call.node, call.shared, host, None, read_only=True).namespace(None)
 
 
 async def _update_history(node: Node, prefix: str, namespace: str) -> None:
@@ -93,8 +91,8 @@ async def _update_history(node: Node, prefix: str, namespace: str) -> None:
     await trio.to_thread.run_sync(update)
 
 
-async def _new_messages(node: Node, namespace: str, items: Sequence[Item]) -> dict[str, Item]:
-    """Masked, and by their digests."""
+async def _new_messages(node: Node, places: set[str], items: Sequence[Item]) -> dict[str, Item]:
+    """Masked, and by their digests. `places` has the project's conversations."""
     found: dict[str, Item] = {}
     bodies = (each.body for each in node.outbox.entries.values())
     forgetting = {id for each in bodies if isinstance(each, ForgetBody) for id in each.targets}
@@ -108,17 +106,17 @@ async def _new_messages(node: Node, namespace: str, items: Sequence[Item]) -> di
         if digests[0] in found or capture_marks.was_erased(node.store, earlier_text, content.tags):
             continue
         copies = [id for each in digests for id in history.copies_of(node.store, each)]
-        if forgetting.isdisjoint(copies) and await _are_live_elsewhere(node, copies, namespace):
+        if forgetting.isdisjoint(copies) and await _are_live_elsewhere(node, copies, places):
             found[digests[0]] = {**item, "text": text, "kind": MESSAGE_KIND}
     return found
 
 
-async def _are_live_elsewhere(node: Node, copies: Sequence[DeltaId], namespace: str) -> bool:
-    """False if a copy is in this namespace or is erased. A discarded or retired one is absent."""
+async def _are_live_elsewhere(node: Node, copies: Sequence[DeltaId], places: set[str]) -> bool:
+    """False if a copy is in the project or is erased. A discarded or retired one is absent."""
     for id in map(node.outbox.real_id, copies):
         queued = node.outbox.entries.get(id)
         held = queued.held if queued else node.store.delta(id)
-        if held is None or held.delta.header.namespace == namespace:
+        if held is None or held.delta.header.namespace in places:
             return False
         if not queued:
             life = await node.lives.of(id)

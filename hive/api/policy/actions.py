@@ -17,7 +17,7 @@ from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
 from hive.api.governance import propose, read_index
-from hive.api.policy.changes import Changes, changes
+from hive.api.policy.changes import Changes, changes, exposed_conversations
 from hive.errors import NotFound, NotPermitted, QuorumNotMet, StateError
 from hive.memory.deltas.bodies import ForgetBody
 from hive.node import views
@@ -232,6 +232,8 @@ async def _vote(call: Call, id: str, comment: str, *, approves: bool) -> Action:
             f"action {action.id.hex()[:12]} is withdrawn: {_note(call, action, outcome)}",
             hint="if the write is still wanted, its author can request it again",
         )
+    if approves and action.proposal.source:
+        call.warnings += exposed_conversations(call, action.proposal)
     key = node.signers.find(chain.key.digest)
     if key is None:
         raise StateError("the approver's key is not on this node", hint="see `hive doctor`")

@@ -12,6 +12,7 @@ from hive.api.erasure.cases import cases_under
 from hive.federation.file import newest, orgs_of
 from hive.memory.durability import copies_needed
 from hive.node import clocks
+from hive.node.hosts.privacy import exposure_warnings
 from hive.node.runtime.queries.aggregator import INSTALL_HINT, has_opendp
 from hive.policy import dead_rules
 from hive.policy.actions import Proposal, approver_of
@@ -60,6 +61,7 @@ def changes(call: Call, proposal: Proposal) -> Changes:
         "warnings": [
             *(f"{each}; {each.hint}" for each in dead_rules.mistakes(new)),
             *(_retirement if new.retired else _warnings)(call, new),
+            *exposed_conversations(call, proposal),
             *_dropped_safeguards(old, new),
             *_dependence_on_voters(call, new),
             *_unobtainable(call, new, proposal),
@@ -68,6 +70,17 @@ def changes(call: Call, proposal: Proposal) -> Changes:
             *_unknown_approvers(call, new),
         ],
     }
+
+
+def exposed_conversations(call: Call, proposal: Proposal) -> list[str]:
+    """Warns if the policy gives captured conversations to a further organisation."""
+    new, access = policy_of(proposal), call.node.access
+    active = access.policies.of(new.namespace).active
+    known = {call.node.own.org, *access.holders.owners(new.namespace), *active.holders}
+    added = {name for name in new.holders if new.org_ids[name] not in known}
+    added |= {name for name in new.readers if new.org_ids[name] not in (*known, *active.readers)}
+    prefixes = [new.namespace] if added else []
+    return exposure_warnings(call.node, prefixes, " and ".join(sorted(added)), call.may_read)
 
 
 def _dropped_safeguards(old: Policy, new: Policy) -> Iterator[str]:

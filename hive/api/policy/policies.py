@@ -171,6 +171,7 @@ async def policy_propose(
     if approve:
         found = await actions.policy_approve(call, found["id"], wait_s=wait_s)
     found["changes"] = changed
+    call.warnings[:] = [each for each in call.warnings if each not in changed["warnings"]]
     return found
 
 

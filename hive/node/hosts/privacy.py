@@ -6,7 +6,7 @@ Afterwards only a policy or a new owner can expose it, and both come with `expos
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import cast
 
 from hive.errors import NotPermitted
@@ -29,7 +29,12 @@ def require_private(node: Admitting, namespace: str) -> None:
         )
 
 
-def exposure_warnings(node: Admitting, prefixes: Iterable[str], recipient: str) -> list[str]:
+def exposure_warnings(
+    node: Admitting,
+    prefixes: Iterable[str],
+    recipient: str,
+    may_name: Callable[[str], bool] = lambda _: True,
+) -> list[str]:
     """What sharing these prefixes would reveal of this organisation's conversations.
 
     A laptop may have captured some that this node has not seen, so empty places count too.
@@ -42,9 +47,9 @@ def exposure_warnings(node: Admitting, prefixes: Iterable[str], recipient: str) 
             if own in holders.owners(name)
         ]
         if stored:
-            more = f" and {len(stored) - 1} more namespaces" if len(stored) > 1 else ""
+            where = stored[0] if len(stored) == 1 and may_name(stored[0]) else prefix
             found.append(
-                f"{recipient} will get the captured conversations in {stored[0]}{more}, and "
+                f"{recipient} will get the captured conversations in {where}, and "
                 "capture there will stop; to keep them private, share only a project's namespace"
             )
         elif places := [each for each in _capture_places(node) if overlaps(each, prefix)]:
