@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import zlib
 from typing import Any, BinaryIO, Final, NamedTuple
 
 from hive.errors import ConfigError
@@ -82,12 +83,18 @@ def memories_for(
     if not (url or (session.home / CONFIG_FILE).exists()):
         return ""
     with given_ids(session, agent, event) as given:
-        found = [each for each in found if each["id"] not in given]
+        found = [each for each in found if _key_of(each) not in given]
         found = briefing.fitting(found, query, budget_tokens, title)
-        given += [each["id"] for each in found]
+        given += map(_key_of, found)
     if len(text := briefing.text_of(found, query, title)) > OUTPUT_LENGTH_MAX:
         session.say(f"warning: some hosts show a model at most {OUTPUT_LENGTH_MAX:,} characters")
     return text
+
+
+def _key_of(memory: briefing.Memory) -> str:
+    """A conversation that has one part of a long list can still get another."""
+    passage = briefing.passage_of(memory)
+    return f"{memory['id']}/{zlib.crc32(passage.encode())}" if passage else str(memory["id"])
 
 
 def output_for(event: Event, text: str) -> dict[str, Any]:

@@ -170,6 +170,8 @@ class Catalogue:
             found &= self._labelled("tag", [tag])
         if filter.kinds:
             found &= self._labelled("kind", filter.kinds)
+        if filter.without_kind:
+            found &= ~self._labelled("kind", [filter.without_kind])
         if filter.source:
             found &= self._labelled("source", [filter.source])
         for condition in filter.where:

@@ -113,6 +113,8 @@ class CallScope:
     project: Project | None = None
     excluded: str = ""
     """A prefix that the operation leaves out."""
+    without_kind: str = ""
+    """A kind of memory that its filters leave out."""
 
     def hides(self, namespace: str) -> bool:
         """Whether the namespace belongs to another scope or project."""

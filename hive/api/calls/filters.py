@@ -26,7 +26,7 @@ def parse_filter(call: Call, given: HistoryFilters, *, is_read: bool = False) ->
 
     In a read, `since` and `until` that name the same day, month or year mean all of it.
     """
-    if not given:
+    if not (given or call.scope.without_kind):
         return NO_FILTER
     since_ms, until_ms = (
         _time_ms(given.get("since"), "since"),
@@ -54,6 +54,7 @@ def parse_filter(call: Call, given: HistoryFilters, *, is_read: bool = False) ->
         authors=tuple(sorted(views.authors(call.node.trust, author))) if author else (),
         tags=tuple(map(normalised, given.get("tags", ()))),
         kinds=tuple(map(normalised, given.get("kinds", ()))),
+        without_kind=call.scope.without_kind,
         source=normalised(given.get("source", "")) or None,
         where=where,
         key_prefix=checked_key(given.get("key_prefix", "")),

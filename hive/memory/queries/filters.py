@@ -39,6 +39,8 @@ class RecallFilter:
     """Has all of these tags."""
     kinds: tuple[str, ...] = ()
     """Has any of these kinds."""
+    without_kind: str = ""
+    """Has another kind than this. It is not sent to other holders."""
     source: str | None = None
     """Has this source; `notes.md` also matches `notes.md:12`."""
     where: tuple[Clause, ...] = ()

@@ -174,6 +174,10 @@ class Sketch:
             for slots, _ in self.postings(label_terms(labels), count):
                 has_any[slots] = True
             found &= has_any
+        if filter.without_kind:
+            terms = label_terms([label_hash("kind", filter.without_kind)])
+            for slots, _ in self.postings(terms, count):
+                found[slots] = False
         return found
 
     def postings(self, terms: Sequence[int], count: int) -> list[Posting]:
