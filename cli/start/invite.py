@@ -182,6 +182,7 @@ def invite(
         session.say(f"Wrote {output}.")
         made = {**made, "file": str(output)}
     session.emit(made, made["invite"].rstrip() if output is None else "")
+    session.warn(made)
     if kind == "org":
         common = ", ".join(made["shared"])
         session.say(

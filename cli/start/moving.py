@@ -48,6 +48,8 @@ class MoveOptions:
     is_dry_run: bool
     is_confirmed: bool
     is_up: bool
+    is_quiet: bool = False
+    """Prints no result, because the move is one step of another command."""
 
 
 def move_home(session: Session, invite: str, options: MoveOptions, join: Join) -> None:
@@ -142,7 +144,8 @@ def _move(
         report |= {"entries": plan.survey["kinds"], "agents": list(plan.agents)}
         if was_running or options.is_up:
             report |= start_node(session, passphrase)
-    session.emit({"dry_run": False, **report}, outline(report))
+    if not options.is_quiet:
+        session.emit({"dry_run": False, **report}, outline(report))
     _report_revoked(session, survey, plan, switch)
     if "pid" not in report:
         session.say("Next: `hive up`, so that the organisation's nodes get every memory.")
@@ -184,7 +187,8 @@ def _finish_again(
             if options.is_up and not session.is_node_running():
                 started = start_node(session, session.passphrase(switch.old.keys))
     text = "The move is complete." if switch.old.exists else "Only the last step remains."
-    session.emit({"dry_run": options.is_dry_run, "home": str(session.home), **started}, text)
+    if not options.is_quiet:
+        session.emit({"dry_run": options.is_dry_run, "home": str(session.home), **started}, text)
 
 
 def _survey(session: Session, passphrase: Passphrase | None) -> Survey:

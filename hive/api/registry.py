@@ -56,6 +56,7 @@ TOPICS: Final = (
     "admin.repair",
     "admin.moving",
     "admin.outbox",
+    "admin.sharing",
 )
 """Modules below `hive.api`, most used first: a command imports only as many as it needs."""
 

@@ -37,7 +37,7 @@ from hive.federation.file import (
 )
 from hive.federation.invites import Names, Namespaces
 from hive.federation.renewal import propose_succession, require_committed, require_holders
-from hive.federation.rights import Rights
+from hive.federation.rights import CoOwnership, read_grant
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.trust.capability import NAME_BYTES_MAX, covers_namespace
@@ -91,7 +91,7 @@ class Request(Record):
     """The proposal's date."""
     expires_ms: Annotated[int, Integer()]
     card: Annotated[bytes, Octets(0, TERMS_BYTES_MAX)] = b""
-    """The newcomer's `Card`, the `Rights` of a grant, or the draft `Ceremony` of an expulsion."""
+    """The newcomer's `Card`, the terms of a grant, or the draft `Ceremony` of an expulsion."""
     shared: Namespaces = ()
     holders: Names = ()
     threshold: Annotated[int, Integer(0, KEY_COUNT_MAX)] = 0
@@ -173,16 +173,22 @@ def require_available(
     if any(org.record.name == name for org in founded.orgs):
         hint = "invite it under another name; `hive org list` shows the names in use"
         raise ConfigError(f"an organisation named {name!r} already exists", hint=hint)
-    owned = member(founded, sponsor).record.namespaces
+    member(founded, sponsor)  # raises if it was revoked
     for each in namespaces:
-        if each in shared and not any(covers_namespace(prefix, each) for prefix in owned):
-            hint = f"share {', '.join(owned)} or a namespace below"
-            raise ConfigError(f"{sponsor} cannot share {each!r}, which it does not own", hint=hint)
-        if each not in shared and (owners := owners_of(founded, each)):
+        if each in shared:
+            _require_owner(founded, sponsor, each)
+        elif owners := owners_of(founded, each):
             raise ConfigError(
                 f"the namespace {each!r} is taken by {', '.join(owners)}",
                 hint="choose another with `hive invite --namespace`; an owner can pass --share",
             )
+
+
+def _require_owner(founded: Founded, sponsor: str, name: str) -> None:
+    owned = member(founded, sponsor).record.namespaces
+    if not (is_namespace(name) and any(covers_namespace(prefix, name) for prefix in owned)):
+        hint = f"share {', '.join(owned)} or a namespace below"
+        raise ConfigError(f"{sponsor} cannot share {name!r}, which it does not own", hint=hint)
 
 
 class Tally:
@@ -301,7 +307,9 @@ class Tally:
             org = member(founded, request.name)
             renewed = renew_org(founded.root, org, not_before_ms=request.at_ms)
             if request.kind == GRANT:
-                renewed = Rights.from_body_untrusted(request.card).added_to(renewed)
+                if isinstance(grant := read_grant(request.card), CoOwnership):
+                    _require_owner(founded, sponsor, grant.namespace)
+                renewed = grant.added_to(renewed)
             return write_proposal(self._root, [renewed])
         card = Card.from_body_untrusted(request.card)
         require_available(founded, card.name, card.namespaces, request.shared, sponsor)

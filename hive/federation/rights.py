@@ -1,4 +1,4 @@
-"""Rights that an organisation gains after it has joined: assertions, regions and a node quota."""
+"""Rights that an organisation gains after it has joined, including shared namespaces."""
 
 from __future__ import annotations
 
@@ -8,11 +8,21 @@ from typing import Annotated, Final
 
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
-from hive.trust.capability import ASSERTION_COUNT_MAX, NAME_BYTES_MAX, REGION_COUNT_MAX
+from hive.trust.capability import (
+    ALL_ACTIONS,
+    ASSERTION_COUNT_MAX,
+    CAPABILITY_COUNT_MAX,
+    FOREVER_MS,
+    NAME_BYTES_MAX,
+    NAMESPACE_BYTES_MAX,
+    REGION_COUNT_MAX,
+    Capability,
+    covers_namespace,
+)
 from hive.trust.envelope import Signed
 from hive.trust.records import RECORD_BYTES_MAX, IssuerRecord, OrgRecord
 from hive.wire.codec import Array, Integer, Text
-from hive.wire.schema import Record, record
+from hive.wire.schema import Record, label_of_untrusted, record
 
 NODE_QUOTA_MAX: Final = 1_000_000
 
@@ -39,6 +49,32 @@ class Rights(Record):
         return replace(org, assertions=assertions, regions=regions, node_quota=quota)
 
 
+@record("org-co-ownership", 1, bytes_max=RECORD_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class CoOwnership(Record):
+    """A grant of a namespace. Only one of its owners may ask for it."""
+
+    namespace: Annotated[str, Text(NAMESPACE_BYTES_MAX)]
+
+    def added_to(self, org: OrgRecord) -> OrgRecord:
+        """The record with this namespace too. Raises `ConfigError` if it does not fit."""
+        if any(covers_namespace(each, self.namespace) for each in org.namespaces):
+            return org
+        if len(org.namespaces) >= CAPABILITY_COUNT_MAX:
+            raise ConfigError(
+                f"{org.name} already owns {CAPABILITY_COUNT_MAX} namespaces, which is the limit",
+                hint="bind the project below a namespace that you share, with --namespace",
+            )
+        return replace(org, namespaces=(*org.namespaces, self.namespace))
+
+
+def read_grant(untrusted: bytes) -> Rights | CoOwnership:
+    """The terms of a request for a grant. Raises `MalformedFrame`."""
+    if label_of_untrusted(untrusted) == CoOwnership.LABEL:
+        return CoOwnership.from_body_untrusted(untrusted)
+    return Rights.from_body_untrusted(untrusted)
+
+
 def with_gains(
     issuer: Signed[IssuerRecord], org: OrgRecord, known: Iterable[Signed[OrgRecord]]
 ) -> Signed[IssuerRecord]:
@@ -60,6 +96,13 @@ def with_gains(
         for each in issuer.record.capabilities
     )
     wider = _more_regions(issuer.record.regions, regions)
+    asserted = _union((), [name for each in capabilities for name in each.assertions])
+    capabilities += tuple(
+        Capability(name, ALL_ACTIONS, wider, asserted, FOREVER_MS)
+        for name in org.namespaces
+        if any(name not in each.namespaces for each in history)
+        if not any(covers_namespace(each.prefix, name) for each in capabilities)
+    )[: CAPABILITY_COUNT_MAX - len(capabilities)]
     return replace(issuer, record=replace(issuer.record, regions=wider, capabilities=capabilities))
 
 

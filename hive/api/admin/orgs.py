@@ -14,6 +14,7 @@ from hive.api.admin.revocations import cut_off_count
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.api.calls.schema import Range
+from hive.api.hosts.invites import warn_of_personal_memories
 from hive.errors import ConfigError, HiveError, MalformedFrame, NotFound, NotPermitted, StateError
 from hive.federation.file import lineage, newest
 from hive.federation.invites import ORG, OrgInvite, write_token
@@ -39,7 +40,7 @@ from hive.federation.requests import (
     owners_of,
     require_available,
 )
-from hive.federation.rights import NODE_QUOTA_MAX, Rights
+from hive.federation.rights import NODE_QUOTA_MAX, CoOwnership, Rights, read_grant
 from hive.memory.namespaces import COMMONS
 from hive.node import clocks, signing
 from hive.node.home import require_org
@@ -107,6 +108,7 @@ async def org_invite(
         not_after_ms=now_ms() + hours * HOUR_MS,
     )
     await ledger.invite(invite)
+    warn_of_personal_memories(call, name, shared)
     return {
         "invite": write_token(ORG, with_checkpoint(invite.to_body(), node.governance.checkpoint())),
         "name": name,
@@ -322,7 +324,7 @@ async def _send(node: Node, located: Located, vote: Vote, wanted: str = APPROVED
 
 async def _take_up(node: Node, grant: Request) -> None:
     """Waits briefly for our new record and renews the issuer, for the operator's next command."""
-    ledger, rights = node.identity.org_requests.ledger, Rights.from_body_untrusted(grant.card)
+    ledger, rights = node.identity.org_requests.ledger, read_grant(grant.card)
     if grant.name != ledger.org_name:
         return
     with trio.move_on_after(GOSSIP_WAIT_S):
@@ -384,6 +386,13 @@ def _has_fingerprint(node: Node, located: Located, typed: str) -> bool:
     return False
 
 
+def _additions(grant: Rights | CoOwnership) -> View:
+    if isinstance(grant, CoOwnership):
+        return {"namespaces": [grant.namespace]}
+    added = {"assertions": list(grant.assertions), "regions": list(grant.regions)}
+    return {k: v for k, v in (added | {"nodes": grant.node_quota}).items() if v}
+
+
 def _view(node: Node, located: Located) -> View:
     request, founded = located.request, node.identity.org_requests.ledger.founded
     view: View = {"name": request.name, "kind": request.kind, "state": request.state}
@@ -394,9 +403,7 @@ def _view(node: Node, located: Located) -> View:
         view |= {"holders": list(request.holders), "threshold": request.threshold}
     if request.kind == GRANT:
         with suppress(MalformedFrame):  # reported as the `problem` below
-            rights = Rights.from_body_untrusted(request.card)
-            added = {"assertions": list(rights.assertions), "regions": list(rights.regions)}
-            view["adds"] = {k: v for k, v in (added | {"nodes": rights.node_quota}).items() if v}
+            view["adds"] = _additions(read_grant(request.card))
     if request.state != PENDING:
         return view
     try:

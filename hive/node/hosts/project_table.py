@@ -41,6 +41,8 @@ class Entry(NamedTuple):
     changed_ms: int = 0
     """When it was last bound. Among a person's nodes, the latest change wins."""
     is_off: bool = False
+    uncopied: tuple[str, ...] = ()
+    """Former namespaces whose memories `hive mcp share` has yet to copy."""
 
     @classmethod
     def from_untrusted(cls, row: Any) -> Entry:
@@ -55,7 +57,7 @@ class Entry(NamedTuple):
                 raise ValueError(f"{name} has the wrong type")
         entry = cls(**given)
         optional = filter(None, (entry.name, entry.bound, entry.founder))
-        for each in (*optional, *entry.other_names, *entry.left):
+        for each in (*optional, *entry.other_names, *entry.left, *entry.uncopied):
             if not (isinstance(each, str) and is_namespace(each)):
                 raise ValueError("a name is invalid")
         return entry
@@ -66,7 +68,10 @@ class Entry(NamedTuple):
     @property
     def announced(self) -> Entry:
         """Without what concerns only this machine."""
-        return self._replace(path="", inode="", history="", lost_folder="", is_off=False)
+        return self._without_folder()._replace(is_off=False, uncopied=())
+
+    def _without_folder(self) -> Entry:
+        return self._replace(path="", inode="", history="", lost_folder="")
 
     @property
     def needs_announcing(self) -> bool:
@@ -77,7 +82,7 @@ class Entry(NamedTuple):
     def at(self, repository: Repository) -> Entry:
         """With the repository's present identity."""
         if repository.origin:
-            return self.announced._replace(origin=repository.origin, is_off=self.is_off)
+            return self._without_folder()._replace(origin=repository.origin)
         return self._replace(
             path=repository.path, inode=repository.inode, history=repository.history, lost_folder=""
         )

@@ -129,6 +129,7 @@ class Projects:
                 each._replace(
                     bound=each.bound and renamed(each.bound),
                     left=tuple(map(renamed, each.left)),
+                    uncopied=tuple(map(renamed, each.uncopied)),
                     founder="",
                 )
                 for each in dict.fromkeys((*old.entries, *old._announcements()))

@@ -37,7 +37,7 @@ from hive.federation.requests import (
     is_overtaken,
     member,
 )
-from hive.federation.rights import Rights
+from hive.federation.rights import read_grant
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.orgs.messages import LISTED_BYTES_MAX, OPEN_COUNT_MAX, TO_INVITER, TO_JOINER
@@ -170,7 +170,7 @@ class RequestLedger:
             return any(each.name == request.name for each in gone)
         if request.kind == GRANT:
             org = member(self.founded, request.name).record
-            return Rights.from_body_untrusted(request.card).added_to(org) == org
+            return read_grant(request.card).added_to(org) == org
         if request.kind == JOIN:
             return self._core.trust.knows_org(Card.from_body_untrusted(request.card).org)
         if request.kind == RENEW:

@@ -1,0 +1,103 @@
+"""`hive mcp share` and `hive mcp off`."""
+
+from __future__ import annotations
+
+import sys
+
+import click
+
+from hive.memory.namespaces import is_namespace
+
+from ..common.command import command
+from ..common.flags import refuse_flags
+from ..common.inputs import ADDRESS, INVITE_BYTES_MAX, NAME, NAMESPACE
+from ..common.new_node import ADVERTISE
+from ..common.session import Session
+
+_WITH_A_PARTNER = ("--as", "--listen", "--advertise", "--no-wait")
+
+
+@command("share", example="hive mcp share bob")
+@click.argument("partner", metavar="[NAME | INVITE]", required=False)
+@click.option(
+    "-n", "--namespace", type=NAMESPACE, help="Bind the project to this existing namespace."
+)
+@click.option(
+    "--as", "own_name", type=NAME, help="Your name, for the others.  [default: your login name]"
+)
+@click.option(
+    "--listen", type=ADDRESS, help="The address of your node.  [default: 0.0.0.0:7440, if free]"
+)
+@ADVERTISE
+@click.option("--no-wait", is_flag=True, help="Exit if you are not approved yet; run again later.")
+@click.option("--dry-run", is_flag=True, help="Show who would receive what, and change nothing.")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@click.option("--undo", is_flag=True, help="Stop sharing. The others keep what they have.")
+def share(
+    session: Session,
+    partner: str | None,
+    namespace: str | None,
+    own_name: str | None,
+    listen: str | None,
+    advertise: str,
+    no_wait: bool,
+    dry_run: bool,
+    yes: bool,
+    undo: bool,
+) -> None:
+    """Share the memories of this git repository with a colleague or another organisation.
+
+    With a NAME for them, it prints an invite. They pass that INVITE, or `-` for stdin, in their
+    clone. Both forms first show who will receive what. Personal memories, conversations and other
+    projects stay private. Without arguments, it says with whom the project is shared.
+    """
+    from hive.federation.project_invites import ProjectInvite
+
+    from ..mcp.projects import current_repository
+    from .sharing.accepting import accept
+    from .sharing.inviting import invite
+    from .sharing.reachability import ensure_running
+    from .sharing.steps import Sharing
+
+    if undo and (partner is not None or namespace):
+        raise click.UsageError("--undo stops sharing with everybody: give no name or namespace")
+    run = Sharing(session, current_repository(), dry_run, yes)
+    if partner == "-" or "hive:" in (partner or ""):
+        refuse_flags("with an invite, which names you", "--as")
+        text = sys.stdin.read(INVITE_BYTES_MAX) if partner == "-" else str(partner)
+        accept(run, ProjectInvite.from_token(text), namespace, listen, advertise, no_wait=no_wait)
+        return
+    if partner is None:
+        refuse_flags("without a name or an invite", *_WITH_A_PARTNER)
+    elif "/" in partner or not is_namespace(partner.lower()):  # not echoed: it may be a secret
+        raise click.UsageError(
+            "give a name of letters and digits, an invite that starts with hive:project:, or "
+            "--namespace"
+        )
+    else:
+        refuse_flags("with a name", "--namespace", "--no-wait")
+    ensure_running(session)
+    if partner:
+        invite(run, partner.lower(), own_name or "", listen, advertise)
+    elif namespace:
+        run.bind(namespace)
+    elif undo:
+        run.stop()
+    else:
+        run.report(run.call("project_status"))
+
+
+@command("off", example="hive mcp off")
+@click.option("--undo", is_flag=True, help="Turn it on again.")
+def off(session: Session, undo: bool) -> None:
+    """Turn hive off for this git repository and its clones on this machine.
+
+    Installed hosts then get, store and capture nothing there. The project's memories stay.
+    """
+    from ..mcp.projects import current_repository
+    from .sharing.reachability import ensure_running
+
+    repository = current_repository()
+    ensure_running(session)
+    found = session.call("project_switch", repository=repository._asdict(), is_off=not undo)
+    session.emit(found, f"hive is {'on' if undo else 'off'} in {repository.name}.")

@@ -1,0 +1,111 @@
+"""`hive mcp share INVITE`."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+from hive.custody.passphrase import Passphrase
+from hive.errors import ConfigError, StateError
+from hive.federation.project_invites import ProjectInvite
+from hive.moving.plan import Offer
+from hive.moving.switch import Switch
+from hive.node.home import Home
+
+from ...common.flags import warn_ignored
+from ..join import _enrol, _NewNode
+from ..moving import MoveOptions, move_home
+from .reachability import ensure_running, listen_address
+from .steps import Sharing, Status, people
+
+
+def accept(
+    run: Sharing,
+    invite: ProjectInvite,
+    namespace: str | None,
+    listen: str | None,
+    advertise: str,
+    *,
+    no_wait: bool,
+) -> None:
+    """Joins the inviter's federation if necessary, and binds the project. It can be repeated."""
+    _require_same_repository(run, invite, namespace)
+    if Switch(run.session.home).is_committed and invite.org_invite:
+        _move(run, invite, "", "", no_wait=no_wait)  # only its last step remains
+    ensure_running(run.session)
+    status = run.call("project_status")
+    if status["federation"] == invite.federation.hex():
+        if status["org"] != invite.invitee:
+            hint = f"ask for `hive mcp share {status['org']}`"
+            raise ConfigError(f"this invite is for {invite.invitee}", hint=hint)
+        warn_ignored("because this home has already joined", "--listen", "--advertise")
+        run.bind(invite.namespace, status["founder"] or invite.founder)
+        return
+    _require_free_to_join(status, invite)
+    listen = listen_address(run.session, listen, Offer.of(invite.org_invite).addresses)
+    receivers = people(invite.partners, invite.founder)
+    lines = run.describe_binding(status, invite.namespace, receivers, has_joined=False)
+    lines.append(
+        f"For that, you join their federation as the organisation {invite.invitee}, and your node "
+        f"listens on {listen}."
+    )
+    run.session.say("\n".join(lines))
+    _move(run, invite, listen, advertise, no_wait=no_wait)
+    if Home(run.session.home).settings().federation == invite.federation.hex():
+        run.bind(invite.namespace, invite.founder, agreed=invite.partners)
+
+
+def _require_same_repository(run: Sharing, invite: ProjectInvite, namespace: str | None) -> None:
+    """In the wrong folder, the command would give away another project."""
+    here = run.repository
+    if namespace not in (None, invite.namespace):
+        hint = "leave out --namespace"
+        raise ConfigError(f"the invite is for {invite.namespace}", hint=hint)
+    if not (namespace or (here.origin, here.name) == (invite.origin, invite.repository)):
+        raise ConfigError(
+            f"the invite is for {invite.repository}, and this repository has another origin",
+            hint=f"run it in a clone of that one; in a fork, add --namespace {invite.namespace}",
+        )
+
+
+def _require_free_to_join(status: Status, invite: ProjectInvite) -> None:
+    """A move would silently end what this home shares in its present federation."""
+    if others := [each for each in status["members"] if each != status["org"]]:
+        inviter = people(invite.partners[:1], invite.founder)
+        raise StateError(
+            f"this home is in another federation, with {people(others, status['founder'])}",
+            hint=f"invite them instead, with `hive mcp share {inviter}`. If they also share with "
+            "others, one of you must first leave with `hive init --move`",
+        )
+    if not invite.org_invite:
+        raise StateError(
+            f"the invite is for their member {invite.invitee}, which this home is not",
+            hint="use that member's home, or ask to be invited under a new name",
+        )
+
+
+def _move(
+    run: Sharing, invite: ProjectInvite, listen: str, advertise: str, *, no_wait: bool
+) -> None:
+    session, home = run.session, Home(run.session.home)
+    proxy = home.settings().proxy if home.exists else ""
+
+    def join(path: Path, agent: str, region: str, passphrase: Passphrase | None) -> bool:
+        node = _NewNode(
+            None, agent, region or None, "", None, listen, advertise, "", proxy, no_wait
+        )
+        inside = replace(session, home=path)
+        return bool(_enrol(inside, invite.org_invite, node, lambda: passphrase, is_up=False))
+
+    options = MoveOptions(
+        into="",
+        listen=listen,
+        advertise=advertise,
+        proxy=proxy,
+        outbox=True,
+        is_dry_run=run.is_dry_run,
+        is_confirmed=run.is_confirmed,
+        is_up=True,
+        is_quiet=True,
+    )
+    move_home(session, invite.org_invite, options, join)

@@ -1,0 +1,59 @@
+"""Chooses where a laptop's node listens. After `hive mcp install` that is only loopback."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import closing
+from typing import Any, Final
+
+from hive.errors import ConfigError
+from hive.node import config
+from hive.node.home import Home, first_settings
+from hive.node.network.reachability import bind_failure
+from hive.transport.addresses import format_address, parse_address
+
+from ...common.detached import stop_node
+from ...common.new_node import is_loopback
+from ...common.session import Session
+from ...mcp.connection import STOP_S, LocalNode
+
+PORTS: Final = range(7440, 7460)
+
+
+def listen_address(session: Session, given: str | None, peers: Sequence[str] = ()) -> str:
+    """An address with a fixed port, from which the node can reach `peers` or any machine."""
+    settings = Home(session.home).settings()
+    host, port = settings.listen, settings.tls_port
+    if given:
+        wanted = parse_address(given)
+        if wanted[1] != port and (failure := bind_failure(wanted)):
+            hint = "pass --listen with a free port and an address of this machine"
+            raise ConfigError(f"cannot listen on {given}: {failure}", hint=hint)
+        return given
+    if is_loopback(host) and not (peers and all(map(is_loopback, peers))):
+        host = "::" if peers and all(each.startswith("[") for each in peers) else "0.0.0.0"
+    if not (port := port or next((x for x in PORTS if not bind_failure((host, x))), 0)):
+        raise ConfigError(f"ports {PORTS[0]} to {PORTS[-1]} are in use", hint="pass --listen")
+    return format_address((host, port))
+
+
+def network_changes(session: Session, listen: str, advertise: str) -> dict[str, Any]:
+    """The settings that these addresses change. Raises `ConfigError`."""
+    now = Home(session.home).settings()
+    new = first_settings(now.name, "", listen, advertise or now.advertise, ())
+    names = ["listen", "advertise"]
+    if new.tls_port != now.tls_port:
+        names += ["udp_port", "tls_port"]
+    return {x: getattr(new, x) for x in names if getattr(new, x) != getattr(now, x)}
+
+
+def restart_with(session: Session, changes: dict[str, Any]) -> None:
+    """Writes the settings first, because a running host may be the one that starts the node."""
+    config.amend(Home(session.home).config_file, **changes)
+    stop_node(session, STOP_S)
+    ensure_running(session)
+
+
+def ensure_running(session: Session) -> None:
+    with closing(LocalNode(session)) as node:
+        node.ensure("", may_create=False)

@@ -1,0 +1,30 @@
+"""Warns when an invite hands over a person's own memories."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from hive.api.calls.call import Call
+from hive.memory.projects import CONVERSATIONS, UNNAMED_ORG
+from hive.trust.capability import covers_namespace
+
+
+def warn_of_personal_memories(call: Call, name: str, prefixes: Iterable[str]) -> None:
+    """`prefixes` are what the invitee may store or read; "" for a node, which stores everything."""
+    personal = call.node.settings.namespace
+    if personal and any(covers_namespace(x, personal) for x in prefixes) and _is_personal(call):
+        call.warnings.append(
+            f"This invite gives {name} all of {personal}: your personal memories, captured "
+            "conversations and every project. Use it only for yourself, as for a second machine. "
+            "To share one project with a colleague, run `hive mcp share`."
+        )
+
+
+def _is_personal(call: Call) -> bool:
+    """Whether the home began as one person's, or has served an installed host."""
+    node, personal = call.node, call.node.settings.namespace
+    return bool(
+        UNNAMED_ORG in personal.split("/")
+        or node.store.namespaces(f"{personal}/{CONVERSATIONS}", "", 1)
+        or (node.home.path / "mcp").exists()
+    )

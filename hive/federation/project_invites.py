@@ -1,0 +1,56 @@
+"""The invite of `hive mcp share`. It describes a project, and grants nothing by itself."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from hive.errors import MalformedFrame
+from hive.federation.invites import ORG, PROJECT, OrgInvite, read_token, write_token
+from hive.lazy_dataclass import dataclass
+from hive.memory.namespaces import is_namespace
+from hive.trust.capability import NAME_BYTES_MAX, NAMESPACE_BYTES_MAX
+from hive.wire.codec import Array, Octets, Text
+from hive.wire.ids import DIGEST_BYTES
+from hive.wire.schema import Record, record
+
+_Name = Annotated[str, Text(NAME_BYTES_MAX)]
+
+
+@record("project-invite", 1, bytes_max=2**18)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProjectInvite(Record):
+    """Where a repository's project is shared, and with whom."""
+
+    federation: Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
+    namespace: Annotated[str, Text(NAMESPACE_BYTES_MAX)]
+    repository: _Name
+    origin: _Name
+    """The digest of the repository's origin; empty if it has none."""
+    invitee: _Name
+    partners: Annotated[tuple[str, ...], Array(Text(NAME_BYTES_MAX), 1_024)]
+    """The other organisations that hold or read the namespace, the inviter's first."""
+    founder: _Name
+    """The person whose organisation is called `home`; may be empty."""
+    org_invite: Annotated[str, Text(2**17)]
+    """Empty if the invitee is a member already."""
+
+    def to_token(self) -> str:
+        return write_token(PROJECT, self.to_body())
+
+    @classmethod
+    def from_token(cls, untrusted: str) -> ProjectInvite:
+        """Raises `MalformedFrame`, also if the inner invite shares anything else."""
+        kind, body = read_token(untrusted, (PROJECT,))
+        hint = "copy the whole line from `hive mcp share NAME`: it starts with hive:project:"
+        if not kind:
+            raise MalformedFrame("this is not a project's invite", hint=hint)
+        found = cls.from_body_untrusted(body)
+        names = found.namespace, found.repository, found.invitee, *found.partners
+        is_valid = all(map(is_namespace, (*names, found.founder or found.invitee)))
+        if found.org_invite:
+            inner = OrgInvite.from_body_untrusted(read_token(found.org_invite, (ORG,))[1])
+            terms = inner.federation, inner.name, inner.shared
+            is_valid &= terms == (found.federation, found.invitee, (found.namespace,))
+        if not (is_valid and found.partners):
+            raise MalformedFrame("the project's invite is inconsistent", hint=hint)
+        return found
