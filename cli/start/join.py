@@ -303,7 +303,8 @@ def _await_approval(
             session.emit(pending, fingerprint)
         if no_wait:
             session.say(f"Not a member yet: {unbroken(answer.detail)}.")
-            if unsaved := typed_flags(*_NODE_FLAGS):
+            known = {x for each in click.get_current_context().command.params for x in each.opts}
+            if unsaved := typed_flags(*(each for each in _NODE_FLAGS if each in known)):
                 session.say(f"Note: no node was created, so repeat {', '.join(unsaved)} next time.")
             return None
         answer = trio.run(attempt.wait, answer, lambda detail: session.say(unbroken(detail)))

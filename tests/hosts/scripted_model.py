@@ -10,8 +10,8 @@ ANSWER = "The scripted model has finished its work."
 class ScriptedModel(ThreadingHTTPServer):
     """Calls the tool that `script` names as soon as a request offers it, and then answers."""
 
-    def __init__(self):
-        super().__init__(("127.0.0.1", 0), _Handler)
+    def __init__(self, port=0):
+        super().__init__(("127.0.0.1", port), _Handler)
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.requests, self.script = [], None
         threading.Thread(target=self.serve_forever, daemon=True).start()
