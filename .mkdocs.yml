@@ -42,6 +42,7 @@ nav:
       - agents/evidence.md
       - agents/lineage.md
       - agents/hosts.md
+      - agents/teams.md
       - agents/mcp.md
       - agents/python-api.md
       - agents/http-api.md

@@ -49,6 +49,11 @@ def accept(
         f"For that, you join their federation as the organisation {invite.invitee}, and your node "
         f"listens on {listen}."
     )
+    if status["has_other_nodes"]:
+        lines.append(
+            "Your other machines follow with `hive invite NAME --writer` here and "
+            "`hive join INVITE --move` there."
+        )
     run.session.say("\n".join(lines))
     _move(run, invite, listen, advertise, no_wait=no_wait)
     if Home(run.session.home).settings().federation == invite.federation.hex():

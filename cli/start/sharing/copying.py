@@ -34,18 +34,18 @@ class Copy(NamedTuple):
 def plan_copies(client: Client, status: Mapping[str, Any], target: str) -> list[Copy]:
     """The current memories of a `project_status` that belong in `target`, oldest first.
 
-    Chat messages are never shared. Under a name that another machine may have used for another
-    repository, only this machine's memories count.
+    Under a name that another machine may have used for another repository, only this machine's
+    memories count.
     """
     found, agents = [], _Agents(client)
     for source in (each for each in status["sources"] if each["namespace"] != target):
         for memory in list(client.memories(prefix=source["namespace"]))[::-1]:
             is_own = not memory["foreign"] and (source["is_main"] or agents.grants(memory))
             is_current = memory.get("state") not in ("superseded", "refused")
-            if is_own and is_current and memory["kind"] != "message":
+            if is_own and is_current and _is_knowledge(memory):
                 namespace = target + memory["namespace"].removeprefix(source["namespace"])
                 found.append(Copy(memory, namespace, source["is_private"]))
-    return found
+    return sorted(found, key=lambda each: each.memory["hlc_ms"])
 
 
 def copy_memories(client: Client, status: Mapping[str, Any]) -> int:
@@ -57,7 +57,12 @@ def copy_memories(client: Client, status: Mapping[str, Any]) -> int:
     present = {_identity(x, x["namespace"]) for x in own if x.get("state") != "refused"}
     due = {_identity(each.memory, each.namespace): each for each in copies}
     missing = (copy for identity, copy in due.items() if identity not in present)
-    for (namespace, agent), run in groupby(missing, lambda x: (x.namespace, agents.signer(x))):
+
+    def batch_of(copy: Copy) -> tuple[str, str | None, str]:
+        """One source at a time, because two can have the same key."""
+        return copy.namespace, agents.signer(copy), copy.memory["namespace"]
+
+    for (namespace, agent, _), run in groupby(missing, batch_of):
         items = [_item(each.memory) for each in run]
         for first in range(0, len(items), BATCH_COUNT):
             batch = items[first : first + BATCH_COUNT]
@@ -89,6 +94,12 @@ class _Agents:
         writable = (x["prefix"] for x in self.grants(copy.memory) if "remember" in x["actions"])
         may_write = any(covers_namespace(each, copy.namespace) for each in writable)
         return copy.memory["author"] if may_write and copy.memory["custody"] != "client" else None
+
+
+def _is_knowledge(memory: Memory) -> bool:
+    """False for a chat message, and for a framework's item, which is read in its own namespace."""
+    is_item = memory.get("verbatim") or not memory.get("indexed", True)
+    return memory["kind"] != "message" and not is_item
 
 
 def _item(memory: Memory) -> dict[str, Any]:

@@ -267,6 +267,8 @@ async def _extend_agents(call: Call, personal: str, namespace: str) -> None:
             return
         hint = "run this on your first machine; a machine that it invites afterwards has the right"
         raise NotPermitted(f"this node cannot let its agents write in {namespace}", hint=hint)
+    if has_other_nodes(call) and not call.allows(wanted, namespace):
+        call.warnings.append(f"Your other machines need a new invite to use {namespace}.")
     for agent in await all_agents(node):
         if agent["revoked"] or agent["origin"] or not (signed := node.agents.signed(agent["name"])):
             continue

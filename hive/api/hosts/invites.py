@@ -18,6 +18,10 @@ def warn_of_personal_memories(call: Call, name: str, prefixes: Iterable[str]) ->
             "conversations and every project. Use it only for yourself, as for a second machine. "
             "To share one project with a colleague, run `hive mcp share`."
         )
+        if "/" in personal:
+            call.warnings.append(
+                f'For the same projects on a new machine, set namespace = "{personal}" there.'
+            )
 
 
 def _is_personal(call: Call) -> bool:
