@@ -13,7 +13,7 @@ from hive.api.coordination.ordered_keys import ordered_version
 from hive.errors import ConfigError, Conflict, NotFound
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life
-from hive.memory.reissue import origins_of
+from hive.memory.reissue import former_ids
 from hive.node import views
 from hive.node.coordination.requests import is_coordinated
 from hive.wire.ids import DeltaId
@@ -67,18 +67,14 @@ async def find_memory(
     return held
 
 
-def require_version(
-    key: str, current: Held | None, version: str, *, or_reissue: bool = False
-) -> None:
+def require_version(key: str, current: Held | None, version: str) -> None:
     """Raises `Conflict` unless the key's current version has this id or id prefix.
 
-    `or_reissue` accepts a reissue of it, which an orderer counts as the same version.
+    The id that it had in an outbox, or before a restore or a move, names it too.
     """
     found = current.delta.id.hex() if current else ""
-    copied = (
-        (x.id.hex() for x in origins_of(current.delta.header)) if current and or_reissue else ()
-    )
-    if not any(id.startswith(digits_of(version)) for id in (found, *copied)):
+    former = (id.hex() for id in former_ids(current.delta.header)) if current else ()
+    if not any(id.startswith(digits_of(version)) for id in (found, *former)):
         state = f"is at version {found[:12]}" if current else "has no memory"
         raise Conflict(
             f"the key {key[:ECHO_MAX]!r} {state}, not version {version[:12]}",

@@ -55,6 +55,11 @@ def origins_of(header: Header) -> tuple[Origin, ...]:
     return origins_in(header.parents) if header.parents else ()
 
 
+def former_ids(header: Header) -> list[DeltaId]:
+    """The delta's own earlier ids. An absorbed one has the marker of the origin that follows it."""
+    return list({each[1:]: each.id for each in origins_of(header)}.values())
+
+
 def origins_in(parents: Sequence[bytes]) -> tuple[Origin, ...]:
     """`origins_of` for the parents of a draft."""
     found: list[Origin] = []

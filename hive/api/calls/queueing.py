@@ -23,6 +23,9 @@ from hive.wire.ids import DeltaId, Inception
 QUEUED_WARNING: Final = (
     "queued in this node's outbox: no other node has it, and it is checked when the node reconnects"
 )
+STALE_WARNING: Final = (
+    "this node's copy needed no change, but it may be outdated: repeat the call once it reconnects"
+)
 _ORIGIN_PARENT_COUNT: Final = 2
 
 
@@ -91,14 +94,27 @@ async def write_or_queue(
     return tuple(each.id for each in queued), queued
 
 
+def is_offline(call: Writer, namespace: str) -> bool:
+    """Whether a write would have to wait, so that the node may have missed other nodes' changes."""
+    node, author = call.node, call.chain.identity
+    refusal = node.writes.refusal(author, namespace)
+    is_refused = refusal is not None and refusal.reason.code in OFFLINE_REFUSALS
+    return is_refused or _has_queued(node, author, namespace)
+
+
 def _must_follow(node: Node, author: Inception, namespace: str, drafts: Sequence[Draft]) -> bool:
     """Whether the drafts would overtake a queued write. A forget may."""
     entries = node.outbox.entries
     if not entries or all(each.kind == Kind.FORGET for each in drafts):
         return False
-    return any(id in entries for each in drafts for id in named_by(each)) or any(
+    names_queued = any(id in entries for each in drafts for id in named_by(each))
+    return names_queued or _has_queued(node, author, namespace)
+
+
+def _has_queued(node: Node, author: Inception, namespace: str) -> bool:
+    return any(
         (x.write.author, x.write.namespace) == (author, namespace) and state_of(x) == "queued"
-        for x in entries.values()
+        for x in node.outbox.entries.values()
     )
 
 

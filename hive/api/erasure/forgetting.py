@@ -32,6 +32,7 @@ from hive.api.calls.filters import parse_filter
 from hive.api.calls.mistakes import null_warnings
 from hive.api.calls.operation import operation
 from hive.api.calls.pacing import paced_map
+from hive.api.calls.queueing import STALE_WARNING, is_offline
 from hive.api.calls.results import Forgotten, ForgottenMatches, Written
 from hive.api.calls.schema import Range
 from hive.api.coordination.ordered_keys import OrderedKeys, ordered_write, require_immediate
@@ -138,7 +139,7 @@ async def _forget_key(
         (life,) = await lives_by_key(call, namespace, [key], whole=True)
         current = ordered.current(key) if ordered else current_in(call, life)
         if if_version is not None:
-            require_version(key, current, if_version, or_reissue=bool(ordered))
+            require_version(key, current, if_version)
         memory = live_memory(call, current)
         versions = list(filter(None, await paced_map(call.get, life.stored_ids)))
         versions += await cut_off_with_key(call, namespace, key)
@@ -152,6 +153,8 @@ async def _forget_key(
         targets = _forgettable(call, await _with_whole_items(call, versions, item))
         plan = _Plan(Leftovers(call), targets, keys={(namespace, key)})
         plan.on_conflict = OnConflict.FAIL if if_version else OnConflict.DEFAULT
+        if not (ordered or targets) and is_offline(call, namespace):
+            call.warnings.append(STALE_WARNING)
         if ordered and not dry_run:
             _plan_removal(call, ordered, namespace, key, plan)
         done = await _erase(call, plan, reason, dry_run)

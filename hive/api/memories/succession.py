@@ -48,7 +48,7 @@ async def next_version(
     assert life.current is not None
     if is_unchanged(life, current, new):
         return None
-    return await _successor(call, life, current, new, parents)
+    return await successor(call, life, current, new, parents)
 
 
 async def next_ordered_version(
@@ -63,7 +63,7 @@ async def next_ordered_version(
         return memory_draft(new, parents)
     if own.delta.id == current.delta.id:
         return await next_version(call, life, own, new, parents)
-    return await _successor(call, life, own, new, parents)
+    return await successor(call, life, own, new, parents)
 
 
 def conflicts_of(life: Life, current: Held) -> list[DeltaId]:
@@ -73,9 +73,10 @@ def conflicts_of(life: Life, current: Held) -> list[DeltaId]:
     return others[hints_in(body.salt).conflict_count :] if body else []
 
 
-async def _successor(
+async def successor(
     call: Call, life: Life, current: Held, new: Content, parents: Sequence[DeltaId]
 ) -> Draft:
+    """The draft that replaces the current version, even with the same content."""
     assert life.current is not None
     old, others = _dated(current), []
     hints = life.hints_after(life.current, keeps_text=new.text == old.text)

@@ -11,20 +11,23 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, contextmanager
 from dataclasses import replace
+from functools import cached_property
 from typing import Final
 
 import trio
 
+from hive.api.calls.admission import decide
 from hive.api.calls.arguments import Item
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import checked_content, memory_draft
 from hive.api.calls.idempotency import LOOK_BACK_COUNT, Statement, recent_memories, statement_of
 from hive.api.calls.pacing import paced_map
+from hive.api.calls.queueing import STALE_WARNING, is_offline
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.coordination.ordered_keys import OrderedKeys, ordered_write
 from hive.api.lookup import current_in, life_of, lives_by_key, require_version
 from hive.api.memories.part_expiry import expire_parts
-from hive.api.memories.succession import is_unchanged, next_ordered_version, next_version
+from hive.api.memories.succession import is_unchanged, next_ordered_version, next_version, successor
 from hive.errors import ConfigError, Conflict, HiveError, NotPermitted
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.authoring import Draft, OnConflict
@@ -33,6 +36,8 @@ from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life
+from hive.policy.decisions import ALLOW
+from hive.trust.capability import SUPERSEDE
 from hive.trust.records import chain_digest
 from hive.wire.ids import DeltaId
 
@@ -175,12 +180,31 @@ class Batch:
             await trio.lowlevel.checkpoint()
             with self._item(at):
                 await self._apply_key(puts[at], key, life)
+                if not (puts[at].draft or self._ordered) and self._is_offline:
+                    await self._keep_unchanged(puts[at], life)
+
+    @cached_property
+    def _is_offline(self) -> bool:
+        return is_offline(self._call, self._namespace)
+
+    async def _keep_unchanged(self, put: Put, life: Life) -> None:
+        """Queues a put that equals the stored value, because the key may have changed elsewhere."""
+        call, current = self._call, current_in(self._call, life)
+        if current is None or put.id in call.memories.writes:
+            return
+        may_replace = call.allows(SUPERSEDE, self._namespace) and not put.item.get("if_absent")
+        may_replace &= decide(call, Kind.SUPERSEDE, self._namespace).effect == ALLOW
+        if call.may_queue and may_replace:
+            put.draft = await successor(call, life, current, put.content, put.parents)
+            put.replaces = current.delta.id
+        elif STALE_WARNING not in call.warnings:
+            call.warnings.append(STALE_WARNING)
 
     async def _apply_key(self, put: Put, key: str, life: Life) -> None:
         ordered, own, content = self._ordered, current_in(self._call, life), put.content
         current = ordered.current(key) if ordered else own
         if (version := put.item.get("if_version")) is not None:
-            require_version(key, current, version, or_reissue=bool(ordered))
+            require_version(key, current, version)
         if current is None:
             return
         put.id, put.draft = current.delta.id, None
