@@ -67,6 +67,8 @@ class Standing:
         life, version = self.life, self.life.get(id)
         if version and version not in life.heads:
             return f"by {life.current.id.hex()[:12]}" if life.current else "by an erased version"
+        if life.is_displaced(id):
+            return "the key no longer has this version"
         if version and (cut := life.cut_off_successor(version)):
             return f"by {cut.id.hex()[:12]}, which a revocation or a fork cut off"
         return ""
@@ -358,8 +360,10 @@ class EvidenceReader:
         return list(found.values())
 
     def current(self, held: Held) -> Held | None:
-        """The current version of a memory; None if it was removed or invalidated."""
-        current = self.standing(held).life.current
+        """The current version of a memory; None if it was removed, displaced or invalidated."""
+        life = self.standing(held).life
+        if (current := life.current) and life.is_displaced(current.id):
+            return None
         if current is None or current.is_removal or (newest := self.cited(current.id)) is None:
             return None
         ending = self.standing(newest).invalidation

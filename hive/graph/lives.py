@@ -150,7 +150,8 @@ class LifeReader:
         return (self._as_of_ms is None or hlc >> 16 <= self._as_of_ms) and id not in self._hidden
 
     def life(self, versions: Iterable[Version], namespace: str) -> Life:
-        return Life(versions, self._now_ms, self._expired_up_to_ms(namespace))
+        displaced = self._table.displaced if self._as_of_ms is None else ()
+        return Life(versions, self._now_ms, self._expired_up_to_ms(namespace), displaced)
 
 
 def page_of(life: Life, count: int, cursor: bytes) -> list[DeltaId]:

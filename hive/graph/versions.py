@@ -61,6 +61,8 @@ class VersionTable:
         """The flagged families that changed. A family is flagged if it may need `Corrections`."""
         self.uncommitted: frozenset[bytes] = frozenset()
         """The versions of coordinated keys that their orderer has not committed."""
+        self.displaced: frozenset[bytes] = frozenset()
+        """Those whose key it has replaced or removed. They need no flag."""
         self._unresolved: set[int] = set()
         self._touched: set[int] = set()
         self._lost_keys: set[bytes] = set()
@@ -112,6 +114,13 @@ class VersionTable:
         sql = """SELECT row, id FROM versions CROSS JOIN families ON number = family
             WHERE row > ? AND substr(namespace || '/', 1, length(?2)) = ?2 ORDER BY row LIMIT ?"""
         return self.db.execute(sql, (row, f"{prefix}/", count)).fetchall()
+
+    def latest_keyed(self, prefix: str, row: int = 0) -> list[tuple[int, DeltaId]]:
+        """Like `after_row`, for all versions that have a key and are not replaced."""
+        sql = f"""SELECT row, id FROM versions CROSS JOIN families ON number = family
+            WHERE row > ? AND {_STORED} AND length(key_digest) AND NOT replaced_hlc
+            AND substr(namespace || '/', 1, length(?2)) = ?2 ORDER BY row"""
+        return self.db.execute(sql, (row, f"{prefix}/")).fetchall()
 
     def memory_of(self, family: int) -> tuple[list[int], list[Version]]:
         """A family and those that share its key, and their decisive versions."""

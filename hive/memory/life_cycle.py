@@ -16,6 +16,8 @@ makes an earlier one current again.
 
 In a coordinated namespace an orderer decides which write wins (`hive.node.coordination`). Between
 steps 2 and 3, `without_uncommitted` takes back the effects of the versions that it did not commit.
+A committed version whose key it has since replaced or removed is *displaced*. That is still its
+organisation's latest version, so its id finds it, but it is superseded and no listing shows it.
 
 Only one organisation's deltas in one namespace may be given together
 (`hive.memory.deltas.authority`).
@@ -24,6 +26,7 @@ Only one organisation's deltas in one namespace may be given together
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from dataclasses import replace
 from enum import IntEnum
 from typing import Final, NamedTuple
 
@@ -342,15 +345,22 @@ class Life:
     So a read costs the same however long the history is.
     """
 
-    def __init__(self, versions: Iterable[Version], now_ms: int, retained_after_ms: int = 0):
+    def __init__(
+        self,
+        versions: Iterable[Version],
+        now_ms: int,
+        retained_after_ms: int = 0,
+        displaced: Container[bytes] = (),
+    ):
         """Versions signed up to `retained_after_ms` are past their namespace's retention."""
         self.now_ms, self._retained_after_ms = now_ms, retained_after_ms
+        self._displaced = displaced
         self._by_id: dict[bytes, Version] = {each.id: each for each in sorted(versions)}
         self.versions = list(self._by_id.values())
         self.unreplaced = [x for x in self.versions if self.is_readable(x) and not x.replaced_hlc]
         latest = {each.key_digest or each.id: each for each in self.unreplaced}
         self.heads = sorted(latest.values())
-        """What a listing shows: each concurrent update, but only the latest of a key."""
+        """The latest versions: each concurrent update, but only the latest of a key."""
         self.current = self.heads[-1] if self.heads else None
 
     def get(self, id: bytes) -> Version | None:
@@ -364,7 +374,7 @@ class Life:
 
     def having(self, versions: Iterable[Version]) -> Life:
         """A memory with other versions, at the same time."""
-        return Life(versions, self.now_ms, self._retained_after_ms)
+        return Life(versions, self.now_ms, self._retained_after_ms, self._displaced)
 
     def named_by(self, id: bytes) -> Life:
         """The memory that an id names. Once its family is forgotten or expired, its key is free."""
@@ -383,6 +393,10 @@ class Life:
 
     def is_readable(self, version: Version) -> bool:
         return version.has_body and not (version.is_forgotten or self.has_expired(version))
+
+    def is_displaced(self, id: bytes) -> bool:
+        """Whether the orderer has replaced or removed this version's key."""
+        return id in self._displaced
 
     @property
     def stored_ids(self) -> list[DeltaId]:
@@ -405,7 +419,7 @@ class Life:
 
     def listed(self, wanted: RecallFilter, invalidations: Sequence[Invalidation]) -> list[DeltaId]:
         """The versions that a listing shows if their own fields match. It needs all versions."""
-        heads = [each.id for each in self.heads if not each.is_removal]
+        heads = [x.id for x in self.heads if not (x.is_removal or self.is_displaced(x.id))]
         ids, at_ms = self.history() if wanted.include_superseded else heads, wanted.valid_at_ms
         ends = ((id, self.invalidation(self._by_id[id], invalidations)) for id in ids)
         return [id for id, end in ends if at_ms is None or not end or at_ms < end.until_ms]
@@ -442,6 +456,8 @@ class Life:
         """The state that a read reports. `validity` is the result of `validity_at`."""
         if version.is_removal:
             return "removed"
+        if self.is_displaced(version.id):
+            return "superseded"
         has_lost = version in self.unreplaced and version not in self.heads
         is_replaced = version.replaced_hlc or has_lost or self.cut_off_successor(version)
         return "superseded" if is_replaced and validity == "current" else validity
@@ -456,6 +472,17 @@ class Life:
         first = self.versions[0] if version.replaces else version
         text = version.text_hint or version.text_id[:TEXT_BYTES]
         return Hints(version.first_hint or first.id[:FIRST_BYTES], text if keeps_text else b"")
+
+
+def without_displaced(wanted: RecallFilter, displaced: frozenset[bytes]) -> RecallFilter:
+    """The filter with which an index leaves out displaced versions, as `Life.listed` does.
+
+    The orderer keeps no history, so nothing is displaced in a read of the past.
+    """
+    if not displaced or wanted.as_of_ms is not None:
+        return wanted
+    replaced = displaced | wanted.corrections.replaced
+    return replace(wanted, corrections=wanted.corrections._replace(replaced=replaced))
 
 
 def validity_at(now_ms: int, from_ms: int, until_ms: int, ending: Invalidation | None) -> str:

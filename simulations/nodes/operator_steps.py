@@ -139,7 +139,7 @@ class OperatorSteps:
         if namespace == GRANTED and node == REMOTE_READER:
             return []
         page = await self._session.call(node, "list", prefix=namespace, count=PAGE_COUNT)
-        return sorted(x["id"] for x in page["memories"] if x.get("key") and not x.get("displaced"))
+        return sorted(x["id"] for x in page["memories"] if x.get("key"))
 
     async def _retire(self, namespace: str) -> None:
         session = self._session

@@ -108,7 +108,7 @@ async def check_agreement(session: Session, node: str) -> None:
         export = await trio.to_thread.run_sync(export_lines, Client(_WorldLink(session, node)))
         exported = (x for x in map(json.loads, export.lines) if x["id"] in writes)
         found = sorted((each["id"], each["text"]) for each in exported)
-        expected = sorted((x["id"], x["text"]) for x in listed if not x.get("displaced"))
+        expected = sorted((x["id"], x["text"]) for x in listed)
         expect("export and list", found, expected)
         if not session.observer.holdings(node).queued:  # a recall has only one agent's
             hits = await call("recall", text="note", count=len(page["memories"]) + 10, fold=False)

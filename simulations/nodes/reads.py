@@ -154,7 +154,11 @@ class Reader:
     def _compare(
         self, check: str, model: Model, found: list[Row], versions: list[Write], is_ordered: bool
     ) -> None:
-        """Without `is_ordered`, the read could not know which coordinated versions are current."""
+        """Without `is_ordered`, the read could not know which coordinated versions are current.
+
+        Only `get` returns a displaced version.
+        """
+        is_listing, shown = not check.startswith("get"), {row[0] for row in found}
         writes, expected, unsure = self._session.observer.writes, list[Row](), dict[object, str]()
         for each in versions:
             state, orgs = model.state(each), list[str]()
@@ -166,7 +170,12 @@ class Reader:
                 knows = self._session.observer.knows_coordination(self._node, each.namespace)
                 if not (is_ordered and knows and self._keys.has_arrived(key, model)):
                     unsure[each.id] = state
+                    may_be_displaced = self._keys.candidates(key) != {each.original}
+                    if is_listing and may_be_displaced and each.id not in shown:
+                        continue
                 elif self._keys.value(key, model) != each:
+                    if is_listing:
+                        continue
                     state = "superseded"
             expected.append((each.id, each.text, list(each.tags), state, orgs))
         found = [

@@ -290,7 +290,7 @@ def test_keys_outlive_the_revocation_of_every_replica(coordinated, monkeypatch):
 
 
 @integration
-def test_listings_mark_a_version_that_another_organisation_replaced(coordinated):
+def test_listings_omit_a_version_that_another_organisation_replaced(coordinated):
     @coordinated
     async def _(world, call):
         async def states():
@@ -303,7 +303,7 @@ def test_listings_mark_a_version_that_another_organisation_replaced(coordinated)
 
         first = await call("acme-1", "remember", text="valve repair open", key="k")
         await call("bell-1", "remember", text="valve repair done", key="k")
-        assert await states() == {"valve repair open": "superseded", "valve repair done": "current"}
+        assert await states() == {"valve repair done": "current"}
         for asked in ({"prompt": "valve repair"}, {"topic": "valve repair"}):
             told = (await call("acme-1", "context", **asked))["memories"]
             assert [each["text"] for each in told] == ["valve repair done"]
@@ -311,7 +311,9 @@ def test_listings_mark_a_version_that_another_organisation_replaced(coordinated)
             await call("acme-1", "update", id=first["id"], text="valve repair late")
         assert "if_version" in caught.value.hint
         await call("bell-1", "forget", key="k")
-        assert await states() == {"valve repair open": "superseded"}
+        assert await states() == {}
+        await call("bell-1", "remember", text="valve repair reopened", key="k")
+        await world.settle()
         world.partition("cora-1")
         began_ms, page = world.now_ms, await call("cora-1", "list")
         assert world.now_ms - began_ms < 3_000

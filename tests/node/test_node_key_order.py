@@ -354,7 +354,7 @@ def test_replacing_a_foreign_key_needs_the_rights_that_it_needs_elsewhere(run):
         await put(agent="weak", key="free")
 
 
-def test_every_read_marks_a_displaced_version_and_an_export_omits_it(run):
+def test_a_displaced_version_is_found_only_by_id_or_among_the_superseded(run):
     @run
     async def _(world):
         call = partial(world.call, namespace=NAMESPACE)
@@ -367,12 +367,13 @@ def test_every_read_marks_a_displaced_version_and_an_export_omits_it(run):
         await world.settle()
         for _ in range(2):
             assert await exported(world, "acme-1", NAMESPACE) == (["current valve"], [])
-            own = await states(world, "acme-1", NAMESPACE, org="acme")
+            assert not await states(world, "acme-1", NAMESPACE, org="acme")
+            own = await states(world, "acme-1", NAMESPACE, org="acme", include_superseded=True)
             assert list(own.values()) == ["superseded"] * 3
             for reach in ("local", "federation"):
                 assert (await world.call("acme-2", "get", id=ids[0], reach=reach))["displaced"]
                 hits = (await world.call("acme-2", "recall", text="valve", reach=reach))["hits"]
-                assert [x["text"] for x in hits if x["state"] == "current"] == ["current valve"]
+                assert [x["text"] for x in hits] == ["current valve"]
             await world.advance(65)  # the table drops the entries of removed keys
 
 
@@ -402,7 +403,7 @@ def test_an_older_version_does_not_revive_when_an_inherited_value_ends(run, endi
             await world.call("bell-1", "subject_erase", term="latest", allow_broad=True)
         await world.advance(35 if ttl else 2)
         assert [await value(world, node, "commons/x") for node in world.names] == [None] * 4
-        assert await states(world, "acme-1", "commons/x") == {"older": "superseded"}
+        assert await states(world, "acme-1", "commons/x") == {}
 
 
 def test_a_restore_gives_a_free_key_its_value_and_displaces_none(run):

@@ -11,6 +11,7 @@ from hive.api.calls.operation import operation
 from hive.node.hosts import capture_failures
 from hive.node.metrics import ARRIVAL_COUNT_MAX
 from hive.node.monitoring import (
+    coordination,
     fleet,
     network_checks,
     outbox,
@@ -100,6 +101,7 @@ async def doctor(call: Call) -> View:
     found["findings"] += outbox.findings(call.node) + progress.findings(call.node)
     found["findings"] += fleet.findings(call.node)
     found["findings"] += capture_failures.findings(call.node.home.path)
+    found["findings"] += coordination.findings(call.node)
     return {**found, "advice": advice + await embedder_advice(call.node)}
 
 

@@ -16,13 +16,16 @@ from hive.api.calls.results import Claim, Warned
 from hive.api.calls.schema import ECHO_MAX, Range
 from hive.errors import Conflict, QuorumNotMet, StateError
 from hive.node import clocks
+from hive.node.coordination.lost_tables import is_damaged, was_lost_recently
 from hive.node.coordination.requests import Ordering, is_coordinated
 from hive.node.monitoring.writes import with_nodes
 from hive.policy.approvals import policy_of
 from hive.protocol.commands import Declined
 from hive.protocol.coordination.messages import ANY_REVISION, Change, Status, Verb
+from hive.protocol.coordination.table import Entry
 from hive.protocol.refusals import NO_LEASE, NOT_FRESH
 from hive.trust.capability import REMEMBER, covers_namespace
+from hive.trust.identity.departures import departures
 from hive.wire.ids import Inception
 
 TTL_S: Final = 60
@@ -31,6 +34,8 @@ START_WAIT_S: Final = 5
 POLL_S: Final = 0.05
 READ_COUNT: Final = 512
 """Names in one request to the orderer."""
+DEPARTURE_SPREAD_MS: Final = 60_000
+"""How long after its departure an orderer may still have served an organisation."""
 
 _Name = Annotated[str, Range(1, 1_024), "What is claimed, such as the id of a task."]
 _Ttl = Annotated[int, Range(1, 86_400), "Seconds from now until the claim ends."]
@@ -79,7 +84,9 @@ async def claim_end(call: Call, name: _Name, namespace: Namespace = None) -> Cla
     _require_one_orderer(call, namespace)
     for holder, held in await _held(call, namespace, [name]):
         return await _change(call, name, namespace, held["fence"], 0, holder)
-    whose = "this agent" if call.acts_as_agent else "a known agent of this organisation"
+    whose = (
+        "this agent" if call.acts_as_agent else "an agent of this organisation, or a revoked one,"
+    )
     raise Conflict(
         f"{name[:ECHO_MAX]!r} is not claimed by {whose} in {namespace}",
         hint="check the namespace with `hive claim --list`",
@@ -90,13 +97,20 @@ async def claim_end(call: Call, name: _Name, namespace: Namespace = None) -> Cla
 async def claim_list(call: Call, prefix: Prefix = "") -> ClaimList:
     """List the live claims made through this node: the caller's, or for the operator all."""
     names = (x for x in call.node.claim_names.live(call.now_ms) if covers_namespace(prefix, x[0]))
-    found: list[HeldClaim] = []
+    found, tables = list[HeldClaim](), set[str]()
     for namespace, group in groupby(names, itemgetter(0)):
         if call.sees_everything or call.allows(REMEMBER, namespace):
+            tables.add(Ordering(call.node, namespace).prefix)
             try:
                 found += [x for _, x in await _held(call, namespace, [name for _, name in group])]
             except QuorumNotMet as error:
                 call.warnings.append(f"Some claims are not listed: {error}")
+    for table in sorted(tables):
+        if was_lost_recently(call.node, table) or is_damaged(call.node, table):
+            call.warnings.append(
+                f"the table of {table or 'this node'} is damaged or was lost, so earlier claims "
+                "may have ended: see `hive doctor`"
+            )
     return {"claims": found}
 
 
@@ -109,7 +123,7 @@ async def _held(call: Call, namespace: str, names: list[str]) -> list[tuple[Ince
         entries = (await ordering.ask(Verb.READ, changes)).entries
         for name, entry in zip(batch, entries, strict=True):
             holder = Inception(entry.value)
-            if entry.is_live(call.now_ms) and _may_end(call, holder):
+            if entry.is_live(call.now_ms) and _may_end(call, entry):
                 held = HeldClaim(
                     name=name,
                     namespace=namespace,
@@ -121,13 +135,19 @@ async def _held(call: Call, namespace: str, names: list[str]) -> list[tuple[Ince
     return found
 
 
-def _may_end(call: Call, holder: Inception) -> bool:
+def _may_end(call: Call, claim: Entry) -> bool:
+    """An operator may end the claims of its organisation, and those of a revoked agent."""
+    node, holder = call.node, Inception(claim.value)
     if call.acts_as_agent:
         return holder == call.agent
-    if call.node.agents.record_of(holder):
+    if node.agents.record_of(holder):
         return True
-    records = call.node.trust.named(holder.hex(), call.now_ms)
-    return any(call.node.trust.org_of(each.id) == call.node.own.org for each in records)
+    if records := node.trust.named(holder.hex(), call.now_ms):
+        is_own = any(node.trust.org_of(each.id) == node.own.org for each in records)
+        return is_own or all(node.records.is_revoked(each.id) for each in records)
+    # Only an agent that has written is known, so any claim from before a departure may be its own.
+    claimed_ms = claim.revision // 1_000 - DEPARTURE_SPREAD_MS
+    return any(claimed_ms <= each.at_ms for each in departures(node.trust).values())
 
 
 def _name_of(call: Call, agent: Inception) -> str:
@@ -154,7 +174,7 @@ async def _change(
         winner, hint = f"agent {_name_of(call, Inception(entry.value))}", ""
         if entry.value == call.agent:
             winner = f"another worker of {winner}"
-        if _may_end(call, Inception(entry.value)):
+        if _may_end(call, entry):
             hint = "; if its worker is gone, end it with `hive claim NAME --end`"
         left_s = max(1, round(entry.until_ms / 1e3 - clocks.read().wall_us / 1e6))
         raise Conflict(

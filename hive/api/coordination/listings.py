@@ -1,59 +1,112 @@
-"""Marks the versions whose coordinated key another organisation has replaced or removed.
+"""Has the orderer confirm the coordinated keys that a read returns.
 
-One organisation cannot supersede another's memory, so only the orderer knows that a key moved on.
-The version stays listed, because its author must still be able to find and forget it.
+The life cycle leaves displaced versions out before a page is cut. A node can be behind the orderer,
+though. The confirmation then updates what the life cycle knows, and the page is selected again.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from dataclasses import replace
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from typing import Final, TypeVar
 
 from hive.api.calls.call import Call
-from hive.api.calls.results import UNCONFIRMED_KEYS, Memory
-from hive.memory.deltas.log import Held
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.results import UNCONFIRMED_KEYS
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.expiry import replaced_by
+from hive.memory.deltas.log import Held, State
 from hive.memory.parts import is_adapter_namespace
+from hive.memory.queries.filters import RecallFilter
 from hive.node.coordination.key_order import PAGE_COUNT
 from hive.node.coordination.requests import is_coordinated
 from hive.node.coordination.table import KeyTable, key_of
-from hive.protocol.commands import Hit
+from hive.protocol.commands import Recalled
 from hive.wire.ids import DeltaId, Inception, RecordId
 
+T = TypeVar("T")
 
-async def with_values_first(call: Call, hits: Sequence[Hit]) -> list[Hit]:
-    """Where equal versions of a coordinated key are folded, lets its value stand for them."""
-    node, found = call.node, list(hits)
-    for at, hit in enumerate(hits):
-        namespace = hit.held.delta.header.namespace
-        key = key_of(node, hit.held) if hit.copies and is_coordinated(node, namespace) else None
-        if key is not None and (table := await node.key_order.peek(namespace, [key])):
-            id = table.values[key].id
-            first, *rest = sorted((hit.held, *hit.copies), key=lambda each: each.delta.id != id)
-            found[at] = replace(hit, held=first, copies=tuple(rest))
+ATTEMPT_COUNT_MAX: Final = 4
+SWEEP_AFTER_COUNT: Final = 2
+"""After this many outdated pages in a row, all keys are checked."""
+
+
+async def confirmed_ids(
+    call: Call,
+    namespaces: Sequence[str],
+    wanted: RecallFilter,
+    select: Callable[[], Awaitable[list[DeltaId]]],
+) -> list[DeltaId]:
+    """The result of `select`, which lists memories in these namespaces."""
+    return await _confirmed(call, namespaces, wanted, select, lambda ids: ids)
+
+
+async def confirmed_hits(
+    call: Call,
+    namespaces: Sequence[str],
+    wanted: RecallFilter,
+    rank: Callable[[], Awaitable[Recalled]],
+) -> Recalled:
+    def ids_of(answer: Recalled) -> list[DeltaId]:
+        hits = (*answer.hits, *answer.rivals)
+        return [each.delta.id for hit in hits for each in (hit.held, *hit.copies)]
+
+    return await _confirmed(call, namespaces, wanted, rank, ids_of)
+
+
+async def _confirmed(
+    call: Call,
+    namespaces: Sequence[str],
+    wanted: RecallFilter,
+    read: Callable[[], Awaitable[T]],
+    ids_of: Callable[[T], list[DeltaId]],
+) -> T:
+    node, found = call.node, await read()
+    if wanted.as_of_ms is not None or not node.key_order.orders_any(namespaces):
+        return found
+    for attempt in range(1, ATTEMPT_COUNT_MAX + 1):
+        shown = list(filter(None, await paced_map(node.store.delta, ids_of(found))))
+        await confirm_keys(call, shown)
+        outdated = {
+            each.delta.header.namespace
+            for each in shown
+            if each.delta.id in node.graph.displaced or each.delta.id in node.graph.uncommitted
+        }
+        if wanted.include_superseded or not outdated or attempt == ATTEMPT_COUNT_MAX:
+            break
+        if attempt == SWEEP_AFTER_COUNT:
+            await node.key_order.sweep(min(outdated))
+        found = await read()
     return found
 
 
-async def mark_displaced(
-    call: Call, memories: Sequence[Memory], fetched: Iterable[Held] = ()
-) -> None:
-    """Sets their `state` to superseded, or warns if the orderer does not answer in time.
-
-    `fetched` has the deltas of those that this node may not store.
-    """
-    node, groups = call.node, dict[tuple[str, Inception | None], list[tuple[Memory, Held]]]()
-    ordered = [x for x in memories if "key" in x and is_coordinated(node, x["namespace"])]
-    deltas = {each.delta.id.hex(): each for each in fetched} if ordered else {}
-    for memory in (each for each in ordered if not each.get("queued")):
-        if held := deltas.get(memory["id"]) or call.get(bytes.fromhex(memory["id"])):
-            org = node.trust.org_of(RecordId(held.delta.header.leaf))
-            groups.setdefault((memory["namespace"], org), []).append((memory, held))
+async def confirm_keys(call: Call, versions: Iterable[Held]) -> list[tuple[Held, str, KeyTable]]:
+    """Reads these versions' coordinated keys, or warns. Returns each with its key and table."""
+    node, groups = call.node, dict[tuple[str, Inception | None], list[tuple[Held, str]]]()
+    ordered = [each for each in versions if is_coordinated(node, each.delta.header.namespace)]
+    for held in ordered:
+        header = held.delta.header
+        if (key := key_of(node, held)) is not None and held.delta.id not in node.outbox.entries:
+            org = node.trust.org_of(RecordId(header.leaf))
+            groups.setdefault((header.namespace, org), []).append((held, key))
+    found = []
     for (namespace, org), group in groups.items():
-        if table := await node.key_order.peek(namespace, [x["key"] for x, _ in group], org):
-            for memory, held in group:
-                _mark(table, memory, held, is_remote=not node.store.has(held.delta.id))
-        elif not any(each.startswith(UNCONFIRMED_KEYS) for each in call.warnings):
-            doubt = "so a memory shown as current may have been replaced"
-            call.warnings.append(f"{UNCONFIRMED_KEYS} {namespace}, {doubt}")
+        for page in (group[at : at + PAGE_COUNT] for at in range(0, len(group), PAGE_COUNT)):
+            if table := await node.key_order.peek(namespace, [key for _, key in page], org):
+                found += [(held, key, table) for held, key in page]
+            elif not any(each.startswith(UNCONFIRMED_KEYS) for each in call.warnings):
+                doubt = "so a memory shown as current may have been replaced"
+                call.warnings.append(f"{UNCONFIRMED_KEYS} {namespace}, {doubt}")
+    return found
+
+
+async def judge_fetched(call: Call, deltas: Iterable[Delta]) -> tuple[set[bytes], set[bytes]]:
+    """The uncommitted and the displaced ones among the versions that only other nodes store."""
+    uncommitted, displaced = set[bytes](), set[bytes]()
+    for held, key, table in await confirm_keys(call, (Held(0, x, State.LIVE) for x in deltas)):
+        id, header, value = held.delta.id, held.delta.header, table.values[key]
+        if not (id == value.id or call.node.store.has(id) or table.may_inherit(key, header)):
+            (uncommitted if value.id in replaced_by(header) else displaced).add(id)
+    return uncommitted, displaced
 
 
 async def displaced_ids(call: Call, namespace: str, keys: Sequence[str]) -> list[DeltaId]:
@@ -84,19 +137,3 @@ async def displaced_ids(call: Call, namespace: str, keys: Sequence[str]) -> list
             "federation still runs, start this node with `hive up` before the move"
         )
     return found
-
-
-def _mark(table: KeyTable, memory: Memory, held: Held, *, is_remote: bool) -> None:
-    value, is_replaced = table.values[memory["key"]], memory.get("state") == "superseded"
-    if held.delta.id == value.id:
-        if is_remote and is_replaced:  # by an uncommitted version, which only holders know of
-            memory["state"] = "current"
-            memory.pop("state_reason", None)
-    elif is_replaced and value.is_missing:
-        return  # the value is cut off, and this is the last version before it
-    elif not (is_remote and table.may_inherit(memory["key"], held.delta.header)):
-        memory["state"], memory["displaced"] = "superseded", True
-        if value.id and (value.held or value.is_missing):
-            memory["state_reason"] = f"the key is at version {value.id.hex()[:12]}"
-        elif not is_replaced:
-            memory["state_reason"] = "the key no longer has this version"

@@ -214,7 +214,8 @@ async def ordered_write(
         if not ordered.is_committed:
             table.ordering.unlock()
         # Local reads must show the outcome, even if the orderer cannot be asked again.
-        if call.stored[first:] and (node.graph.uncommitted or not ordered.is_committed):
+        is_misjudged = node.graph.uncommitted or node.graph.displaced & {*call.stored[first:]}
+        if call.stored[first:] and (is_misjudged or not ordered.is_committed):
             with suppress(StoreError):  # they report a failed index themselves
                 await node.key_order.learn(table)
 

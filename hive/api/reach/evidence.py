@@ -14,6 +14,7 @@ import trio
 
 from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
+from hive.api.coordination.listings import judge_fetched
 from hive.api.reach.gathering import Gathering
 from hive.api.reach.graph import ROUND_TIME_SHARE, STATEMENT_COUNT_MAX
 from hive.graph.evidence import EvidenceReader
@@ -68,6 +69,7 @@ class RemoteEvidence:
                 return result, _missing(graph, reader)
 
             graph.index.versions.uncommitted = self._call.node.graph.uncommitted
+            graph.index.versions.displaced = self._call.node.graph.displaced
             if erased:
                 gone = (x for x in erased.versions if not x.has_body or erased.has_expired(x))
                 graph.index.versions.put_all([each.id for each in gone])
@@ -79,10 +81,21 @@ class RemoteEvidence:
                     break
                 await self._fetch(graph, missing)
                 result, missing = await trio.to_thread.run_sync(run)
+            if self._flags and self._scope.as_of_ms is None and await self._apply_order(graph):
+                result, _ = await trio.to_thread.run_sync(run)
         report = self._gathering.report()
         if missing or not report["complete"]:
             self.gap = self.gap or UNANSWERED
         return result
+
+    async def _apply_order(self, graph: PartialGraph) -> bool:
+        """Gives the life cycle the orderers' answers. Returns whether any of them is new."""
+        uncommitted, displaced = await judge_fetched(self._call, self.fetched.values())
+        local, table = self._call.node.graph, graph.index.versions
+        before = table.uncommitted, table.displaced
+        table.uncommitted = local.uncommitted | uncommitted
+        table.displaced = local.displaced | displaced
+        return before != (table.uncommitted, table.displaced)
 
     async def _fetch(self, graph: PartialGraph, missing: Mapping[Lookup, str]) -> None:
         """Asks the lookups that the same nodes may see. Those that fewest may see come last,

@@ -13,7 +13,7 @@ from hive.api.calls.results import ReachReport
 from hive.api.reach.gathering import Gathering
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held, State
-from hive.memory.life_cycle import Version, keeps_text_of, version_of
+from hive.memory.life_cycle import Version, keeps_text_of, version_of, without_displaced
 from hive.node import views
 from hive.protocol.commands import Recall, Recalled
 from hive.protocol.reach.kinds import WhereQuestion
@@ -45,7 +45,9 @@ async def recall_everywhere(
     lists: list[list[Entry]] = []
     for findings in await gathering.ask(question):
         deltas = findings.deltas[: depth_for(command.count) + EXTRA_COUNT_MAX]
-        some = [Held(0, delta, State.LIVE) for delta in deltas]
+        # A holder of an earlier release also sends displaced versions.
+        left_out = without_displaced(filter, call.node.graph.displaced).corrections.left_out(filter)
+        some = [Held(0, delta, State.LIVE) for delta in deltas if delta.id not in left_out]
         held.update((each.delta.id, each) for each in some)
         entries = await paced_map(
             lambda each: entry_of(each, lambda leaf: call.node.trust.org_of(RecordId(leaf))), some

@@ -1,4 +1,4 @@
-"""Finds the stored versions of coordinated keys that the orderer has not committed.
+"""Finds the stored versions of coordinated keys that are uncommitted or displaced.
 
 A write is stored before it is committed, so a node cannot tell from a delta whether it counts. It
 asks the orderer about each new keyed version: in the background, and before a read that could see
@@ -24,10 +24,12 @@ from hive.errors import HiveError, QuorumNotMet, StateError, StoreError
 from hive.graph.index import GraphIndex
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.log import Held
-from hive.memory.life_cycle import key_digest
+from hive.memory.life_cycle import key_digest, without_displaced
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.reissue import origins_of
 from hive.node import clocks, views
+from hive.node.coordination.displaced import DisplacedVersions, Displacement, displacements
+from hive.node.coordination.lost_tables import clear_false_outcomes
 from hive.node.coordination.requests import Coordinating
 from hive.node.coordination.table import KeyTable
 from hive.node.pacing import paced_map
@@ -49,6 +51,8 @@ POLL_S: Final = 0.02
 IN_FLIGHT_S: Final = 30
 """For this long a write may yet be committed, so every read asks about it again."""
 PAGE_COUNT: Final = 1_024
+SWEPT_PER_S: Final = 100
+"""A sweep is followed by a pause that keeps the keys checked to this rate."""
 
 
 @dataclass(slots=True)
@@ -57,6 +61,9 @@ class _Prefix:
 
     order: Coordinated | Period
     saved: Commits
+    displaced: DisplacedVersions | None = None
+    """None in an ended period, whose displaced versions count as uncommitted."""
+    sweeps_from_s: float = -math.inf
     row: int = 0
     """The last row that was scanned."""
     version_row: int = 0
@@ -77,6 +84,11 @@ class _Prefix:
         """None while the period lasts."""
         return self.order if isinstance(self.order, Period) else None
 
+    @property
+    def unproven(self) -> dict[bytes, float]:
+        """The versions that may yet become their key's value, and when each was found not to be."""
+        return (self.displaced.reported if self.displaced else {}) | self.uncommitted
+
 
 class KeyOrder(StoreFollower):
     idle_s = 60
@@ -88,7 +100,7 @@ class KeyOrder(StoreFollower):
         self._prefixes: dict[Coordinated | Period, _Prefix] = {}
         self._revision = -1
         self._applied: BoundedMap[bytes, int] = BoundedMap(16 * PAGE_COUNT)
-        """By `key_digest`, the ticket of the latest answer."""
+        """By `key_digest`, or by the digest of a shared key, the ticket of the latest answer."""
         self._changed.set()
 
     # Reads.
@@ -118,9 +130,21 @@ class KeyOrder(StoreFollower):
             await trio.sleep(POLL_S)
 
     async def corrected(self, filter: RecallFilter, namespaces: Sequence[str]) -> RecallFilter:
-        """`GraphIndexer.corrected`, after `settle`."""
+        """`GraphIndexer.corrected`, after `settle`, and without the displaced versions."""
         await self.settle(namespaces)
-        return await self._node.graph.corrected(filter, namespaces)
+        graph = self._node.graph
+        filter = await graph.corrected(filter, namespaces)
+        return without_displaced(filter, graph.displaced) if self.orders_any(namespaces) else filter
+
+    def orders_any(self, namespaces: Sequence[str]) -> bool:
+        prefixes = (each.order.prefix for each in self._states() if not each.period)
+        return any(covers_namespace(prefix, name) for prefix in prefixes for name in namespaces)
+
+    async def sweep(self, namespace: str) -> None:
+        """Checks every key of a namespace's orderer now."""
+        if (state := self._state_of(namespace)) and state.displaced:
+            state.displaced.needs_sweep, state.sweeps_from_s = True, -math.inf
+            await self.settle([namespace])
 
     async def uncommitted_rows(self, namespaces: Sequence[str]) -> list[int]:
         """The rows that an aggregate leaves out.
@@ -202,6 +226,24 @@ class KeyOrder(StoreFollower):
             has_changed |= before != now
         if has_changed:
             self._publish()
+        if state.displaced:
+            await self._learn_displaced(state.displaced, table)
+
+    async def _learn_displaced(self, displaced: DisplacedVersions, table: KeyTable) -> None:
+        node, has_changed = self._node, False
+
+        def learn(key: str) -> None:
+            nonlocal has_changed
+            if (self._applied.get(name := table.values[key].entry.key) or 0) <= table.ticket:
+                self._applied.put(name, table.ticket)
+                found = displacements(node, table, key, node.graph.uncommitted)
+                has_changed |= displaced.update(found)
+
+        try:
+            await paced_map(learn, list(table.values))
+        finally:
+            if has_changed:
+                self._publish()
 
     def _found_at_s(self, id: bytes, period: Period | None) -> float:
         """After a period has ended, only a write that may still be in flight is checked again."""
@@ -239,11 +281,14 @@ class KeyOrder(StoreFollower):
             emptied_ms = node.governance.orderer_lease(order.prefix).emptied_ms
             if emptied_ms > state.saved.emptied_ms and not state.period:
                 self._prefixes[order] = self._loaded(order, Commits(emptied_ms))
+                clear_false_outcomes(node, order.prefix)
                 self._publish()
         return list(self._prefixes.values())
 
     def _loaded(self, order: Coordinated | Period, saved: Commits) -> _Prefix:
-        state = _Prefix(order, saved, saved.row, saved.row)
+        state = _Prefix(order, saved, row=saved.row, version_row=saved.row)
+        if not isinstance(order, Period):
+            state.displaced = DisplacedVersions(self._node, order)
         state.uncommitted = {
             x: self._found_at_s(x, state.period) for x in sorted(saved.uncommitted)
         }
@@ -258,9 +303,15 @@ class KeyOrder(StoreFollower):
         if ids != self._node.graph.uncommitted:
             self._node.graph.uncommitted = ids
             self._changed.set()
+        ids = frozenset().union(*(x.displaced.ids for x in self._prefixes.values() if x.displaced))
+        if ids != self._node.graph.displaced:
+            self._node.graph.displaced = ids
+            self._changed.set()
 
     async def _check(self, state: _Prefix, within_s: float = IN_FLIGHT_S) -> None:
-        """Asks about new versions, and about those found uncommitted in the last `within_s`."""
+        """Asks about new versions, and about the unproven verdicts of the last `within_s`."""
+        if state.displaced and await state.displaced.follow_store():
+            self._publish()
         try:
             await self._check_with_table(state, within_s)
         except QuorumNotMet:
@@ -279,14 +330,21 @@ class KeyOrder(StoreFollower):
     async def _check_with_table(self, state: _Prefix, within_s: float) -> None:
         last = self._reader.last_row()
         since_s = trio.current_time() - within_s
-        again = [id for id, at_s in state.uncommitted.items() if at_s >= since_s]
-        for at in range(0, len(again), PAGE_COUNT):
-            await self._check_memories(state, again[at : at + PAGE_COUNT])
+        await self._check_all(state, [id for id, at_s in state.unproven.items() if at_s >= since_s])
         while state.row < last:
             page = await self._page(state)
             await self._check_memories(state, [id for _, id in page])
             state.version_row = page[-1][0] if page else state.version_row
             state.row = max(state.version_row, last if len(page) < PAGE_COUNT else 0)
+        displaced = state.displaced
+        if displaced and displaced.needs_sweep and trio.current_time() >= state.sweeps_from_s:
+            await self._check_all(state, ids := await displaced.latest_versions())
+            displaced.needs_sweep = False
+            state.sweeps_from_s = trio.current_time() + len(ids) / SWEPT_PER_S
+
+    async def _check_all(self, state: _Prefix, ids: Sequence[bytes]) -> None:
+        for at in range(0, len(ids), PAGE_COUNT):
+            await self._check_memories(state, ids[at : at + PAGE_COUNT])
 
     async def _check_memories(
         self, state: _Prefix, ids: Sequence[bytes], *, is_estimate: bool = False
@@ -297,7 +355,7 @@ class KeyOrder(StoreFollower):
             return [self._key_of(index, id) for id in ids]
 
         found = await node.graph.read_always(keys_of) if ids else []
-        count = len(state.uncommitted)
+        count, gone = len(state.uncommitted), dict[bytes, Displacement]()
         for id, each in zip(ids, found, strict=True):
             if each and self._is_in(state, id, each[0][0]):
                 groups.setdefault(each[0], {})[each[1]] = None
@@ -305,7 +363,8 @@ class KeyOrder(StoreFollower):
                     state.by_key.setdefault(key_digest(*each[0], each[1]), set()).add(id)
             else:  # its whole memory is erased
                 state.uncommitted.pop(id, None)
-        if len(state.uncommitted) < count:
+                gone[id] = Displacement.NONE
+        if (state.displaced and state.displaced.update(gone)) or len(state.uncommitted) < count:
             state.by_key = {k: x for k, x in state.by_key.items() if x & state.uncommitted.keys()}
             self._publish()
         for (namespace, org), keys in groups.items():
@@ -346,6 +405,9 @@ class KeyOrder(StoreFollower):
     async def _save(self, state: _Prefix) -> None:
         store, outcomes = self._node.store, self._node.key_outcomes
         known = Commits(state.saved.emptied_ms, state.version_row, frozenset(state.uncommitted))
+        # First, because the saved row says that no earlier version needs a check.
+        if state.displaced and not store.is_read_only and state.order in self._prefixes:
+            await state.displaced.save()
         if (known != state.saved or outcomes.unsaved) and not store.is_read_only:
             written, writes = dict(outcomes.unsaved), outcomes.writes()
             await trio.to_thread.run_sync(store.apply, [known.to_write(state.order), *writes])
@@ -378,7 +440,7 @@ class KeyOrder(StoreFollower):
             except QuorumNotMet as error:
                 failure = error
             await self._save(state)
-            if any(at_s > now_s - IN_FLIGHT_S for at_s in state.uncommitted.values()):
+            if any(at_s > now_s - IN_FLIGHT_S for at_s in state.unproven.values()):
                 self._changed.set()
         if failure:
             raise failure

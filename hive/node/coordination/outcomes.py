@@ -28,18 +28,18 @@ REMOVAL_REASON: Final = "key removed"
 
 def removal_record(ids: Iterable[bytes]) -> Draft:
     """Says that a key was removed while it had these versions."""
-    targets = tuple(map(_removal_target, ids))
+    targets = tuple(map(removal_target, ids))
     return Draft(Kind.FORGET, ForgetBody(clocks.entropy(SALT_BYTES), targets, REMOVAL_REASON))
 
 
 def is_removed(reader: StoreReader, version: Delta) -> bool:
     """Whether an agent with `forget_any` recorded the removal of this version or its original."""
     ids = version.id, *(each.id for each in origins_of(version.header))
-    records = (each for id in ids for each in reader.forgets_of(_removal_target(id)))
+    records = (each for id in ids for each in reader.forgets_of(removal_target(id)))
     return any(x.is_any and x.namespace == version.header.namespace for x in records)
 
 
-def _removal_target(id: bytes) -> DeltaId:
+def removal_target(id: bytes) -> DeltaId:
     return DeltaId(digest("hive/key-removal", id))
 
 

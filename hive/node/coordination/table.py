@@ -227,6 +227,13 @@ class KeyTable:
         is_recovered = bool(held and not entry.revision and not self._rank(held.delta.header))
         return Value(entry, id, held, is_contested=is_contested, is_recovered=is_recovered)
 
+    def latest_versions(self, key: str) -> list[Version]:
+        """The versions that nothing replaces, of the organisations that share this key."""
+        stored = self._stored[key]
+        return [
+            x for org in ([self._org] if self._is_per_org else stored) for x in stored.get(org, ())
+        ]
+
     def foreign_versions(self, key: str) -> list[DeltaId]:
         """Other organisations' latest versions of a key, unless their removal is recorded."""
         value, store = self.values[key], self._node.store

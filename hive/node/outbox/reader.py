@@ -237,7 +237,7 @@ class OutboxReader(MemoryReader):
         life, ending = family.life, family.life.invalidation(version, family.invalidations)
         if queued := self.writes.get(id):
             view |= _mark(queued)
-            for name in ("invalidated_from_ms", "invalidated_by", "author_revoked"):
+            for name in ("invalidated_from_ms", "invalidated_by", "author_revoked", "displaced"):
                 view.pop(name, None)
             for each in (*view["disputed_by"], *view["confirmed_by"]):
                 if life.is_earlier_text(bytes.fromhex(each["target"]), version):

@@ -364,10 +364,12 @@ class Replica:
             backups = fast
         del backups[REPLICA_COUNT - 1 :]
         self._stand_by(now)
-        if self._own not in holders or (needs_backup and not backups):
+        # A damaged table is given up only if every other replica confirms that it has no better.
+        needs_all = is_unsure and table.is_damaged and len(backups) < len(successors) - 1
+        if self._own not in holders or (needs_backup and not backups) or needs_all:
             self._timer_us = now.monotonic_us + HEARTBEAT_US
             return
-        is_new = bool(lease.term) and (not successors or (table.is_damaged and not is_unsure))
+        is_new = bool(lease.term) and (not successors or table.is_damaged)
         position, pages = (Position(), _EMPTY) if is_new else (table.position, table.pages)
         if is_new and not table.is_damaged:
             self._store(_Write(position, pages, None))

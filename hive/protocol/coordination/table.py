@@ -59,12 +59,18 @@ def page_of(key: bytes) -> int:
     return int.from_bytes(key[:2]) % PAGE_COUNT
 
 
+def stored_pages(reader: StoreReader, prefix: str) -> dict[int, bytes]:
+    """A table's pages as they are on the disk, unverified."""
+    name = table_name(prefix)
+    return {at: reader.meta(f"{name}{at}") or b"" for at in range(PAGE_COUNT)}
+
+
 class Table:
     """The durable state. A table that fails its checksum is loaded as empty."""
 
     def __init__(self, reader: StoreReader, prefix: str) -> None:
         self._name = table_name(prefix)
-        stored = {at: reader.meta(f"{self._name}{at}") or b"" for at in range(PAGE_COUNT)}
+        stored = stored_pages(reader, prefix)
         self.pages, self.position, self._checksum = dict.fromkeys(stored, b""), Position(), 0
         head = reader.meta(f"{self._name}head") or self._head(Position(), {})
         self.is_damaged = True
