@@ -73,6 +73,7 @@ def test_every_component_of_a_node_exports_metrics(tmp_path: Path) -> None:
                 "http",
                 "up",
                 "ready",
+                "roster",
             }
             refused = families["hive_ingress_refused_total"]
             assert {dict(labels)["reason"] for labels in refused} == set(REASONS)
