@@ -25,7 +25,7 @@ def scenarios(session: Session) -> None:
         {
             "name": each.name,
             "about": each.about,
-            "nodes": each.world.nodes,
+            "nodes": each.shape.nodes_max or each.world.nodes,
             "exercises": list(each.exercises),
         }
         for each in map(parser.load, parser.names())

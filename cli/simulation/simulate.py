@@ -93,6 +93,9 @@ def run(
     if case_file is not None:
         expect_case(case_file)
         case_file.write_text(case.to_json(), encoding="utf-8")
+    if chosen.shape.nodes_max and not session.is_json:
+        sizes = module("sweeps.shapes").shape_of(case.scenario)
+        session.say(", ".join(f"{name}: {size}" for name, size in sizes.items()))
     line = module("sweeps.sweep").replay_line(scenario, seed, single)
     _judge(
         session,
@@ -358,6 +361,9 @@ def _sweep_text(summary: Any, data: dict[str, Any]) -> list[str]:
         f"{data['rows'] - seed_count} repeated to check determinism; "
         f"fault classes injected: {data['fault_classes']}",
     ]
+    for name, bands in data["shapes"].items():
+        counts = (f"{count} with {sizes}" for sizes, count in bands.items())
+        text.append(f"runs by {name}: {', '.join(counts)}")
     if not data["is_whole"]:
         text.append("interrupted: completed runs are kept")
     for finding, line in list(zip(findings, data["replay"], strict=True))[:FINDINGS_SHOWN]:

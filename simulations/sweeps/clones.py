@@ -62,7 +62,7 @@ class Clones:
         return planned
 
     def _issuer(self, fault: ClonedNode) -> Node:
-        return self._world.nodes[fault.node % len(self._world.federation.orgs)]
+        return self._world.issuer_of(fault.node)
 
     def _enrol(self, fault: ClonedNode) -> None:
         world, issuer, copies = self._world, self._issuer(fault), self._copies[fault]

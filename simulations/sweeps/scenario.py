@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from hive.errors import ConfigError
 from hive.memory.namespaces import is_namespace
+from hive.trust.records import KEY_COUNT_MAX
 
 from ..engine.randomness import MILLION
 from ..engine.topology import ONE_WAY_US, REGIONS, matrix_of_round_trips
@@ -36,6 +37,7 @@ from .revocations import REVOCATION_SITUATIONS
 
 SCENARIOS: Final = Path(__file__).parents[1] / "scenarios"
 NODE_COUNT_MAX: Final = 1_000
+SKEW_MAX: Final = 3
 NETWORKS: Final = ("lan", "internet")
 UNDRAWN: Final = (
     "lying disk",
@@ -43,10 +45,14 @@ UNDRAWN: Final = (
     "cloned node",
     "damaged entries",
     "store rollback",
+    "long partition",
+    "long outage",
+    "overload",
 )
 """The faults that `all` does not enable.
 
-No guarantee covers the first, and the others need an operator's action.
+No guarantee covers the first, the last three need a long inject phase, and the others need an
+operator's action.
 """
 OCCURRENCES: Final = (
     *SITUATIONS,
@@ -85,6 +91,13 @@ class WorldConfig:
     """The fraction of packets lost throughout the run, even after healing. Typically 0 to 0.1."""
     matrix: str = ""
     """A file of round-trip times in ms, relative to the scenario. If empty, they are generated."""
+    org_skew: int = 0
+    cluster_skew: int = 0
+    """If above 0, the sizes of organisations or clusters follow Zipf's law with this exponent."""
+    root_holders: int = KEY_COUNT_MAX
+    """The first organisations, up to this many, hold a root key and attest freshness."""
+    upgraded_percent: int = 75
+    """The share of seeds on the current formats. With voters, `pruned_percent` decides instead."""
 
     def __post_init__(self) -> None:
         if not 1 <= len(self.orgs) <= self.nodes <= NODE_COUNT_MAX:
@@ -112,6 +125,35 @@ class WorldConfig:
             raise ConfigError(
                 "loss must be at least 0 and below 1", hint="use a fraction, not a percentage"
             )
+        _require_between(self, "org_skew", 0, SKEW_MAX)
+        _require_between(self, "cluster_skew", 0, SKEW_MAX)
+        _require_between(self, "root_holders", 1, KEY_COUNT_MAX)
+        _require_between(self, "upgraded_percent", 0, 100)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ShapeConfig:
+    """The `[shape]` section of a scenario: the limits within which each seed draws its world."""
+
+    nodes_min: int = 3
+    nodes_max: int = 0
+    """0 disables the draw, so that every seed has the world of `[world]`."""
+    orgs_max: int = 20
+    clusters_max: int = 6
+    governed_percent: int = 100
+    """The share of seeds to which `[governance]` applies."""
+
+    def __post_init__(self) -> None:
+        _require_between(self, "nodes_max", 0, NODE_COUNT_MAX)
+        _require_between(self, "nodes_min", 1, self.nodes_max or NODE_COUNT_MAX)
+        _require_between(self, "orgs_max", 1, NODE_COUNT_MAX)
+        _require_between(self, "clusters_max", 1, 255)  # a cluster's number is part of an address
+        _require_between(self, "governed_percent", 0, 100)
+
+
+def _require_between(section: object, key: str, low: int, high: int) -> None:
+    if not low <= getattr(section, key) <= high:
+        raise ConfigError(f"{key} must be between {low} and {high}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -124,8 +166,12 @@ class PhaseConfig:
     """Faults are injected while users work. A longer phase covers more and costs more."""
     converge_s: int = 180
     """The time limit for the nodes to converge after the faults end."""
+    idle_s: int = 0
+    """The time limit for traffic to become idle after that. 0 disables the checks of H1 and H2."""
 
     def __post_init__(self) -> None:
+        if self.idle_s < 0:
+            raise ConfigError("idle_s must not be negative", hint="seconds of virtual time")
         for name in ("warm_s", "inject_s", "converge_s"):
             if getattr(self, name) < 1:
                 raise ConfigError(f"{name} must be at least 1", hint="seconds of virtual time")
@@ -161,6 +207,7 @@ class Scenario:
     name: str
     about: str = ""
     world: WorldConfig = field(default_factory=WorldConfig)
+    shape: ShapeConfig = field(default_factory=ShapeConfig)
     phases: PhaseConfig = field(default_factory=PhaseConfig)
     users: UserConfig = field(default_factory=UserConfig)
     faults: tuple[tuple[str, float], ...] = ()
@@ -194,6 +241,7 @@ class Scenario:
 
 _SECTIONS: Final[dict[str, type]] = {
     "world": WorldConfig,
+    "shape": ShapeConfig,
     "phases": PhaseConfig,
     "users": UserConfig,
     "liars": LiarConfig,
@@ -206,6 +254,7 @@ _SECTIONS: Final[dict[str, type]] = {
 }
 _OTHERS: Final = ("about", "exercises", "occurs", "faults", "residency")
 _SWITCHES: Final = {
+    "shape": "nodes_max",
     "governance": "voters",
     "durability": "writes",
     "liars": "count",
@@ -213,7 +262,10 @@ _SWITCHES: Final = {
     "clients": "length",
 }
 """For each table, the key that enables it. While that key is 0, the others have no effect."""
+_NOT_DRAWN: Final = ("regions", "zones", "loss", "upgraded_percent")
+"""The keys of `[world]` that also apply to a drawn shape."""
 _KINDS: Final = {
+    bool: "true or false",
     int: "an integer",
     float: "a number",
     str: "a string",
@@ -270,6 +322,8 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
         raise file.wrong(said, "phases", "inject_s")
     if parts["years"].count and (problem := _years_problem(parts, faults, residency)):
         raise file.wrong(problem, "years", "count")
+    if parts["shape"].nodes_max and (problem := _shape_problem(parts, residency)):
+        raise file.wrong(problem, "shape", "nodes_max")
     if parts["clients"].length and (faults or residency or not _suits_clients(parts)):
         said = "clients run on a fixed federation, and cannot be combined with other settings"
         hint = "start from `hive simulate template life-cycle`, and change only [clients]"
@@ -295,6 +349,15 @@ def _suits_clients(parts: Mapping[str, Any]) -> bool:
     orgs = tuple(dict.fromkeys(name.partition("-")[0] for name in NODES))
     fixed = {"world": WorldConfig(nodes=len(NODES), orgs=orgs), "clients": parts["clients"]}
     return parts == {name: cls() for name, cls in _SECTIONS.items()} | fixed
+
+
+def _shape_problem(parts: Mapping[str, Any], residency: object) -> str:
+    governance = parts["governance"]
+    if parts["shape"].nodes_min < max(governance.voters, parts["liars"].count + 1):
+        return "nodes_min must be at least the number of voters, and above that of liars"
+    if residency or parts["world"].matrix or parts["years"].count or governance.aggregates:
+        return "a drawn shape cannot be combined with residency, a matrix, years or aggregates"
+    return ""
 
 
 def _years_problem(parts: Mapping[str, Any], *excluded: object) -> str:
@@ -448,6 +511,10 @@ def require_effect(keys: Iterable[str], scenarios: Collection[Scenario]) -> None
         if seen.setdefault(place, key) != key:
             said = f"{seen[place]} and {key} are the same setting"
             raise ConfigError(said, hint="the last value is used")
+        is_drawn = section == "world" and leaf not in _NOT_DRAWN
+        if is_drawn and all(each.shape.nodes_max for each in scenarios):
+            said = f"world.{leaf} has no effect while each seed draws its shape"
+            raise ConfigError(said, hint="set the limits under [shape], or shape.nodes_max=0")
         switch = _SWITCHES.get(section, leaf)
         if leaf != switch and not any(tables_of(each)[section][switch] for each in scenarios):
             raise ConfigError(
@@ -514,6 +581,8 @@ def to_plain(scenario: Scenario) -> dict[str, Any]:
     data: dict[str, Any] = _fields_of(scenario)
     if not scenario.governance.voters:
         del data["governance"]  # keeps the fingerprints of recorded results
+    if not scenario.shape.nodes_max:
+        del data["shape"]
     if not scenario.durability.writes:
         del data["durability"]
     if scenario.agents == AgentSettings():

@@ -23,7 +23,7 @@ from .trial import Case, Outcome, run
 T = TypeVar("T")
 
 SECONDS_MAX: Final = 60
-NEED_CONVERGENCE: Final = ("P4", "P5", "P9", "M1")
+NEED_CONVERGENCE: Final = ("P4", "P5", "P9", "M1", "H1")
 """Guarantees that depend on convergence. Any run violates them if that phase is too short."""
 
 
@@ -150,7 +150,7 @@ class Shrinker:
     def _peers(self) -> None:
         """Finds the fewest nodes that still fail, by binary search down to one per organisation."""
         world = self.case.scenario.world
-        few, many = len(world.orgs), world.nodes
+        few, many = max(len(world.orgs), self.case.scenario.governance.voters), world.nodes
         while few < many:
             count = (few + many) // 2
             if self._try(_with_peers(self.case, count)):

@@ -26,6 +26,7 @@ from ..nodes.features import LONG_SWEEP_RUN_COUNT, missing_pairs
 from ..peers.invariants.guarantees import PROMISES
 from .by_setting import SettingSummary
 from .scenario import Scenario, digest_of, load, with_settings
+from .shapes import histograms
 from .trial import Case, case_of, run, standing
 
 Settings = tuple[tuple[str, str], ...]
@@ -129,6 +130,7 @@ class Summary:
     findings: list[Row] = field(default_factory=list)
     converged_us: list[int] = field(default_factory=list)
     by_setting: dict[Settings, SettingSummary] = field(default_factory=dict)
+    shapes: list[dict[str, int]] = field(default_factory=list)
     _digests: dict[tuple[str, str, int], str] = field(default_factory=dict)
 
     def of_setting(self, settings: Settings) -> SettingSummary:
@@ -153,6 +155,8 @@ class Summary:
                 mine[name] = mine.get(name, 0) + count
         if row["converged_us"] is not None:
             self.converged_us.append(row["converged_us"])
+        if row.get("shape") and not row["turn"]:
+            self.shapes.append(row["shape"])
         if row["violations"]:
             self.findings.append(row)
         self._compare(row)
@@ -190,6 +194,7 @@ class Summary:
             "by_setting": [each.to_plain() for each in self.by_setting.values()],
             "promises": {name: standing(name, self.checked[name]) for name in PROMISES},
             "faults": dict(sorted(self.faults.items())),
+            "shapes": histograms(self.shapes),
             "fault_classes": len(self.faults),
             "sometimes": dict(sorted(self.sometimes.items())),
             "converged_s": {

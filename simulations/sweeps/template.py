@@ -52,10 +52,28 @@ COMMENTS: Final[dict[str, str]] = {
     "world.loss": "Fraction of packets lost throughout the run, even after the faults end.",
     "world.matrix": "A file of round-trip times in ms between sites, relative to this file. If "
     "empty, the times are generated.",
+    "world.org_skew": "0 assigns the organisations in turn. 1 to 3 make their sizes ever more "
+    "unequal, as the exponent of Zipf's law.",
+    "world.cluster_skew": "The same for clusters.",
+    "world.root_holders": "The first organisations, up to this many, hold a root key and attest "
+    "freshness. At most 16.",
+    "world.upgraded_percent": "The share of seeds that use the current formats. With voters, "
+    "governance.pruned_percent decides instead.",
+    "shape": "Each seed draws its nodes, organisations, clusters, cells and timing preset, instead "
+    "of taking them from [world]. Larger networks get a longer warm_s, and some smaller ones "
+    "three times inject_s.",
+    "shape.nodes_min": "Fewest nodes.",
+    "shape.nodes_max": "Most nodes. Odd seeds have at least 16 if they can. 0 disables this table.",
+    "shape.orgs_max": "Most organisations.",
+    "shape.clusters_max": "Most clusters.",
+    "shape.governed_percent": "The share of seeds to which [governance] applies. Half of them have "
+    "a single voter, unless it sets faults or liars.",
     "phases": "Durations in virtual seconds.",
     "phases.warm_s": "The nodes join, without faults.",
     "phases.inject_s": "Faults are injected while users work.",
     "phases.converge_s": "The time limit for the replicas to converge after the faults end.",
+    "phases.idle_s": "The time limit for traffic to return to its idle level after that. Above 0, "
+    "H1 and H2 are checked.",
     "users": "User operations, as totals for the run.",
     "users.writes": "Write commands.",
     "users.batch_count_max": "Most memories in one write.",
@@ -65,8 +83,7 @@ COMMENTS: Final[dict[str, str]] = {
     "users.questions": "Federation-wide recalls, which check P12.",
     "faults": "The probability, from 0 to 1, that a seed includes each fault. Uncomment a line to "
     "set it.",
-    "faults.all": f"Applies to every fault that is not set below, except {_listed(UNDRAWN)}, which "
-    "the guarantees do not cover.",
+    "faults.all": f"Applies to every fault that is not set below, except {_listed(UNDRAWN)}.",
     "liars": "Byzantine nodes.",
     "liars.count": "Number of Byzantine nodes. Issuers are always honest.",
     "liars.kinds": "Attacks, of which each Byzantine node draws up to three. Empty means: "
@@ -89,6 +106,7 @@ COMMENTS: Final[dict[str, str]] = {
     "governance.aggregates": "Private aggregate queries, which check P16. Needs operations = 0 and "
     "no races.",
     "governance.reads": "Rounds of reads of an audited namespace, which check P18.",
+    "governance.commons_policy": "If true, a policy governs the commons, so writers need leases.",
     "durability": "Writes that wait for storage receipts. After the last one, as many disks are "
     "destroyed as its class tolerates.",
     "durability.writes": "Number of such writes. 0 disables this table.",

@@ -10,15 +10,16 @@ import json
 import time
 from collections.abc import Callable
 from contextlib import nullcontext
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, TypeVar
 
 from hive.errors import ConfigError, StoreError
 from hive.node.config import NodeConfig
 from hive.node.presets import datagram_config, peer_config
+from hive.protocol.consensus.service import SubmitCharter
 from hive.protocol.events import Endpoint
 from hive.protocol.peer import Peer
-from hive.trust.identity.issuing import NodePlace
+from hive.trust.identity.issuing import NODE_QUOTA, NodePlace
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
 from hive.wire.randomness import Stream
@@ -37,6 +38,7 @@ from ..peers.faults import catalogue as fault_data
 from ..peers.faults.byzantine import ASKED_FOR, LIES, wrap
 from ..peers.faults.catalogue import Absent, Fault, start_again
 from ..peers.faults.swarm import FaultScope, draw_faults
+from ..peers.governance.charters import upgrade
 from ..peers.governance.policies import race_faults, race_of
 from ..peers.governance.workload import GovernanceWorkload, shortened
 from ..peers.invariants.coverage import Coverage, note_rings
@@ -47,6 +49,7 @@ from ..peers.invariants.guarantees import (
     Guarantees,
     Violation,
 )
+from ..peers.invariants.healing import Healing
 from ..peers.invariants.reach import ReachWorkload
 from ..peers.invariants.residency import law_of
 from ..peers.world import workload as deed_data
@@ -65,11 +68,14 @@ from .line_numbers import line_of
 from .repairs import Scans
 from .revocations import PartialViewRevocations
 from .scenario import SCENARIOS, Scenario, of_plain, to_plain
+from .shapes import org_numbers, places, shape_of, with_drawn_shape
 
 CASE_VERSION: Final = 1
 FEDERATION_COUNT: Final = 8
 """The number of key sets that seeds share, so that a process signs each set's records only once."""
 
+SPARE_IDENTITY_COUNT: Final = 8
+"""Room in a node quota for the new identities that nodes get after disk faults."""
 SEED_END: Final = 1 << 64
 
 _SEED_HINT: Final = "use an unsigned 64-bit integer"
@@ -123,6 +129,7 @@ def parse_case(text: str) -> Case:
         )
     try:
         scenario = of_plain(data["scenario"], str(data["name"]), SCENARIOS, text)
+        scenario = _with_saved_formats(scenario, data["scenario"])
         if not isinstance(data["seed"], int) or not 0 <= data["seed"] < SEED_END:
             line = line_of(text, "", "seed")
             raise ConfigError(f"line {line}: {data['seed']!r} is not a valid seed", hint=_SEED_HINT)
@@ -143,6 +150,15 @@ def parse_case(text: str) -> Case:
         raise ConfigError(
             f"the case has a missing or invalid field: {error}", hint=_CASE_HINT
         ) from None
+
+
+def _with_saved_formats(scenario: Scenario, saved: dict[str, Any]) -> Scenario:
+    """A case that does not name its formats was saved when the old ones were the default."""
+    if not scenario.clients.length and "upgraded_percent" not in saved.get("world", {}):
+        scenario = replace(scenario, world=replace(scenario.world, upgraded_percent=0))
+    if scenario.governance.voters and "pruned_percent" not in saved["governance"]:
+        scenario = replace(scenario, governance=replace(scenario.governance, pruned_percent=0))
+    return scenario
 
 
 def _with_table(scenario: Scenario, table: str, text: str) -> Scenario:
@@ -186,8 +202,9 @@ def _each(
 
 def case_of(scenario: Scenario, seed: int) -> Case:
     """The case that a seed draws in a scenario."""
-    world, phases = scenario.world, scenario.phases
     key = _key(seed)
+    scenario = with_drawn_shape(scenario, key)
+    world, phases = scenario.world, scenario.phases
     if scenario.clients.length:
         draw = draw_fault_script if scenario.clients.coordinated else draw_script
         draw = draw_revocation_script if scenario.clients.revocations else draw
@@ -196,7 +213,10 @@ def case_of(scenario: Scenario, seed: int) -> Case:
         return Case(scenario=scenario, seed=seed, faults=(), deeds=(), script=script)
     first = phases.warm_s * SECOND_US
     last = first + phases.inject_s * SECOND_US
-    scope = FaultScope(_topology(scenario, seed, world.nodes), world.nodes, first, last)
+    topology, issuers = _topology(scenario, seed), org_numbers(world, key)
+    for place in places(world, key, topology):
+        topology.add(place)
+    scope = FaultScope(topology, world.nodes, first, last, tuple(issuers))
     races = scenario.governance.races
     planted = race_faults(race_of(key, races), world.nodes, last) if races else []
     planted += region_loss(scenario.agents, scope, seed)
@@ -211,6 +231,7 @@ def case_of(scenario: Scenario, seed: int) -> Case:
             world.nodes,
             (first, last),
             bound=tuple(prefix for prefix, _ in scenario.residency),
+            issuers=issuers,
         ),
     )
 
@@ -239,6 +260,8 @@ class Outcome:
     traffic: dict[str, int]
     years: tuple[dict[str, Any], ...] = ()
     """The costs of a node at the end of each year, if the scenario has `[years]`."""
+    shape: dict[str, int] = field(default_factory=dict)
+    """The numbers of nodes, organisations and so on. Empty for whole nodes."""
 
     @property
     def is_good(self) -> bool:
@@ -263,6 +286,7 @@ class Outcome:
             "converged_us": self.converged_us,
             "cpu_s": round(self.cpu_s, 4),
             "traffic": self.traffic,
+            "shape": self.shape,
             **({"years": list(self.years)} if self.years else {}),
         }
 
@@ -320,6 +344,8 @@ class Trial:
         self.reach = ReachWorkload(self.world, questions, self.promises) if questions else None
         self.scans = Scans(self.world, self.promises, case.faults)
         self.clones = Clones(self.world, self.promises, case.faults)
+        idle_s = scenario.phases.idle_s
+        self.healing = Healing(self.world, self.promises, idle_s) if idle_s else None
         self._loss = Loss(rate_ppm=int(scenario.world.loss * MILLION))
         self._active: dict[int, Fault] = {}
         self._fault_counts: dict[str, int] = {}
@@ -329,7 +355,7 @@ class Trial:
         began = time.process_time()
         converged_us = None
         try:
-            with young_only() if self.agents or self.years else nullcontext():
+            with young_only() if self.agents or self.years or self.healing else nullcontext():
                 converged_us = self._run_phases(on_second)
         except StormError as storm:
             self.promises.stormed(self.world.nodes[storm.number], str(storm))
@@ -364,6 +390,8 @@ class Trial:
         if self.years is not None and not left and not self.years.run():
             return None
         self.promises.conclude()
+        if self.healing is not None:
+            self.healing.conclude()
         self.revocations.conclude()
         self.scans.conclude()
         self.clones.conclude()
@@ -373,6 +401,8 @@ class Trial:
             self.collection.conclude()
         for workload in self._workloads():
             workload.conclude()
+        if self.healing is not None:
+            self.healing.check_idle()
         return converged_us
 
     def _should_stop(self) -> bool:
@@ -388,18 +418,26 @@ class Trial:
         if any([self.scans.tick(), self.clones.tick(), self.revocations.tick()]):
             return True
         has_recovered = self.governance is None or self.governance.recover()
-        return not has_recovered or bool(self.promises.unconverged())
+        is_healing = self.healing is not None and self.healing.tick()
+        return is_healing or not has_recovered or bool(self.promises.unconverged())
 
     def _start(self) -> None:
         """Starts the nodes 100 ms apart. Each bootstraps from up to three running nodes."""
         stream = Stream(_key(self.case.seed), "bootstrap")
         absent = [fault.node for fault in self.case.faults if isinstance(fault, Absent)]
+        self._draw_formats()
         for node in self.world.nodes:
             self.world.run(node.number * SECOND_US // 10)
             if node.number not in absent:
                 earlier = [other for other in self.world.nodes[: node.number] if other.is_up]
                 known = [other.identity.endpoint for other in stream.sample(earlier, 3)]
                 self.world.start(node, known)
+
+    def _draw_formats(self) -> None:
+        """Founds some federations on the current formats. A governance log upgrades by itself."""
+        world, percent = self.world, self.case.scenario.world.upgraded_percent
+        if self.governance is None and Stream(world.seed, "formats").below(100) < percent:
+            world.start_commands.append(SubmitCharter(upgrade(world.federation)))
 
     def _timeline(self) -> list[tuple[int, Callable[[], None]]]:
         """All scheduled faults and actions in time order. Ties are broken deterministically."""
@@ -475,6 +513,8 @@ class Trial:
         for node in world.nodes:
             world.links.note_drops(node)
             note_rings(world, node)
+        if any(node.is_up and node.machine.core.formats.is_upgraded for node in world.nodes):
+            world.note("current formats")
         traffic = world.network.traffic_table()
         return Outcome(
             scenario=self.case.scenario.name,
@@ -490,10 +530,11 @@ class Trial:
             cpu_s=cpu_s,
             traffic={pair: row.bytes_count for pair, row in traffic.items()},
             years=tuple(self.years.years) if self.years else (),
+            shape=shape_of(self.case.scenario),
         )
 
 
-def _topology(scenario: Scenario, seed: int, count: int = 0) -> Topology:
+def _topology(scenario: Scenario, seed: int) -> Topology:
     world = scenario.world
     config = TopologyConfig(
         regions=world.regions,
@@ -504,14 +545,18 @@ def _topology(scenario: Scenario, seed: int, count: int = 0) -> Topology:
     matrix = None
     if scenario.matrix_text:
         matrix = matrix_of_round_trips(scenario.matrix_text, world.clusters, _key(seed))
-    topology = Topology(config, matrix)
-    topology.add_spread(count)
-    return topology
+    return Topology(config, matrix)
 
 
 def _build(case: Case, make: PeerFactory, journal: Journal | None) -> World:
     scenario, settings = case.scenario, case.scenario.world
-    federation = found(settings.orgs, f"{case.seed % FEDERATION_COUNT}")
+    orgs = org_numbers(settings, _key(case.seed))
+    federation = found(
+        settings.orgs,
+        f"{case.seed % FEDERATION_COUNT}",
+        node_quota=max(NODE_QUOTA, max(map(orgs.count, orgs)) + SPARE_IDENTITY_COUNT),
+        holder_count=settings.root_holders,
+    )
     topology = _topology(scenario, case.seed)
     node = NodeConfig(network=settings.network)
     law = law_of(dict(scenario.residency))
@@ -526,10 +571,9 @@ def _build(case: Case, make: PeerFactory, journal: Journal | None) -> World:
         make=make,
         journal=journal,
     )
-    for number in range(settings.nodes):
-        name = settings.orgs[number % len(settings.orgs)]
+    for number, place in enumerate(places(settings, _key(case.seed), topology)):
+        name = settings.orgs[orgs[number]]
         org = federation.orgs[name]
-        place = topology.place_of_turn(number)
         region = topology.regions[place.region]
         identity = Identity(
             org=name,

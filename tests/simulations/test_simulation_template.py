@@ -30,7 +30,8 @@ def test_scenarios_lists_every_built_in_scenario() -> None:
     assert [each["name"] for each in listed] == files
     lines = simulate("scenarios").stdout.splitlines()[1:]
     assert [line.split(maxsplit=2) for line in lines] == [
-        [each.name, str(each.world.nodes), each.about] for each in map(load, files)
+        [each.name, str(each.shape.nodes_max or each.world.nodes), each.about]
+        for each in map(load, files)
     ]
 
 

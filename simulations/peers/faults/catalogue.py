@@ -322,7 +322,7 @@ class PartialView(Fault):
 
     def issuer(self, world: World) -> Node:
         """The node that holds the issuer key."""
-        return world.nodes[self.node % len(world.federation.orgs)]
+        return world.issuer_of(self.node)
 
     def begin(self, world: World) -> None:
         issuer = self.issuer(world).number

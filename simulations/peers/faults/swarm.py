@@ -59,11 +59,15 @@ class FaultScope:
     node_count: int
     from_us: int
     until_us: int
+    orgs: tuple[int, ...] = ()
+    """The index of each node's organisation."""
 
 
 UP_MEAN_US: Final = 20 * SECOND_US
 DOWN_MEAN_US: Final = 4 * SECOND_US
 """The mean uptime and downtime of a node under churn."""
+LONG_US: Final = 45 * SECOND_US
+"""Longer than freshness, a lease and the time to declare a node dead."""
 
 
 class Span(TypedDict):
@@ -97,6 +101,14 @@ class FaultDraws:
         shortest = min(low_s * SECOND_US, longest)
         return {"at_us": at_us, "for_us": self.between(shortest, longest)}
 
+    def long_span(self) -> Span:
+        """Draws a span of at least `LONG_US` and half the inject phase, or else the whole phase."""
+        scope = self.scope
+        phase_us = scope.until_us - scope.from_us
+        for_us = self.between(min(max(LONG_US, phase_us // 2), phase_us), phase_us)
+        # It ends when healing begins, so that the time limit for convergence counts from its end.
+        return {"at_us": scope.until_us - for_us, "for_us": for_us}
+
     def session(self, mean_us: int) -> int:
         """Draws a heavy-tailed duration with this mean (Weibull, shape 1/2)."""
         root = exponential(self._stream.below(1 << 31), MILLION)
@@ -117,6 +129,16 @@ class FaultDraws:
         return self.scope.topology.within(
             region=self.between(0, len(self.scope.topology.regions) - 1)
         )
+
+    def failure_domain(self) -> tuple[int, ...]:
+        """The nodes of a random region, cluster or organisation; none if that would be all."""
+        node, topology, orgs = self.node(), self.scope.topology, self.scope.orgs
+        nodes = (
+            topology.within(region=topology.place(node).region),
+            topology.within(cluster=topology.place(node).cluster),
+            tuple(number for number, org in enumerate(orgs) if org == orgs[node]),
+        )[self.between(0, 2)]
+        return nodes if len(nodes) < self.scope.node_count else ()
 
     def others(self, ones: Sequence[int]) -> tuple[int, ...]:
         """All nodes except `ones`."""
@@ -153,6 +175,33 @@ def _isolated(draws: FaultDraws) -> Iterator[Fault]:
 
 def _region_cut(draws: FaultDraws) -> Iterator[Fault]:
     return _split(draws, draws.region())
+
+
+def _long_partition(draws: FaultDraws) -> Iterator[Fault]:
+    """Cuts off a failure domain, or half of the nodes. Sometimes a second cut crosses the first."""
+    half = draws.scope.node_count // 2
+    for _ in range(2 if draws.hits(MILLION // 6) else 1):
+        ones = draws.failure_domain() or draws.some(half, half)
+        if ones:
+            cut = Cut(sources=ones, destinations=draws.others(ones))
+            yield NetworkFault(name=draws.name, disturbance=cut, **draws.long_span())
+
+
+def _long_outage(draws: FaultDraws) -> Iterator[Fault]:
+    span = draws.long_span()
+    for node in draws.failure_domain() or draws.some(1, draws.scope.node_count // 3):
+        yield Crash(name=draws.name, node=node, **span)
+
+
+def _overload(draws: FaultDraws) -> Iterator[Fault]:
+    """Some nodes handle fewer events than they get, so their queues grow.
+
+    Usually the first node is among them, because it is an issuer and a voter.
+    """
+    nodes = draws.some(1, draws.scope.node_count // 4)
+    for node in dict.fromkeys((0, *nodes[1:]) if draws.hits(2 * MILLION // 3) else nodes):
+        cost_us = draws.between(100, 1_000) * MILLISECOND_US
+        yield Processor(name=draws.name, node=node, cost_us=cost_us, **draws.long_span())
 
 
 def _partial(draws: FaultDraws) -> Iterator[Fault]:
@@ -461,6 +510,9 @@ DRAWS: Final[dict[str, Draw]] = {
         ),
         4,
     ),
+    "long partition": _long_partition,
+    "long outage": _long_outage,
+    "overload": _overload,
 }
 """Every fault class, by its name in scenarios and reports."""
 

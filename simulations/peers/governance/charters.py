@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hive.protocol.consensus.charter import ENABLE, VOTERS, Charter, SignedCharter
+from hive.protocol.consensus.charter import ENABLE, UPGRADE_ACTION, VOTERS, Charter, SignedCharter
 from hive.protocol.consensus.entries import Entry, Voter
 from hive.trust.envelope import Signed
 from hive.trust.records import NodeRecord
@@ -15,6 +15,11 @@ from ..world.federation import FOUNDED_MS, Federation
 def enable(federation: Federation, voters: Iterable[Signed[NodeRecord]], faults: int = 0) -> bytes:
     """The argument of `SubmitCharter` that starts the log."""
     return charter(federation, ENABLE, None, voters, faults).to_body()
+
+
+def upgrade(federation: Federation) -> bytes:
+    """The argument of `SubmitCharter` that switches on the current formats without a log."""
+    return charter(federation, UPGRADE_ACTION, None, ()).to_body()
 
 
 def charter(
@@ -30,7 +35,7 @@ def charter(
         Charter(
             action=action,
             root=federation.root.id,
-            generation=(last.generation if last else 0) + (action != VOTERS),
+            generation=(last.generation if last else 0) + (action not in (VOTERS, UPGRADE_ACTION)),
             index=last.index if last else 0,
             head=last.hash if last else federation.id,
             at_ms=last.at_ms if last else FOUNDED_MS,
@@ -39,6 +44,6 @@ def charter(
             issuers=issuers,
         )
     )
-    for org in federation.orgs.values():
+    for org in federation.holders:
         signed = signed.signed(org.key_of(f"{org.label}/{org.name}-root"))
     return signed

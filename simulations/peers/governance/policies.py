@@ -7,7 +7,7 @@ write was judged by the newest epoch that any node holds active at that instant.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
@@ -67,19 +67,21 @@ def race_faults(race: str, node_count: int, end_us: int) -> list[Fault]:
     return faults
 
 
-def enact(cluster: Cluster, node: Node, source: str) -> None:
-    """Proposes a policy on a node, and approves it as that node's organisation."""
+def enact(cluster: Cluster, node: Node, source: str, approvers: Sequence[str] = ()) -> None:
+    """Proposes a policy on a node, and approves it as these organisations or as the node's own."""
     if not node.is_up:
         return
-    org = cluster.world.federation.orgs[node.identity.org]
+    orgs = [cluster.world.federation.orgs[name] for name in approvers or (node.identity.org,)]
     core, now = node.machine.core, cluster.world.now(node)
-    if (issuer := core.live_chain(org.issuer.id, now)) is None:
+    issuers = [(chain, x.issuer_key) for x in orgs if (chain := core.live_chain(x.issuer.id, now))]
+    if not issuers:
         return
     proposal = policy_proposal(core, source, now)
-    vote = Propose(VOTE, signed_vote(proposal.id, issuer, org.issuer_key).to_body())
 
     def approve(answer: Answer) -> None:
-        cluster.ask(node, vote, lambda answer: None)
+        for issuer, key in issuers:
+            vote = Propose(VOTE, signed_vote(proposal.id, issuer, key).to_body())
+            cluster.ask(node, vote, lambda answer: None)
 
     cluster.ask(node, Propose(PROPOSE, proposal.to_body()), approve)
 

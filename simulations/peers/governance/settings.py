@@ -18,7 +18,7 @@ GOVERNANCE_SITUATIONS: Final = (
     *(f"voter lied: {lie}" for lie in LIES),
     *("leader changed", "voters changed", "snapshot installed", "log reset"),
     *("log pruned", "final answer from roots", "answer needs an archive"),
-    *("late write hidden", "policy activated", "policy replaced"),
+    *("late write hidden", "policy activated", "policy replaced", "commons governed"),
     *(f"policy race: {race}" for race in RACES),
     *AGGREGATE_SITUATIONS,
     *READ_SITUATIONS,
@@ -49,12 +49,14 @@ class GovernanceSettings:
     """
     aggregates: int = 0
     """The number of aggregate queries. The log is then also reset, so set `operations` to 0."""
-    pruned_percent: int = 0
+    pruned_percent: int = 75
     """The percentage of seeds that upgrade the log, which enables pruning and anchor roots."""
     reads: int = 0
     """Rounds of local and federation-wide reads of an audited namespace."""
     backdated_forgets: int = 0
     """If 1, a node in the upgraded seeds backdates a forget to evade an approval policy."""
+    commons_policy: bool = False
+    """Whether a policy governs the commons, so that every writer there needs a lease."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:

@@ -34,7 +34,7 @@ from .cluster import Cluster
 from .counter import INCREMENT, TOKEN_BYTES, Operation, is_linearizable
 from .lying_voter import LyingVoter
 from .past import PastCheck, backdate
-from .policies import PolicyRace, race_of
+from .policies import PolicyRace, enact, race_of
 from .reads import AuditWorkload
 from .settings import GovernanceSettings
 
@@ -99,6 +99,7 @@ class GovernanceWorkload:
         return [
             (enable_us, self._enable),
             *((at_us, self._upgrade) for at_us in upgrades),
+            *([(enable_us + 4 * SECOND_US, self._govern)] if settings.commons_policy else ()),
             *(self._race.actions(first_us, last_us) if self._race else ()),
             *(self._aggregates.actions(first_us, last_us) if self._aggregates else ()),
             *(self._reads.actions(first_us, last_us) if self._reads else ()),
@@ -121,6 +122,10 @@ class GovernanceWorkload:
             log = self.cluster.log(node)
             if log.is_leader and not log.ledger.is_upgraded:
                 self._world.ask(node, Propose(UPGRADE, bytes([NEW_FORMATS])))
+
+    def _govern(self) -> None:
+        source = f'namespace = "{COMMONS}"\nrefuse_credentials = true\n'
+        enact(self.cluster, self._world.nodes[0], source, list(self._world.federation.orgs))
 
     def _change_voters(self, node: Node) -> None:
         if node.is_up:
@@ -220,6 +225,8 @@ class GovernanceWorkload:
             is_proposed = all(int.from_bytes(each, "big") < len(self._history) for each in tokens)
             self._expect("G1", is_proposed, node, "a forged command was applied")
             self._expect("G1", len(set(tokens)) == len(tokens), node, "a command was applied twice")
+        if any(node.machine.core.policies.of(COMMONS) for node in self.cluster.running):
+            self._world.note("commons governed")
         if self._backdating:
             self._backdating.conclude()
         self._past.look()

@@ -66,6 +66,8 @@ PROMISES: Final[dict[str, str]] = {
     "G1": "the governance log is linearizable, and recovers when the faults end",
     "G2": "garbage is collected without losing or reviving data, and no lifetime cap is reached",
     "M1": "a live, reachable node is not declared dead",
+    "H1": "after healing, the overlay joins up and writes are accepted again",
+    "H2": "after healing, traffic returns to its idle level, and no work was multiplied",
     "C1": "in a coordinated namespace, keys are linearizable and a claim has one holder",
     "N1": "a backlog shrinks while a link is up, and bulk data does not starve claims",
     "L1": "whole nodes answer as the reference model of a memory's life cycle does",

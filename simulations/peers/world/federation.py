@@ -31,6 +31,7 @@ from hive.trust.identity.issuing import (
 )
 from hive.trust.records import (
     AGENT_LIFE_MS,
+    KEY_COUNT_MAX,
     AgentRecord,
     IssuerRecord,
     NodeRecord,
@@ -166,7 +167,7 @@ def _everything(org: str) -> tuple[Capability, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Federation:
-    """A root record, of which every organisation holds a key, and the organisations."""
+    """A root record and the organisations."""
 
     root: Signed[RootRecord]
     orgs: dict[str, Org] = field(default_factory=dict, hash=False)
@@ -176,6 +177,11 @@ class Federation:
     def id(self) -> FederationId:
         """The federation's id, which is that of its first root record."""
         return federation_of(self.root)
+
+    @property
+    def holders(self) -> list[Org]:
+        """The organisations that hold a root key."""
+        return [self.orgs[each.holder] for each in self.root.record.keys]
 
     @property
     def records(self) -> tuple[bytes, ...]:
@@ -201,14 +207,16 @@ def found(
     node_quota: int = NODE_QUOTA,
     threshold: int = 0,
     key_of: KeyOf = key,
+    holder_count: int = KEY_COUNT_MAX,
 ) -> Federation:
-    """Founds a federation in which each organisation has one root key and a freshness issuer.
+    """Founds a federation whose first `holder_count` organisations each have a root key.
 
     `node_quota` is the number of nodes that each may have. `threshold` is the number of
-    organisations needed to sign a root record or attest freshness; 0 means a majority.
+    holders needed to sign a root record or attest freshness; 0 means a majority.
     """
-    needed = threshold or len(names) // 2 + 1
-    founders = [_Founder(name, label, node_quota, key_of) for name in names]
+    members = [_Founder(name, label, node_quota, key_of) for name in names]
+    founders = members[:holder_count]
+    needed = threshold or len(founders) // 2 + 1
     holders = [founder.key("root") for founder in founders]
     root = sign_record(
         first_root(
@@ -223,7 +231,7 @@ def found(
         ),
         *holders,
     )
-    return Federation(root, {founder.name: founder.found(root, holders) for founder in founders})
+    return Federation(root, {member.name: member.found(root, holders) for member in members})
 
 
 @dataclass(frozen=True, slots=True)

@@ -117,6 +117,8 @@ class World:
         self.wraps: dict[int, Wrap] = {}
         self.on_start: list[Callable[[Peer, Node], None]] = []
         """Called with each new peer before it recovers."""
+        self.start_commands: list[Command] = []
+        """What each node is asked when it starts, after it has admitted its records."""
         self.surrounded: dict[int, None] = {}
         self.flipped: dict[DeltaId, None] = {}
         self.seed = seed
@@ -194,6 +196,8 @@ class World:
         agents = (agent.to_bytes() for agent in node.identity.agents)
         known = (*self.federation.records, node.records[0], *agents)
         self.ask(node, AdmitRecords(known))
+        for command in self.start_commands:
+            self.ask(node, command)
         self.put(0, node.number, node.number, LocalEvent(node.boot, Ticked()))
         if bootstrap:
             self.ask(node, Join(tuple((at.host, at.port) for at in bootstrap)))
@@ -242,6 +246,11 @@ class World:
     def number_of(self, peer: PeerId) -> int | None:
         """The node number of a peer, or None if it is unknown."""
         return self._numbers.get(peer)
+
+    def issuer_of(self, number: int) -> Node:
+        """The node that holds the issuer key of a node's organisation."""
+        org = self.nodes[number].identity.org
+        return next(x for x in self.nodes if x.identity.is_issuer and x.identity.org == org)
 
     # Event delivery.
 

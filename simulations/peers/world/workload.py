@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
 from typing import Any, Final
 
@@ -161,10 +162,12 @@ def draw_user_actions(
     span: tuple[int, int],
     *,
     bound: tuple[str, ...] = (),
+    issuers: Sequence[int] = (),
 ) -> tuple[UserAction, ...]:
     """Draws a seed's user actions, in time order.
 
-    Every second write or forget goes to one of the region-restricted prefixes in `bound`.
+    Every second write or forget goes to one of the region-restricted prefixes in `bound`. `issuers`
+    has the number of each node's issuer; by default, organisations are assigned in turn.
     """
     stream = Stream(seed, "users")
     first_us, last_us = span
@@ -191,7 +194,7 @@ def draw_user_actions(
     if bound:
         deeds = [_restricted(deed, number, bound) for number, deed in enumerate(deeds)]
     for of in stream.sample(range(node_count), config.revoke_count):
-        deeds.append(Revoke(at_us=when(), node=of % len(orgs), of=of))
+        deeds.append(Revoke(at_us=when(), node=issuers[of] if issuers else of % len(orgs), of=of))
     return tuple(sorted(deeds, key=lambda deed: (deed.at_us, deed.node, repr(deed))))
 
 

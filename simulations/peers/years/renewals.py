@@ -38,7 +38,7 @@ def renewed(federation: Federation, step: int) -> Federation:
 
 
 def _holders(federation: Federation, number: int) -> list[Ed25519Key]:
-    return [root_key(org, number) for org in federation.orgs.values()]
+    return [root_key(org, number) for org in federation.holders]
 
 
 def _next_root(federation: Federation, at_ms: int) -> Signed[RootRecord]:
