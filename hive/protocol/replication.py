@@ -373,7 +373,10 @@ class Replication(Component):
     def _place(self, peer: PeerId, layer: int) -> gossip.Place:
         known = self._handshakes.known.get(peer)
         org = known.chain.org if known is not None else b""
-        return gossip.Place(org, self.core.contacts.regions.get(peer) or "", layer)
+        region = self.core.contacts.regions.get(peer) or ""
+        place = self._hierarchy.place_of(peer) if layer == RING else None
+        is_in_other_cluster = place is not None and not place.shares_cluster(self._hierarchy.place)
+        return gossip.Place(org, region, layer, is_in_other_cluster)
 
     def wants_stream(self, known: KnownPeer) -> bool:
         """Whether to keep a stream to a contact. In a full mesh that holds for all of them."""

@@ -221,6 +221,7 @@ class Handshakes:
         self.change_count = 0
         """Increases whenever a contact is added, removed or changes state."""
         self._checked_version: tuple[int, int] | None = None
+        self._seen_return_count = 0
         self._soon_at = self._rest_at = MonotonicUs(0)
         self.wants_stream = wants_stream
         """Whether to keep a stream to a contact. Replication supplies this."""
@@ -540,6 +541,9 @@ class Handshakes:
 
     def ticked(self, now: Now) -> tuple[Effects, list[PeerId], list[KnownPeer]]:
         """Runs upkeep. Returns effects, peers whose handshake timed out, and expired contacts."""
+        if self._seen_return_count != self._core.freshness.return_count:
+            self._seen_return_count = self._core.freshness.return_count
+            self._redial_lost(now)
         if now.monotonic_us < self.deadline:
             return [], [], []
         self._soon_at = MonotonicUs(now.monotonic_us + self._config.repeat_interval_us)
@@ -560,6 +564,14 @@ class Handshakes:
         rest_at = min(dues, default=now.monotonic_us + self._config.rest_interval_us)
         self._rest_at = MonotonicUs(max(rest_at, self._soon_at))
         return effects, late, ended
+
+    def _redial_lost(self, now: Now) -> None:
+        """Greets lost contacts once without their backoff, because a partition may have healed."""
+        recent_at = now.monotonic_us - self._config.redial_interval_us
+        for _, known in self.known.items():
+            if known.record and known.dialled_at is not None and known.dialled_at < recent_at:
+                known.dialled_at = None
+                self._arm(now)
 
     def _next_upkeep_at(self, known: KnownPeer, now: Now) -> int:
         """When this contact next needs upkeep, unless something changes first."""

@@ -49,6 +49,7 @@ from hive.wire.ids import Digest, Inception, PeerId, digest, peer_id
 
 _HELD_COUNT_MAX: Final = 1_024
 _BOOT_BITS: Final = 32
+_SETTLED_FACTOR: Final = 3
 _ORG_MARK: Final = "@"
 """Begins the name of an organisation's records; no namespace contains it."""
 
@@ -154,6 +155,7 @@ class Providers:
         """Returns the organisations whose nodes to look up in the DHT of the given regions."""
         self._org_reads: dict[str, tuple[int, int]] = {}
         """For each organisation, when it is read next and the interval before that read."""
+        self._seen_return_count = 0
         self._handshakes = handshakes
         self._provided: dict[str, _Provided] = {}
         self._unsigned: dict[Token, tuple[str, ProviderRecord]] = {}
@@ -334,6 +336,9 @@ class Providers:
 
     def _seek_orgs(self, told: Told, now: Now) -> None:
         """Looks up organisations' nodes, and repeats with backoff to find late publishers."""
+        if self._seen_return_count != self._core.freshness.return_count:
+            self._seen_return_count = self._core.freshness.return_count
+            self._restart_org_reads(now)
         names = [_org_name(org) for org in self.orgs_sought(self._scope.regions)]
         self._org_reads = {name: self._org_reads.get(name, (0, 0)) for name in names}
         for name, (due_at, waited_us) in self._org_reads.items():
@@ -342,6 +347,27 @@ class Providers:
                 wait_us = min(longer_us, self._config.org_interval_us)
                 self._org_reads[name] = now.monotonic_us + wait_us, wait_us
                 self._read(name, told)
+
+    def _restart_org_reads(self, now: Now) -> None:
+        """A partition may have healed, and holders that started during it have never met.
+
+        The reads wait for the next check, so that the routing table has healed too.
+        """
+        wait_us = self._config.look_interval_us
+        self._org_reads = {
+            name: (min(due_at, now.monotonic_us + wait_us), min(waited_us, wait_us))
+            for name, (due_at, waited_us) in self._org_reads.items()
+        }
+
+    def _reschedule_org_read(self, name: str, now: Now, *, has_met_all: bool) -> None:
+        """Backs off faster once a repeated read has found only contacts."""
+        config, (due_at, waited_us) = self._config, self._org_reads[name]
+        if not has_met_all:  # perhaps a partition
+            due_at = min(due_at, now.monotonic_us + config.seek_interval_us)
+        elif waited_us > config.look_interval_us:
+            waited_us = min(_SETTLED_FACTOR * waited_us, config.org_interval_us)
+            due_at = now.monotonic_us + waited_us
+        self._org_reads[name] = due_at, waited_us
 
     def _read(self, name: str, told: Told) -> None:
         token = self._core.tokens.fresh()
@@ -407,10 +433,8 @@ class Providers:
         named = [each for each in named if not self._scope.excludes(_peer_of(each))]
         if name.startswith(_ORG_MARK):
             unmet = self._unmet([each for each in named if _org_name(each.record.org) == name])
-            if (unmet or len(named) < 2) and name in self._org_reads:  # perhaps a partition
-                due_at, waited_us = self._org_reads[name]
-                soon = now.monotonic_us + self._config.seek_interval_us
-                self._org_reads[name] = min(due_at, soon), waited_us
+            if name in self._org_reads:
+                self._reschedule_org_read(name, now, has_met_all=not unmet and len(named) > 1)
             return unmet, []
         named.sort(key=lambda each: self._preference(each, name))
         chosen = in_turn(named, lambda each: each.record.org)[: self._config.holders_max]

@@ -10,6 +10,7 @@ from hive.protocol.messages import MESSAGE_BYTES
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 
 MEBIBYTE = 1_024 * 1_024
+_MAY_BE_ZERO = ("mesh_max", "outlook_count", "successor_retry_us")
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -28,7 +29,11 @@ class ViewConfig:
     """The number of *outlooks*: extra lazy links to random peers of other organisations. One is
     replaced per shuffle. 0–4."""
     guest_max: int = 8
-    """The number of *guests*: peers that use this node as an outlook. More are declined. 2–32."""
+    """The number of *guests*: peers that use this node as an outlook or a successor. More are
+    declined. 2–32."""
+    successor_retry_us: int = 30 * SECOND_US
+    """Upper bound of the backoff between requests to a successor (see `successors`). With 0 a view
+    has no successors, which suits only a static overlay."""
     join_walk_hops: int = 6
     """Length of a newcomer's random walk (the paper's ARWL)."""
     passive_walk_hops: int = 3
@@ -54,7 +59,7 @@ class ViewConfig:
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
-            if getattr(self, name) < (0 if name in ("mesh_max", "outlook_count") else 1):
+            if getattr(self, name) < (0 if name in _MAY_BE_ZERO else 1):
                 raise ConfigError(f"{name} is too small")
         if self.fill_rest_us < self.fill_interval_us:
             raise ConfigError("fill_rest_us must not be below fill_interval_us")

@@ -137,6 +137,10 @@ class Disseminator:
     def _view(self, peer: PeerId) -> PartialView:
         return self.ring if self._layers.get(peer) == RING else self.cell
 
+    def _view_with_link(self, peer: PeerId) -> PartialView:
+        """The view that knows of the peer's stream, which may outlive its membership there."""
+        return next((x for x in (self.cell, self.ring) if x.has_link(peer)), self._view(peer))
+
     # Interest.
 
     def wants(self, namespace: str) -> bool:
@@ -216,6 +220,7 @@ class Disseminator:
         match event:
             case MemberKnown():
                 self._layers[event.member] = event.place.layer
+                effects += self._move_link(event.member, event.place, now)
                 effects += self._view(event.member).handle(event, now)
                 effects += self._update_interest()
             case MemberLost():
@@ -225,7 +230,7 @@ class Disseminator:
             case LinkOpened():
                 effects += self._open(event, now)
             case LinkClosed():
-                effects += self._view(event.peer).handle(event, now)
+                effects += self._view_with_link(event.peer).handle(event, now)
                 self.tree.unlinked(event.peer)
                 effects += self._update_interest()
             case LinkPinned():
@@ -258,8 +263,23 @@ class Disseminator:
         self.tree.linked(event.peer, event.place, now)
         if event.peer in self.tree.links:
             self.tree.links[event.peer].told = None
+        return [*self._send_interest(event.peer), *self._seat(event, now)]
+
+    def _move_link(self, peer: PeerId, place: Place, now: Now) -> Sequence[Effect]:
+        """Hands an open stream, such as a pinned one, to the view of the peer's new layer.
+
+        Otherwise that view would wait in vain for the stream to open, and evict the peer.
+        """
+        if peer in self.tree.links:
+            self.tree.links[peer].place = place
+        former = self._view_with_link(peer)
+        if former is self._view(peer):
+            return ()
+        return [*former.handle(LinkClosed(peer), now), *self._seat(LinkOpened(peer, place), now)]
+
+    def _seat(self, event: LinkOpened, now: Now) -> Sequence[Effect]:
         view, is_only_pinned = self._view(event.peer), self._is_only_pinned(event.peer)
-        effects = [*self._send_interest(event.peer), *view.handle(event, now)]
+        effects = view.handle(event, now)
         if is_only_pinned:
             view.unseat_guest(event.peer)
         return effects

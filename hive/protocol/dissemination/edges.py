@@ -178,8 +178,10 @@ class Trees:
         return self.of(namespace).setdefault(link.peer, Edge(self._begins_eager(link)))
 
     def _begins_eager(self, link: Link) -> bool:
-        is_apart = self._views.is_in_mesh(link.peer) or self._views.is_guest(link.peer)
-        return not (link.is_far or is_apart)
+        if link.is_far or self._views.is_in_mesh(link.peer):
+            return False
+        # A cluster that got only digests from its region would fetch the delta from another region.
+        return link.place.is_in_other_cluster or not self._views.is_guest(link.peer)
 
     def forget(self, peer: PeerId) -> None:
         """Removes the peer's edge from every tree."""

@@ -19,6 +19,7 @@ class Place:
     org: bytes
     region: str
     layer: int
+    is_in_other_cluster: bool = False
 
 
 @dataclass(frozen=True, slots=True)

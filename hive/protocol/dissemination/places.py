@@ -27,8 +27,8 @@ class Seat:
 
 
 class Places:
-    """The three kinds of slot in a view: active neighbours, *outlooks* (digest-only links that this
-    node chose) and *guests* (peers that chose this node as an outlook).
+    """The slots of a view: active neighbours, *outlooks* and *successors* (digest-only links that
+    this node chose), and *guests* (peers that chose this node for such a link).
 
     No organisation may exceed its share of the active slots. Other regions together get at most
     half while local members can fill the rest, so that a delta that reaches a region spreads in it.
@@ -39,11 +39,12 @@ class Places:
         self._region = region
         self.active: dict[PeerId, Seat] = {}
         self.outlooks: dict[PeerId, Seat] = {}
+        self.successors: dict[PeerId, Seat] = {}
         self.guests: dict[PeerId, Seat] = {}
 
     def groups(self) -> tuple[dict[PeerId, Seat], ...]:
-        """The active, outlook and guest slots."""
-        return self.active, self.outlooks, self.guests
+        """The active, outlook, successor and guest slots."""
+        return self.active, self.outlooks, self.successors, self.guests
 
     def find(self, peer: PeerId) -> Seat | None:
         """The peer's slot in any group, or None."""

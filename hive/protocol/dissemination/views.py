@@ -14,6 +14,8 @@ hive adds defences against the Sybil and eclipse attacks in gossipsub's evaluati
 - `own_choice_min` slots are reserved for peers that this node chose.
 - A few *outlooks*, random peers of other organisations that change with each shuffle, exchange
   digests with this node, so that its neighbours cannot withhold deltas.
+
+HyParView does not rejoin two groups whose views are full. The links in `successors` do that.
 """
 
 from __future__ import annotations
@@ -48,6 +50,7 @@ from hive.protocol.dissemination.messages import (
     ViewMessage,
 )
 from hive.protocol.dissemination.places import Places, Seat
+from hive.protocol.dissemination.successors import Successors
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Received, Ticked, earliest
 from hive.wire.clock import MonotonicUs, Now
@@ -56,6 +59,10 @@ from hive.wire.randomness import Stream
 from hive.wire.schema import label_of_untrusted
 
 AS_OUTLOOK, AS_ANY, IN_NEED = 0, 1, 2
+"""The urgency of a `Neighbour` request."""
+AS_SUCCESSOR = -1
+"""Sent as `AS_OUTLOOK`, because the receiver treats both alike."""
+_DIGEST_ONLY = (AS_OUTLOOK, AS_SUCCESSOR)
 
 
 class PartialView:
@@ -70,6 +77,7 @@ class PartialView:
         self._place = place
         self._stream = stream
         self._places = Places(config, place.region)
+        self._successors = Successors(config, own, place.region)
         self._members: dict[PeerId, Place] = {}
         self._passive: BoundedMap[PeerId, None] = BoundedMap(config.passive_max)
         self._asked: dict[PeerId, tuple[int, MonotonicUs]] = {}
@@ -84,10 +92,10 @@ class PartialView:
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """When the next fill attempt or shuffle is due."""
+        """When the next fill attempt, shuffle or review of the successors is due."""
         if not self._members or self.is_mesh:
             return None
-        return earliest(self._fill_at, self._shuffle_at)
+        return earliest(self._fill_at, self._shuffle_at, self._successors.deadline)
 
     @property
     def active(self) -> tuple[PeerId, ...]:
@@ -111,8 +119,12 @@ class PartialView:
         return self._places.find(peer) is not None
 
     def is_guest(self, peer: PeerId) -> bool:
-        """Whether the link carries only digests, because the peer is an outlook or a guest."""
+        """Whether the link carries only digests, because the peer has no active slot."""
         return not self.is_mesh and peer not in self._places.active
+
+    def has_link(self, peer: PeerId) -> bool:
+        """Whether this view was told of an open stream to the peer."""
+        return peer in self._linked
 
     def unseat_guest(self, peer: PeerId) -> None:
         """Frees a guest's slot without closing its stream."""
@@ -148,6 +160,7 @@ class PartialView:
             return
         is_first = not self._members
         self._members[peer] = place
+        self._successors.changed(now_us)
         self._update_mode(now_us)
         if self.is_mesh:
             self._out.append(LinkWanted(peer))
@@ -181,6 +194,7 @@ class PartialView:
 
     def _remove_member(self, peer: PeerId, now_us: MonotonicUs) -> None:
         self._members.pop(peer, None)
+        self._successors.changed(now_us)
         self._passive.pop(peer)
         self._asked.pop(peer, None)
         if self._places.pop(peer) is not None:
@@ -206,7 +220,7 @@ class PartialView:
             self._out += map(LinkUnwanted, non_members[self._config.guest_max :])
             return
         asked = self._asked.pop(peer, None)
-        if asked is not None and self._places.find(peer) is None:
+        if asked is not None and self._lacks_slot(peer, asked[0]):
             self._take(peer, asked[0], now_us)
         place = self._places.admit_guest(peer, now_us, is_linked=True)
         if place is None:
@@ -297,7 +311,7 @@ class PartialView:
         if self._is_banned(sender, now_us):
             return False
         asked = self._asked.pop(sender, None)
-        is_asked = asked is not None and asked[0] != AS_OUTLOOK
+        is_asked = asked is not None and asked[0] not in _DIGEST_ONLY
         if not self._makes_room(sender, now_us, is_asked=is_asked, is_in_need=urgency == IN_NEED):
             return False
         self._take(sender, AS_ANY, now_us).is_own_choice = asked is not None
@@ -318,9 +332,10 @@ class PartialView:
     def _take(self, peer: PeerId, urgency: int, now_us: MonotonicUs) -> Seat:
         place = self._places.active.get(peer) or Seat(now_us, True, peer in self._linked)
         self._places.pop(peer)
-        group = self._places.outlooks if urgency == AS_OUTLOOK else self._places.active
-        group[peer] = place
-        self._passive.pop(peer)
+        groups = {AS_OUTLOOK: self._places.outlooks, AS_SUCCESSOR: self._places.successors}
+        groups.get(urgency, self._places.active)[peer] = place
+        if urgency != AS_SUCCESSOR:
+            self._passive.pop(peer)
         self._arm(now_us)
         self._schedule_fill(self._config.link_timeout_us, now_us)
         return place
@@ -345,12 +360,34 @@ class PartialView:
             if self._fill_wait_us < self._config.fill_rest_us:
                 self._schedule_fill(self._fill_wait_us // 8, now_us)
             return
-        if asked[0] != AS_OUTLOOK and not self._makes_room(sender, now_us, is_asked=True):
+        is_active = asked[0] not in _DIGEST_ONLY
+        if is_active and not self._makes_room(sender, now_us, is_asked=True):
             self._send(sender, Disconnect(self._layer))
             return
-        if self._places.find(sender) is None or asked[0] != AS_OUTLOOK:
+        if is_active or self._lacks_slot(sender, asked[0]):
             self._take(sender, asked[0], now_us)
         self._out.append(LinkWanted(sender))
+
+    def _lacks_slot(self, peer: PeerId, urgency: int) -> bool:
+        is_promoted = urgency == AS_SUCCESSOR and peer in self._places.guests
+        return is_promoted or self._places.find(peer) is None
+
+    # Successors.
+
+    def _link_successors(self, now_us: MonotonicUs) -> None:
+        """Any link that the other side has agreed to will do, so a successor may cost no slot."""
+        places = self._places
+        agreed = places.active | places.outlooks | places.successors
+        to_ask, needed = self._successors.review(
+            {peer: place for peer, place in self._members.items() if peer not in self._banned},
+            lambda peer: peer in agreed and peer in self._linked,
+            lambda peer: peer in agreed or peer in self._asked,
+            now_us,
+        )
+        for peer in to_ask:
+            self._ask(peer, AS_SUCCESSOR, now_us)
+        for peer in [peer for peer in places.successors if peer not in needed]:
+            self._drop(peer, now_us)
 
     # Shuffles.
 
@@ -404,6 +441,7 @@ class PartialView:
     def _fill_soon(self, now_us: MonotonicUs) -> None:
         """Resets the backoff and brings the next fill attempt forward, because a slot is free."""
         if not self.is_mesh:
+            self._successors.changed(now_us)
             self._fill_wait_us = self._config.fill_interval_us
             self._schedule_fill(self._fill_wait_us // 8, now_us)
 
@@ -418,6 +456,9 @@ class PartialView:
             self._fill(now_us)
             self._back_off()
             self._fill_at = MonotonicUs(now_us + self._fill_wait_us)
+        if self._successors.deadline is not None and now_us >= self._successors.deadline:
+            self._expire(now_us)
+            self._link_successors(now_us)
         if self._shuffle_at is not None and now_us >= self._shuffle_at:
             self._shuffle_at = MonotonicUs(now_us + self._config.shuffle_interval_us)
             self._shuffle()
@@ -437,6 +478,7 @@ class PartialView:
             self._passive.pop(peer)
         for peer in [peer for peer, until in self._banned.items() if now_us >= until]:
             self._banned.pop(peer)
+            self._successors.changed(now_us)
         for peer in self._places.overdue(now_us):
             self._drop(peer, now_us)
 
@@ -448,7 +490,7 @@ class PartialView:
         while surplus := self._places.surplus(self._members):
             self._drop(self._stream.sample(surplus, 1)[0], now_us)
         wanted = config.active_max - len(active)
-        wanted -= sum(1 for urgency, _ in self._asked.values() if urgency != AS_OUTLOOK)
+        wanted -= sum(1 for urgency, _ in self._asked.values() if urgency not in _DIGEST_ONLY)
         if wanted > 0:
             urgency = IN_NEED if len(active) < config.own_choice_min else AS_ANY
             for peer in self._pick_candidates(wanted, now_us):
@@ -463,14 +505,15 @@ class PartialView:
                 if not self._is_banned(peer, now_us):
                     self._add_passive(peer)
             pool = [peer for peer in self.passive if peer in self._members]
-        asked = [peer for peer, (urgency, _) in self._asked.items() if urgency != AS_OUTLOOK]
+        asked = [peer for peer, (urgency, _) in self._asked.items() if urgency not in _DIGEST_ONLY]
         free = self._stream.sample([peer for peer in pool if peer not in self._asked], len(pool))
         return self._places.fitting(free, asked, self._members)[:count]
 
     def _ask(self, peer: PeerId, urgency: int, now_us: MonotonicUs) -> None:
         if peer not in self._asked:
             self._asked[peer] = (urgency, self._after_request(now_us))
-            self._send(peer, Neighbour(self._layer, urgency))
+            sent = AS_OUTLOOK if urgency == AS_SUCCESSOR else urgency
+            self._send(peer, Neighbour(self._layer, sent))
 
     def _change_outlooks(self, now_us: MonotonicUs) -> None:
         oldest = next(iter(self._places.outlooks), None)

@@ -96,6 +96,9 @@ class Freshness:
         self._lacking: dict[Inception, dict[RecordId, None]] = {}  # from each issuer's last list
         self._unstorable: dict[RecordId, RecordId] = {}  # revocation -> the record that it lacks
         self._own_issuers: tuple[Inception, ...] = ()
+        self.return_count = 0
+        """How often an issuer was heard after a long silence, or for the first time. When a long
+        partition heals, this rises on every node of at least one side."""
 
     def own(self, issuers: tuple[Inception, ...]) -> None:
         """Sets the issuers whose keys this node holds. Their statements are dated by the local
@@ -116,6 +119,8 @@ class Freshness:
             return False
         if before is not None and not self.lacks(before.root):
             self._previous[issuer] = before
+        if before is None or now.monotonic_us - before.heard_at > self.config.age_us_max:
+            self.return_count += 1
         is_prompt = before is not None and record.index == before.index + 1
         root = Digest(record.revocation_root)
         if root == self._trust.revocation_root():

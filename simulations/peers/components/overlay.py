@@ -139,6 +139,7 @@ class OverlayConfig:
             mesh_max=neighbour_count,
             shuffle_interval_us=NEVER_US,
             fill_rest_us=NEVER_US,
+            successor_retry_us=0,
         )
         return DisseminationConfig(cell=cell, tree=self.tree)
 
