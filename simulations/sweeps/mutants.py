@@ -112,6 +112,18 @@ class TellsNoRevocations(Wrapped):
         return [e for e in effects if not _is_frame(e, b"records") and not _is_frame(e, b"revoc")]
 
 
+class RepeatsItself(Wrapped):
+    """Sends every datagram four times once a stream has broken, like a retry that never ends."""
+
+    _is_repeating = False
+
+    def handle(self, event: ev.Event, now: Now) -> Effects:
+        self._is_repeating |= isinstance(event, ev.StreamClosed)
+        effects = super().handle(event, now)
+        datagrams = [each for each in effects if isinstance(each, ev.SendDatagram)]
+        return [*effects, *datagrams * 3] if self._is_repeating else effects
+
+
 class ChokesOnGarbage(Wrapped):
     """Raises an exception on malformed input."""
 
@@ -289,6 +301,7 @@ def _lie(kind: str) -> tuple[tuple[str, str], ...]:
 
 
 _PARTIAL_VIEW: Final = (("faults.partial-view revocation", "1"), ("users.writes", "40"))
+_HEALING: Final = (("world.nodes", "3"), ("phases.idle_s", "10"), ("phases.converge_s", "20"))
 _BOUND: Final = (("residency.commons/bound", '["eu"]'),)
 
 
@@ -527,6 +540,13 @@ MUTANTS: Final = (
         settings=(("faults.cloned node", "1"), ("phases.converge_s", "20")),
         scenario_name="operations",
     ),
+    Mutant(
+        name="hears no issuer",
+        promises=("H1",),
+        around=returning(False, "core.freshness.hear"),
+        settings=_HEALING,
+    ),
+    Mutant(name="never stops retrying", promises=("H2",), around=RepeatsItself, settings=_HEALING),
     *_GOVERNANCE,
     *(
         Mutant(name=name, promises=("P8",), around=around, scenario_name="durability")

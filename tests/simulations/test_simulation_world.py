@@ -120,7 +120,7 @@ def test_the_built_in_scenarios_load_and_round_trip() -> None:
     for name in names():
         scenario = load(name)
         case = case_of(scenario, 1)
-        assert to_plain(parse_case(case.to_json()).scenario) == to_plain(scenario)
+        assert to_plain(parse_case(case.to_json()).scenario) == to_plain(case.scenario)
         assert set(scenario.exercises) <= set(PROMISES)
         assert scenario.occurs or name == "mutants"
 
