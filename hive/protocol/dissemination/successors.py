@@ -58,9 +58,9 @@ class Successors:
         retries, self._retries = self._retries, {}
         to_ask: list[PeerId] = []
         needed: list[PeerId] = []
-        for candidates in self._candidates(members):
+        for candidates in self._cycles(members):
             unlinked = []
-            for peer in candidates:
+            for peer in candidates[:CANDIDATE_COUNT_MAX]:
                 needed.append(peer)
                 if is_linked(peer):
                     break
@@ -83,14 +83,18 @@ class Successors:
         self._review_by(now_us + self._config.request_timeout_us)
         return [peer]
 
-    def _candidates(self, members: Members) -> list[list[PeerId]]:
+    def predecessors(self, members: Members) -> list[PeerId]:
+        """The members that this node directly follows, one at each distance."""
+        return [cycle[-1] for cycle in self._cycles(members)]
+
+    def _cycles(self, members: Members) -> list[list[PeerId]]:
         """For each distance, the members that follow this node in the order of ids."""
         by_distance: dict[tuple[bool, bool], list[PeerId]] = {}
         for peer in sorted(members, key=lambda each: (each < self._own, each)):
             place = members[peer]
             distance = place.region != self._region, place.is_in_other_cluster
             by_distance.setdefault(distance, []).append(peer)
-        return [peers[:CANDIDATE_COUNT_MAX] for peers in by_distance.values()]
+        return list(by_distance.values())
 
     def _review_by(self, at_us: int) -> None:
         self.deadline = MonotonicUs(min(self.deadline or at_us, at_us))

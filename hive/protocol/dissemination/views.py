@@ -307,6 +307,7 @@ class PartialView:
         if self.is_mesh or sender in self._places.active:
             return True
         if urgency == AS_OUTLOOK:
+            self._make_room_for_predecessor(sender, now_us)
             return bool(self._places.admit_guest(sender, now_us, is_linked=sender in self._linked))
         if self._is_banned(sender, now_us):
             return False
@@ -388,6 +389,16 @@ class PartialView:
             self._ask(peer, AS_SUCCESSOR, now_us)
         for peer in [peer for peer in places.successors if peer not in needed]:
             self._drop(peer, now_us)
+
+    def _make_room_for_predecessor(self, peer: PeerId, now_us: MonotonicUs) -> None:
+        """Evicts the oldest guest if all guest slots are taken and `peer` directly precedes."""
+        guests = self._places.guests
+        if len(guests) < self._config.guest_max or self._places.find(peer) is not None:
+            return
+        predecessors = self._successors.predecessors(self._members)
+        others = [each for each in guests if each not in predecessors]
+        if peer in predecessors and others:
+            self._drop(others[0], now_us)
 
     # Shuffles.
 

@@ -9,8 +9,8 @@ import pytest
 from hive.protocol.dissemination import events as ev
 from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
 from hive.protocol.dissemination.disseminator import Disseminator
-from hive.protocol.dissemination.messages import CELL, RING, NeighbourReply
-from hive.protocol.dissemination.views import PartialView
+from hive.protocol.dissemination.messages import CELL, RING, Neighbour, NeighbourReply
+from hive.protocol.dissemination.views import AS_OUTLOOK, PartialView
 from hive.protocol.machine import Received, Ticked
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.randomness import Stream
@@ -103,7 +103,7 @@ def test_without_successors_the_sides_stay_apart():
 
 
 def test_a_successor_whose_stream_does_not_open_is_skipped_and_asked_again():
-    views = Views(cell(20))
+    views = Views(cell(20), config=ViewConfig(mesh_max=0))
     ordered = sorted(views.peers)
     cycle = list(zip(ordered, ordered[1:] + ordered[:1], strict=True))
     views.no_streams = {*cycle, *((b, a) for a, b in cycle)}
@@ -114,6 +114,17 @@ def test_a_successor_whose_stream_does_not_open_is_skipped_and_asked_again():
     views.run(45)
     assert views.links.issuperset(cycle)
     assert len(views.links) <= len(ordered) * (ViewConfig().active_max + 2), "detours are closed"
+
+
+def test_only_the_predecessor_displaces_a_guest():
+    views, now = Views(cell(12), config=ViewConfig(mesh_max=0, guest_max=2)), Now(1, 1)
+    *others, own = sorted(views.peers)
+    view = views.views[own]
+    for peer in others:
+        view.handle(ev.MemberKnown(peer, views.place(peer, own)), now)
+    for peer in others:
+        view.handle(Received(peer, Neighbour(CELL, AS_OUTLOOK).to_body()), now)
+    assert list(filter(view.is_wanted, others)) == [others[1], others[-1]]
 
 
 def test_each_cluster_and_each_region_is_connected_by_itself():
