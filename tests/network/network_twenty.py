@@ -13,29 +13,31 @@ ORG_NAMES = ("acme", "bell", "corp", "dune", "echo")
 
 
 @contextmanager
-def twenty(folder, launcher, *, org_count):
-    """A `Federation` whose nodes can all write. `acme-1` is the only voter."""
+def twenty(folder, launcher, *, org_count, has_log=True):
+    """A `Federation` whose nodes can all write. With a log, `acme-1` is its only voter."""
     orgs = ORG_NAMES[:org_count]
     with network([place(number, "eu-west") for number in range(NODE_COUNT)], "twenty") as joined:
         made = Federation(found(folder, orgs, threshold=1), joined, launcher)
         try:
             made.start(voter := made.first("acme"))
             root = f"--dir {made.realm.founder('acme')} --home {voter.home.path}"
-            done(f"governance enable --voter acme-1 {root}")
+            done(f"governance enable --voter acme-1 {root}" if has_log else f"upgrade {root}")
             made.start(*(made.first(org) for org in orgs[1:]))
-            _await_roster(made)
-            voter.call("upgrade")
+            _await_nodes(made, has_log)
+            if has_log:
+                voter.call("upgrade")
             for number in range(org_count, NODE_COUNT):
                 org = orgs[number % org_count]
                 made.start(made.invited(org, f"{org}-{number // org_count + 1}", writer=True))
-            _await_roster(made)
+            _await_nodes(made, has_log)
             yield made
         finally:
             for host in made.running:
                 made.kill(host)
 
 
-def _await_roster(made):
+def _await_nodes(made, has_log):
     count = len(made.hosts)
-    made.everywhere(lambda host: host.call("governance_status")["nodes"] == count, "on the roster")
+    if has_log:
+        made.everywhere(lambda x: x.call("governance_status")["nodes"] == count, "on the roster")
     made.everywhere(lambda host: host.call("capabilities")["can_write"], "can write")
