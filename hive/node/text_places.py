@@ -9,6 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final, Protocol
 
+import trio
+
+from hive.errors import HiveError
 from hive.graph.lives import ALL, LifeReader
 from hive.memory.deltas.log import Held, State
 from hive.memory.reissue import origins_of
@@ -31,7 +34,8 @@ from hive.protocol.policy.retirement import PURGED, tombstones
 from hive.protocol.ports import Write, all_cut_offs
 from hive.store.backups.backup import cut_offs_as_in, logs_as_in
 from hive.store.errors import fault_of
-from hive.store.lmdb.erasure.rewrite import is_scrubbed, unscrubbed_count
+from hive.store.import_history import has_plain_names, marks_file, remove_plain_names
+from hive.store.lmdb.erasure.rewrite import erased_count, is_scrubbed, unscrubbed_count
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.postgres.progress import erasure_backlog, is_attached
 
@@ -159,6 +163,44 @@ class Claims(_NodePlace):
                 self._node.claim_names.drop_ended(clocks.read().wall_us // 1_000)
         except OSError as error:
             raise fault_of(error) from None
+
+
+class ImportHistory(_NodePlace):
+    """The names of imported files, which releases 0.2 to 0.5 recorded in plain text."""
+
+    def __init__(self, node: Holding) -> None:
+        super().__init__(node)
+        self._path = marks_file(node.home.path)
+        self._clean_version: tuple[int, ...] = ()
+        """The inode, size and time of the file when it was last found to have no names."""
+
+    def _has_names(self) -> bool:
+        try:
+            status = self._path.stat()
+            version = status.st_ino, status.st_size, status.st_mtime_ns
+            if version != self._clean_version and has_plain_names(self._path.read_bytes()):
+                return True
+        except (FileNotFoundError, NotADirectoryError):
+            return False
+        except OSError:  # `review` reports it
+            return True
+        self._clean_version = version
+        return False
+
+    async def review(self) -> None:
+        if self._has_names() and not self._store.is_read_only:
+            try:
+                await trio.to_thread.run_sync(remove_plain_names, self._path)
+            except (HiveError, OSError) as error:  # the pass goes on, and receipts wait
+                self._node.log.write("error", "erasure_failed", reason=str(error))
+
+    def pending_count(self) -> int:
+        """Keeps a pass due. An erasure that `Logs` counts does that already."""
+        is_only_reason = erased_count(self._store) and not unscrubbed_count(self._store)
+        return int(is_only_reason and self._has_names())
+
+    def progress(self, erased: Held) -> Progress:
+        return Progress.PENDING if self._has_names() else Progress.ERASED
 
 
 class Postgres(_NodePlace):

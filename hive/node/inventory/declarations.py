@@ -321,8 +321,9 @@ INVENTORY: Final = (
         Backup.COPIED,
         Restore.KEPT,
         Move.KEPT,
-        Erasure.NO_TEXT,
+        Erasure.ERASED,
         files=("imports/taken.marks",),
+        place="ImportHistory",
     ),
     Item(
         "Projects: digests of their repositories, and where they are shared",
@@ -409,6 +410,7 @@ INVENTORY: Final = (
             "node.log*",
             "staging.lock",
             "config.partial",
+            "imports/taken.new",
         ),
     ),
     Item(

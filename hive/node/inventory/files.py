@@ -9,6 +9,7 @@ from pathlib import Path, PurePath
 
 from hive.node.inventory.declarations import INVENTORY
 from hive.node.inventory.items import Backup, Item, Move, Restore
+from hive.store.import_history import marks_file, with_hashed_names
 
 
 def files_of(item: Item, home: Path) -> list[Path]:
@@ -42,6 +43,8 @@ def backing_up_files(home: Path, backup: Path) -> Iterator[None]:
     """
     single = (path for each in _backed_up() if "*" not in each for path in home.glob(each))
     contents = {path.name: path.read_bytes() for path in single}
+    if (history := marks_file(home).name) in contents:
+        contents[history] = with_hashed_names(contents[history])
     yield
     for name, content in contents.items():
         (backup / name).write_bytes(content)
