@@ -123,6 +123,7 @@ nav:
           - reference/aggregates.md
       - reference/limits.md
       - reference/formats.md
+      - reference/verification.md
       - reference/datagrams.md
       - reference/glossary.md
   - Internals:

@@ -228,6 +228,14 @@ def benchmarks_page() -> Iterator[str]:
             yield table.get("remark", "")
 
 
+def verification_page() -> Iterator[str]:
+    """verification.md as it is written, with the current layouts."""
+    layouts = _sibling("layouts.py")
+    page = (Path(__file__).parent / "reference/verification.md").read_text(encoding="utf-8")
+    yield from (page.partition(layouts["HEADING"])[0].rstrip(), layouts["HEADING"], NOTICE)
+    yield from layouts["paragraphs"]()
+
+
 def with_inventory(page: str) -> str:
     """formats.md with the current table of a home's contents."""
     rows = [
@@ -249,6 +257,7 @@ def pages() -> dict[str, str]:
         "reference/cli.md": cli_reference(),
         "reference/api.md": api_reference(),
         "reference/configuration.md": configuration_reference(),
+        "reference/verification.md": verification_page(),
         "internals/attacks.md": attacks_page(),
         "internals/benchmarks.md": benchmarks_page(),
     }

@@ -32,7 +32,7 @@ class Signature(Part):
     octets: Annotated[bytes, Octets(SIGNATURE_BYTES, SIGNATURE_BYTES)]
 
 
-_ENVELOPE: Final = Fields((Octets(1, SEAL_BYTES_MAX), Array(Signature.SHAPE, 2 * KEY_COUNT_MAX)))
+SIGNED_SHAPE: Final = Fields((Octets(1, SEAL_BYTES_MAX), Array(Signature.SHAPE, 2 * KEY_COUNT_MAX)))
 _BY_LABEL: Final = {cls.LABEL: cls for cls in TRUST_RECORDS} | {SealPage.LABEL: SealPage}
 
 T = TypeVar("T", bound=Record)
@@ -106,7 +106,7 @@ def parse_untrusted(untrusted: bytes) -> Signed[Record]:
 
 
 def _decoded_untrusted(untrusted: bytes) -> Signed[Record]:
-    body, plain_signatures = decode_untrusted(untrusted, _ENVELOPE, bytes_max=ENVELOPE_BYTES_MAX)
+    body, plain_signatures = decode_untrusted(untrusted, SIGNED_SHAPE, bytes_max=ENVELOPE_BYTES_MAX)
     signatures = tuple(Signature.from_plain(plain) for plain in plain_signatures)
     digests = [entry.key_digest for entry in signatures]
     if digests != sorted(set(digests)):

@@ -47,7 +47,7 @@ class Receipt(Record):
     root: _Id
 
 
-_SHAPE: Final = Fields(
+PROOF_SHAPE: Final = Fields(
     (
         Octets(1, RECEIPT_BYTES_MAX),
         Octets(SIGNATURE_BYTES, SIGNATURE_BYTES),
@@ -94,7 +94,9 @@ def receipt_name_untrusted(body: bytes) -> Digest:
 
 def parse_receipt_untrusted(untrusted: bytes) -> ReceiptProof:
     """Decodes the receipt in a delta's envelope, or raises `MalformedFrame`."""
-    body, signature, index, path = decode_untrusted(untrusted, _SHAPE, bytes_max=RECEIPT_BYTES_MAX)
+    body, signature, index, path = decode_untrusted(
+        untrusted, PROOF_SHAPE, bytes_max=RECEIPT_BYTES_MAX
+    )
     return ReceiptProof(_read(body)[0], body, signature, index, path)
 
 

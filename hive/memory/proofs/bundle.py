@@ -45,7 +45,7 @@ PART_BYTES_MAX: Final = FILE_BYTES_MAX // 2
 """The most bytes of a namespace's deltas per bundle. The rest is reserved for trust records."""
 
 _COUNTS_MAX: Final = (RECORD_COUNT_MAX, DELTA_COUNT_MAX, FORK_COUNT_MAX)
-_SHAPE: Final = Fields(
+BUNDLE_SHAPE: Final = Fields(
     (
         Array(Octets(1, ENVELOPE_BYTES_MAX), RECORD_COUNT_MAX),
         Array(Octets(1, DELTA_BYTES_MAX), DELTA_COUNT_MAX),
@@ -132,7 +132,7 @@ def write_bundle(
     for items, count_max in zip(plain, _COUNTS_MAX, strict=True):
         if len(items) > count_max:
             raise _too_large(f"{len(items):,} entries")
-    _SHAPE.check(plain)
+    BUNDLE_SHAPE.check(plain)
     body = encode(plain)
     content = MAGIC + hashlib.sha256(body).digest() + body
     if len(content) > FILE_BYTES_MAX:
@@ -237,7 +237,7 @@ def parse_bundle_untrusted(untrusted: bytes) -> Bundle:
             "the bundle is truncated or damaged: its checksum does not match",
             hint="fetch or export it again",
         )
-    records, deltas, forks = decode_untrusted(body, _SHAPE, bytes_max=BUNDLE_BYTES_MAX)
+    records, deltas, forks = decode_untrusted(body, BUNDLE_SHAPE, bytes_max=BUNDLE_BYTES_MAX)
     bundle = Bundle(
         tuple(_parsed("record", n, parse_untrusted, raw) for n, raw in enumerate(records)),
         tuple(_parsed("delta", n, parse_delta_untrusted, raw) for n, raw in enumerate(deltas)),

@@ -15,7 +15,7 @@ from hive.memory.deltas.delta import DELTA_BYTES_MAX, Delta, parse_delta_untrust
 from hive.wire.codec import Fields, Octets, decode_untrusted, encode
 from hive.wire.ids import Digest, digest
 
-_SHAPE: Final = Fields((Octets(1, DELTA_BYTES_MAX), Octets(1, DELTA_BYTES_MAX)))
+FORK_SHAPE: Final = Fields((Octets(1, DELTA_BYTES_MAX), Octets(1, DELTA_BYTES_MAX)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +55,7 @@ def fork_proof(one: Delta, other: Delta) -> ForkProof:
 
 def parse_fork_untrusted(untrusted: bytes) -> ForkProof:
     """Decodes a proof whose signatures the caller still has to verify; `MalformedFrame`."""
-    one, other = decode_untrusted(untrusted, _SHAPE, bytes_max=2 * DELTA_BYTES_MAX + 16)
+    one, other = decode_untrusted(untrusted, FORK_SHAPE, bytes_max=2 * DELTA_BYTES_MAX + 16)
     proof = ForkProof(parse_delta_untrusted(one), parse_delta_untrusted(other))
     if _bare(proof.first) != proof.first or _bare(proof.second) != proof.second:
         raise MalformedFrame("a fork proof must not contain bodies or receipts")

@@ -1,0 +1,65 @@
+"""`hive verify`, the specification and its sample files agree."""
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from cli.main import main
+from hive.memory.proofs.evidence import CHECKS
+from hive.trust.verification.chain import STEPS
+from tests.verification.samples import SAMPLES, write_samples
+
+PAGE = Path(__file__).parents[2] / "docs/reference/verification.md"
+UNSPECIFIED = ("freshness_not_named", "signer_revoked", "quota_exceeded")
+"""Two rules for freshness statements, which no file holds, and a bound on memory."""
+
+
+@pytest.fixture(scope="module")
+def samples(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("samples")
+    return folder, write_samples(folder)
+
+
+def verified_by_hive(file, root):
+    """The exit code, and the result in the form of `expected.json`."""
+    done = CliRunner().invoke(main, ["verify", str(file), "--root", root, "--json"])
+    report = json.loads(done.stdout or "{}")
+    if "is_valid" not in report:
+        return done.exit_code, {
+            "is_malformed": done.exit_code == 1 and done.stderr.startswith("error: ")
+        }
+    if "deltas" not in report:
+        return done.exit_code, {key: report[key] for key in ("is_valid", "is_complete")}
+    return done.exit_code, {
+        "is_valid": report["is_valid"],
+        "gap_count": report["gap_count"],
+        "records": sorted(each["reason"] for each in report["refused_records"]),
+        "deltas": [
+            x["reason" if x["verdict"] == "refused" else "verdict"] for x in report["deltas"]
+        ],
+    }
+
+
+@pytest.mark.parametrize("name", SAMPLES)
+def test_hive_verify_gives_the_expected_result(samples, name):
+    folder, index = samples
+    code, result = verified_by_hive(folder / name, index[name]["root"])
+    assert result == index[name]["expected"]
+    assert (code == 0) == result.get("is_complete", result.get("is_valid", False))
+
+
+@pytest.mark.parametrize(
+    ("item", "reasons"),
+    [
+        ("record", [each.reason.value for each in STEPS if each.reason.value not in UNSPECIFIED]),
+        ("delta", [reason for _, reason, _ in CHECKS]),
+    ],
+)
+def test_every_check_is_specified_in_order_and_has_a_broken_file(samples, item, reasons):
+    section = PAGE.read_text(encoding="utf-8").split(f"### Rules for a {item}")[1].split("###")[0]
+    assert re.findall(r"(?m)^\| `(\w+)` \|", section) == reasons
+    shown = {x for each in samples[1].values() for x in each["expected"].get(f"{item}s", ())}
+    assert shown.issuperset(reasons)
