@@ -111,3 +111,16 @@ def test_a_capture_reads_only_the_rows_that_it_adds(in_world, monkeypatch):
         assert 1 <= len(rows) <= 3
 
     in_world(scenario, names=("acme-1",))
+
+
+def test_an_invite_warns_of_the_conversations_that_it_shares(in_world):
+    async def scenario(world):
+        await capture(world, "Draft my resignation")
+        told = [
+            (await world.call("acme-1", "org_invite", name=name, shared=[shared])).get("warnings")
+            for name, shared in (("bell", "acme/shop"), ("cora", "acme/conversations"))
+        ]
+        assert told[0] is None
+        assert "cora will get the captured conversations" in told[1][0]
+
+    in_world(scenario, names=("acme-1",))

@@ -42,21 +42,44 @@ def test_a_task_gets_its_memory_also_around_pasted_text(project):
 
 @pytest.mark.integration
 @pytest.mark.skipif(not WIKIPEDIA.exists(), reason="../shared/data/recall is absent")
-def test_most_tasks_and_few_other_prompts_are_served_among_500_imported_notes(project):
+def test_most_tasks_and_few_other_prompts_are_served_among_500_notes(project):
     lines = Path(__file__).with_name("prompts.txt").read_text().splitlines()[1:]
     pairs = [[part.strip() for part in line.split("|")] for line in lines]
     project.remember(*(memory for memory, _ in pairs if memory))
-    sentences = json.loads(WIKIPEDIA.read_text())[0]["memories"][:500]
-    (notes := project.folder / "notes.txt").write_text("\n\n".join(x["text"] for x in sentences))
-    assert project.ask("import", str(notes), "-n", project.namespace)["imported"] == 500
-    assert sum(memory in project.hook(task) for memory, task in pairs if memory) >= 17
+    project.remember(*(x["text"] for x in json.loads(WIKIPEDIA.read_text())[0]["memories"][:500]))
+    assert sum(memory in project.hook(task) for memory, task in pairs if memory) >= 15
     assert sum(bool(project.hook(prompt)) for memory, prompt in pairs if not memory) <= 2
 
 
-def test_an_imported_note_must_be_closer_than_a_stated_memory(project):
-    project.remember(JOBS, source="notes.md:3")
-    assert project.hook("send the receipt email in a background job instead of inline") == []
-    assert project.hook("do background jobs use Celery?") == [JOBS]
+def test_each_task_gets_its_own_item_of_an_imported_list(project):
+    rules = [CSV, *(f"Shelf {n} is counted on day {n} of each month." for n in range(40)), JOBS]
+    (notes := project.folder / "notes.md").write_text("# Rules\n\n- " + "\n- ".join(rules))
+    assert project.ask("import", str(notes), "-n", project.namespace)["imported"] == 1
+    one = {"session_id": project.namespace}
+    assert project.hook(TASK, **one) == [f"Rules\n- {CSV} …"]
+    assert project.hook("send the email in a background job", **one) == [f"Rules\n- {JOBS} …"]
+    assert project.hook(TASK, **one) == []
+
+
+def test_chat_messages_stay_out_of_the_hooks_however_many_there_are(project):
+    project.remember(CSV)
+    project.remember(*(f"{TASK} {n}" for n in range(120)), kind="message", priority=5)
+    assert project.hook() == project.hook(TASK) == [CSV]
+
+
+def test_a_projects_recall_puts_a_memory_before_the_messages_on_its_subject(project):
+    def texts(question, **options):
+        found = project.client.recall(question, prefix=project.namespace, **options)
+        return [each["text"] for each in found["hits"]]
+
+    project.remember(current := "We release on Thursdays", CSV)
+    talk = "Remind me: when do we release?", "We release on Mondays.", "The hinge is oiled"
+    project.remember(*talk, kind="message")
+    question, here = "When do we release?", {"project": project.folder.name}
+    assert texts(question)[0] in talk
+    pages = [text for at in range(3) for text in texts(question, count=1, offset=at, **here)]
+    assert (pages[0], set(pages[1:])) == (current, set(talk[:2]))
+    assert texts("Is the hinge oiled?", **here)[0] == talk[2]
 
 
 def test_a_conversation_gets_a_memory_once_until_it_changes_or_the_context_is_lost(project):

@@ -44,6 +44,7 @@ from hive.federation.rights import NODE_QUOTA_MAX, CoOwnership, Rights, read_gra
 from hive.memory.namespaces import COMMONS
 from hive.node import clocks, signing
 from hive.node.home import require_org
+from hive.node.hosts.privacy import exposure_warnings
 from hive.node.issuer.service import HOUR_MS, INVITE_HOURS_MAX
 from hive.node.monitoring.membership import departure_view
 from hive.node.node import Node
@@ -109,6 +110,7 @@ async def org_invite(
     )
     await ledger.invite(invite)
     warn_of_personal_memories(call, name, shared)
+    call.warnings += exposure_warnings(node, shared, name)
     return {
         "invite": write_token(ORG, with_checkpoint(invite.to_body(), node.governance.checkpoint())),
         "name": name,
@@ -195,6 +197,10 @@ async def org_approve(
         raise ConfigError("the fingerprint is empty", hint="ask the request's author for it")
     located = await _find(node, name, fingerprint, at)
     tally = _tally(node, located)
+    terms = _view(node, located)
+    if located.request.kind in (JOIN, GRANT) and name != node.identity.org_requests.ledger.org_name:
+        gained = terms.get("adds", terms).get("namespaces", ())
+        call.warnings += exposure_warnings(node, gained, name)
     if vote:
         try:
             given = Vote.from_body_untrusted(base64.b64decode(vote, validate=True))

@@ -25,6 +25,7 @@ from hive.federation.rights import CoOwnership
 from hive.memory.projects import ANNOUNCEMENTS, CONVERSATIONS, UNNAMED_ORG, Project
 from hive.node import signing
 from hive.node.home import require_record_name
+from hive.node.hosts.privacy import exposure_warnings
 from hive.node.hosts.project_table import Entry
 from hive.node.node import Node
 from hive.node.views import View
@@ -75,6 +76,8 @@ async def project_invite(
             raise NotPermitted("this node holds no issuer key, so it cannot invite", hint=hint)
     approvers = [each.holder for each in ledger.founded.root.record.keys]
     found: View = {"name": name, "is_member": is_member, "approvers": approvers}
+    if dry_run or is_member:  # otherwise `org_invite` warns
+        call.warnings += exposure_warnings(node, [namespace], name)
     if dry_run:
         return found
     invited: View = {}

@@ -1,0 +1,57 @@
+"""In a project's recall, memories on the question's subject come before chat messages.
+
+An earlier question, or the answer that a correction has replaced, often matches a question better
+than the current memory does. Messages still precede memories on other subjects.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+import trio
+
+from hive.api.memories.selection import Rank, Remote, next_page
+from hive.memory.conversations import MESSAGE_KIND
+from hive.node.views import content_in
+from hive.protocol.commands import Hit, Recall, Recalled
+from hive.search import relevance
+
+SCORE_MIN: Final = 0.15
+"""Lower than for a prompt, because a wrong guess here only changes the order."""
+
+
+async def knowledge_first(
+    rank: Rank, asked: Recall, start: int = 0
+) -> tuple[Recalled, Remote | None]:
+    """The hits from `start` up to `asked.count`."""
+    answer, remote = await rank(asked)
+    if any(map(_is_message, answer.hits)):
+        first = await _on_subject(rank, asked)
+        ids = {held.delta.id for hit in first for held in (hit.held, *hit.copies)}
+        rest = [x for x in answer.hits if ids.isdisjoint(y.delta.id for y in (x.held, *x.copies))]
+        answer = replace(answer, hits=(*first, *rest)[: asked.count])
+    if start:
+        earlier, _ = await knowledge_first(rank, replace(asked, count=start))
+        answer = next_page(answer, earlier, asked.count - start)
+    return answer, remote
+
+
+async def _on_subject(rank: Rank, asked: Recall) -> list[Hit]:
+    wanted = replace(asked.filter, without_kind=MESSAGE_KIND)
+    found, _ = await rank(replace(asked, count=relevance.CANDIDATE_COUNT, filter=wanted))
+    hits, candidates = [], []
+    for hit in found.hits:  # other holders do not get that filter
+        if (content := content_in(hit.held.delta)) and content.kind != MESSAGE_KIND:
+            hits.append(hit)
+            candidates.append(relevance.Candidate(content.title, content.text, hit.is_strong))
+    if asked.is_keyword:
+        return hits
+    close = await trio.to_thread.run_sync(relevance.matches, asked.text, candidates, SCORE_MIN)
+    positions = {each.position for each in close}
+    return [hit for at, hit in enumerate(hits) if hit.is_strong or at in positions]
+
+
+def _is_message(hit: Hit) -> bool:
+    content = content_in(hit.held.delta)
+    return content is not None and content.kind == MESSAGE_KIND

@@ -1,0 +1,117 @@
+"""Decides which of a recall's hits concern a prompt.
+
+A task such as "add a VAT column to the export" is no question, so few memories are strong hits for
+it. And the larger a store is, the more of its memories resemble any prompt by chance. A memory is
+therefore compared with the other hits, in two ways that are added:
+
+- its cosine with the prompt, less the tenth-best cosine;
+- the cosine of their words, each weighted by how few hits have it (inverse document frequency).
+
+It must also share a word with the prompt. The vectors are always the default model's, so that the
+threshold holds with any embedder. In a language that this model lacks, strong hits are relevant.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections import Counter
+from collections.abc import Sequence
+from functools import cache
+from typing import Final, NamedTuple
+
+from hive.search.analysis import STOP_TERMS, stem_terms
+from hive.search.embedders.coverage import embed_covered
+from hive.search.embedders.static import VECTOR_LENGTH, StaticEmbedder
+
+CANDIDATE_COUNT: Final = 30
+SCORE_MIN: Final = 0.25
+SENTENCE_SCORE_MIN: Final = 0.45
+"""For one sentence of a prompt. Each is a further chance of an accidental match."""
+CHANCE_RANK: Final = 10
+CHANCE_COSINES: Final = (0.2, 0.5)
+"""The bounds of the tenth-best cosine: for a small store, and for many memories on one subject."""
+QUERY_BYTES_MIN: Final = 12
+"""A reply such as "continue" would match every memory with that word."""
+TEXT_LENGTH_MAX: Final = 1_000
+END_COUNT: Final = 2
+"""The sentences at each end of a prompt that are also searched alone."""
+ITEM_COUNT_MAX: Final = 3
+"""Of a list, the items that share the most words with the prompt are compared."""
+
+_SENTENCE_END: Final = re.compile(r"\n|(?<=[.?!:])\s")
+_BULLET: Final = r"(?:[-*+•]|\d{1,3}[.)])[ \t]"
+_FIRST_BULLET: Final = re.compile(rf"^([ \t]{{0,8}}){_BULLET}", re.MULTILINE)
+_embedder = cache(StaticEmbedder)
+
+
+class Candidate(NamedTuple):
+    title: str
+    text: str
+    is_strong: bool
+
+
+class Match(NamedTuple):
+    """A relevant candidate. `item` is the relevant item of a list, or "" for the whole text."""
+
+    margin: float
+    position: int
+    item: str
+
+
+def queries_of(prompt: str) -> list[str]:
+    """The prompt, and its first and last sentences, because pasted text would hide the request."""
+    parts = [each.strip() for each in _SENTENCE_END.split(prompt)]
+    parts = [each for each in parts if len(each.encode()) >= QUERY_BYTES_MIN]
+    whole = [prompt.strip()] if len(prompt.strip().encode()) >= QUERY_BYTES_MIN else []
+    starts = (each[:TEXT_LENGTH_MAX] for each in (*whole, *parts[:END_COUNT]))
+    ends = (each[-TEXT_LENGTH_MAX:] for each in parts[-END_COUNT:])
+    return list(dict.fromkeys((*starts, *ends)))
+
+
+def split_list(text: str) -> tuple[str, list[str]]:
+    """The text before a bullet or numbered list, and its outermost items."""
+    if (first := _FIRST_BULLET.search(text)) is None:
+        return text, []
+    lead, *items = re.split(rf"(?m)^(?={first[1]}{_BULLET})", text)
+    return lead.strip(), [each.strip() for each in items]
+
+
+def matches(query: str, candidates: Sequence[Candidate], score_min: float) -> list[Match]:
+    """The candidates, and the items of their lists, that reach the score."""
+    asked = _words(query)
+    parts = [(at, "", f"{x.title}\n{x.text}".strip()) for at, x in enumerate(candidates)]
+    parts += [(at, x, x) for at, each in enumerate(candidates) for x in _items(each.text, asked)]
+    texts = [text[:TEXT_LENGTH_MAX] for _, _, text in parts]
+    wanted, *vectors = embed_covered(_embedder(), [query, *texts]) / VECTOR_LENGTH
+    cosines, words = [float(each @ wanted) for each in vectors], list(map(_words, texts))
+    chance = _chance_cosine(cosines)
+    counts = Counter(word for each in words[: len(candidates)] for word in each)
+
+    def weight(some: set[str]) -> float:
+        return math.fsum(math.log((CANDIDATE_COUNT + 1) / (counts[x] + 0.5)) ** 2 for x in some)
+
+    found = []
+    for (at, item, _), vector, cosine, own in zip(parts, vectors, cosines, words, strict=True):
+        if not (wanted.any() and vector.any()):
+            found += [Match(0, at, "")] if candidates[at].is_strong and not item else []
+        elif shared := asked & own:
+            score = cosine - chance + weight(shared) / math.sqrt(weight(asked) * weight(own))
+            found += [Match(score - score_min, at, item)] if score >= score_min else []
+    return found
+
+
+def _words(text: str) -> set[str]:
+    return set(stem_terms(text)) - STOP_TERMS
+
+
+def _items(text: str, asked: set[str]) -> list[str]:
+    shared = Counter({each: len(asked & _words(each)) for each in split_list(text)[1]})
+    return [item for item, count in shared.most_common(ITEM_COUNT_MAX) if count]
+
+
+def _chance_cosine(cosines: Sequence[float]) -> float:
+    low, high = CHANCE_COSINES
+    return (
+        min(high, max(low, sorted(cosines)[-CHANCE_RANK])) if len(cosines) >= CHANCE_RANK else low
+    )
