@@ -235,6 +235,11 @@ def test_a_mutant_fails_the_check(monkeypatch, check):
 
 
 FOUND = {
+    "an agent writes just after its node's former identity was retired": """
+        1 acme-2 backup
+        2 acme-2 restore-backup
+        3 acme-2 settle
+        4 acme-2 remember in=commons/notes by=temp""",
     "nodes join, rotate, and are replaced and retired before an erasure": """
         1 acme-2 remember in=acme/shared
         2 bell-1 join

@@ -366,8 +366,13 @@ class Agents:
 
     async def use(self, agent: Inception) -> None:
         """Records a call by an agent, and renews its record first if that is about to expire."""
-        if self.record_of(agent) is None:
+        if (record := self.record_of(agent)) is None:
             return
+        if self._core.is_known_revoked(record):
+            try:  # this node's former identity may have been retired a moment ago
+                await self.adopt_from_retired_sources()
+            except (StateError, StoreError) as error:
+                self._log.write("error", "not_renewed", reason=str(error), hint=error.hint)
         self._unsaved_uses[agent] = now_ms = signing.now_ms()
         await self.renew_if_expiring(agent, now_ms)
 
