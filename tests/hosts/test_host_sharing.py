@@ -152,7 +152,7 @@ def test_a_team_grows_and_works_while_the_founder_is_away(person):
     ann.gets("shop", REDIS), cora.gets("shop", REDIS), bob.gets("shop", queued)
 
     issuers = [f"--issuer={each}" for each in ("home", "bob", "cora")]
-    ann.ask("governance", "voters", "laptop", *issuers)
+    ann.ask("governance", "voters", "--voter=laptop", *issuers)
     ann.store("shop", note := "The founder is on leave")
     bob.gets("shop", note), cora.gets("shop", note)
     ann.ask("down")

@@ -14,7 +14,7 @@ from headless import HIVE
 from hive import connect
 from tests.hosts.people import eventually, texts_on_disk
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.release]
 
 SHIP, RELEASE = "Deploy to staging with make ship", "Deploy to staging with make release"
 REDIS = "The checkout test needs Redis running"

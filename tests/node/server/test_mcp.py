@@ -133,7 +133,9 @@ def test_the_full_profile_has_every_agent_operation(served):
     async def main():
         async with over_http(served, query="?profile=full") as client:
             listed = (await client.list_tools()).tools
-            assert len(listed) == sum(each.agents for each in operations().values())
+            assert len(listed) == sum(
+                x.agents for x in operations().values() if x.name != "project"
+            )
             assert await use(client, "pending_list") == {"actions": []}
             id = (await use(client, "store", content="evidence"))["id"]
             for tool in ("history", "lineage", "show"):
