@@ -360,3 +360,20 @@ def test_other_columns_decide_an_ambiguous_number_or_it_is_reported(space):
     assert space.load("a.csv", "text;count;price\nbolts;12.000;7,5\n")["left_out"] == {}
     assert "unclear number" in str(space.load("b.csv", "text;count\nnuts;12.000\n")["left_out"])
     assert [each["metadata"]["count"] for each in space.memories()] == [12_000, "12.000"]
+
+
+def test_a_forgotten_paragraph_of_a_renamed_file_is_imported_again_only_once(space):
+    space.load("a.md", "Keeps bees.\n\nLikes tea.")
+    Path("a.md").rename("b.md")
+    space.load("b.md")
+    space.client.forget([space.id("Likes tea.")])
+    assert [space.load("b.md", None, "--again")["imported"] for _ in range(2)] == [1, 0]
+    space.load("b.md", "Keeps bees.")
+    assert space.texts() == ["Keeps bees."]
+
+
+def test_a_paragraph_whose_tags_changed_is_still_tracked(space):
+    space.load("a.md", "Keeps bees.\n\nLikes tea.")
+    assert space.load("a.md", "---\ntags: [ada]\n---\nKeeps bees.\n\nLikes tea.")["updated"] == 2
+    done = space.load("a.md", "---\ntags: [ada]\n---\nKeeps bees.")
+    assert (done["forgotten"], space.texts()) == (0, ["Keeps bees."])
