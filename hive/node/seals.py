@@ -11,6 +11,7 @@ import trio
 from hive.errors import StateError
 from hive.memory.deltas.log import Head
 from hive.memory.namespaces import COMMONS
+from hive.protocol.seals.issued_logs import IssuedLogs
 from hive.protocol.core import Core
 from hive.protocol.ports import StoreReader
 from hive.protocol.seals.head_collection import (
@@ -161,6 +162,14 @@ def all_heads(reader: StoreReader) -> list[Head]:
     """The head of every log, including those that were handed over."""
     stored = [head for name in reader.namespaces() for head in reader.heads(name)]
     return with_handed_over(reader, stored)
+
+
+def heads_to_seal(reader: StoreReader, subject: AgentRecord | NodeRecord) -> list[Head]:
+    """`heads_signed_by`, and the logs that a node's agents wrote elsewhere. It reads each log."""
+    if isinstance(subject, AgentRecord):
+        return heads_signed_by(reader, subject)
+    issued = IssuedLogs(reader, Inception(subject.inception))
+    return [x for x in all_heads(reader) if x.writer == subject.inception or x in issued]
 
 
 def heads_signed_by(reader: StoreReader, subject: AgentRecord | NodeRecord) -> list[Head]:

@@ -229,7 +229,8 @@ async def check_denial(
     is_held &= not session.observer.model(node).is_retired(namespace)
     if is_held and session.observer.knows_audit(node, namespace):
         page = await session.call(node, "audit_log", prefix=namespace, outcome="denied", count=20)
-        own = (x for x in page["reads"] if x["node_name"] == node and x["at_ms"] >= since_ms)
+        name = session.world.node(node).own.name
+        own = (x for x in page["reads"] if x["node_name"] == name and x["at_ms"] >= since_ms)
         is_logged = operation in [each["operation"] for each in own]
         if not (is_logged or session.is_calm):
             is_logged = any(x["event"] == "read_not_recorded" for x in session.world.log(node))

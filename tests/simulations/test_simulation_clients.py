@@ -235,11 +235,14 @@ def test_a_mutant_fails_the_check(monkeypatch, check):
 
 
 FOUND = {
-    "an agent writes just after its node's former identity was retired": """
+    "an agent writes just before and after its node's former identity is retired": """
         1 acme-2 backup
         2 acme-2 restore-backup
-        3 acme-2 settle
-        4 acme-2 remember in=commons/notes by=temp""",
+        3 acme-2 wait seconds=2
+        4 acme-2 remember in=acme/shared by=temp
+        5 acme-2 settle
+        6 acme-2 remember in=acme/shared by=temp
+        7 bell-1 join""",
     "nodes join, rotate, and are replaced and retired before an erasure": """
         1 acme-2 remember in=acme/shared
         2 bell-1 join

@@ -31,6 +31,7 @@ from hive.node.seals import (
     NOT_COLLECTED,
     all_heads,
     heads_signed_by,
+    heads_to_seal,
     seal_of,
     sized,
 )
@@ -68,7 +69,7 @@ Ended: TypeAlias = AgentRecord | NodeRecord | IssuerRecord | OrgRecord
 def _heads_of(node: Node, subject: Ended) -> list[Head]:
     """The logs that the end of the subject reaches: what it signed, or what rests on it."""
     if isinstance(subject, AgentRecord | NodeRecord):
-        return heads_signed_by(node.store, subject)
+        return heads_to_seal(node.store, subject)
     inception = Inception(subject.inception)
     return [head for head in all_heads(node.store) if node.records.rests_on(head, inception)]
 
@@ -137,7 +138,7 @@ def _unreplicated(
     """A warning for another node, whose own heads are not trusted."""
     if isinstance(subject, AgentRecord) or subject.inception == node.own.inception:
         return []
-    stamps = [head.hlc for head in (*_heads_of(node, subject), *collected.heads)]
+    stamps = [head.hlc for head in (*heads_signed_by(node.store, subject), *collected.heads)]
     newest = iso_time(max(stamps) >> 16) if stamps else "none"
     label = NodeLabels(node.trust).label(subject.org, subject.name, subject.inception)
     return [

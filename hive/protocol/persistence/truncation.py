@@ -2,8 +2,8 @@
 
 Each affected log is truncated at the first position that the revocation excludes, so that nodes
 agree whether the deltas or the revocation arrived first (P9). Logs are read from the sealed
-position on. The affected logs are an agent's, those written through a node, or, for an issuer or
-organisation, all that may belong to it.
+position on. The affected logs are those that the seal lists, and also an agent's, those written
+through a node, or, for an issuer or organisation, all that may belong to it.
 
 A few logs are truncated in the transaction that stores the revocation. Many are scanned in slices,
 and that transaction notes the scan instead. A paged seal is applied page by page, so a log whose
@@ -119,7 +119,7 @@ class Truncation:
             end.head,
         ):
             return []
-        if not scope.includes(head) or (not end.last_sequence and self._is_spared(record, head)):
+        if not end.last_sequence and (not scope.includes(head) or self._is_spared(record, head)):
             return []
         self._read_count += 1 + head.sequence - end.last_sequence
         if not (first := self._first_bad(head, record, end)):

@@ -48,6 +48,7 @@ from hive.protocol.commands import Answer, BackgroundCommand, Command
 from hive.protocol.component import Component, Cost
 from hive.protocol.consensus.members import Member, Members
 from hive.protocol.consensus.roster import NodeRoster
+from hive.protocol.seals.issued_logs import IssuedLogs
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, SendFrame
 from hive.protocol.limits.backoff import Delays
@@ -201,7 +202,8 @@ def affected_by(core: Core, subject: Inception) -> Callable[[Head], bool]:
     """Tells whether a revocation of the subject affects a log."""
     if is_authority(core, subject):
         return lambda head: rests_on(core, head, subject)
-    return lambda head: subject in (head.author, head.writer)
+    issued = IssuedLogs(core.reader, subject)
+    return lambda head: subject in (head.author, head.writer) or head in issued
 
 
 def subject_slice(
