@@ -11,7 +11,6 @@ import trio
 from hive.errors import StateError
 from hive.memory.deltas.log import Head
 from hive.memory.namespaces import COMMONS
-from hive.protocol.seals.issued_logs import IssuedLogs
 from hive.protocol.core import Core
 from hive.protocol.ports import StoreReader
 from hive.protocol.seals.head_collection import (
@@ -20,6 +19,7 @@ from hive.protocol.seals.head_collection import (
     affected_by,
     subject_slice,
 )
+from hive.protocol.seals.issued_logs import IssuedLogs
 from hive.protocol.state.handed_over import with_handed_over
 from hive.protocol.state.rule_table import stored_regions
 from hive.trust.capability import covers_namespace

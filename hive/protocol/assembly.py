@@ -334,7 +334,12 @@ class Assembly:
         log = self.governance.log
         self.head_collection = HeadCollection(core, log.members, pins)
         self.coordination = Coordination(self.governance, pins, disseminator.interest_of)
-        self.hidden_nodes = HiddenNodes(core, self.handshakes, lambda: log.is_enabled)
+        self.hidden_nodes = HiddenNodes(
+            core,
+            self.handshakes,
+            lambda: log.is_enabled,
+            lambda: log.roster.records_missing_at(core.own.inception),
+        )
         self.version_survey = VersionSurvey(core, log.members, pins, self.hidden_nodes.listed)
         placement = Placement(core, self.handshakes, log.members)
         self.receipts: ReceiptCollector = ReceiptCollector(

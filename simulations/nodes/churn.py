@@ -82,16 +82,16 @@ class Churn:
     async def _destroy(self, node: str) -> None:
         """Kills a node for good, and retires it while the other faults go on."""
         await self._world.restart(node)
-        self._lose(node)
+        identity = self._lose(node)
         await self._world.crash(node)
         await self._world.remove(node)
         await self._world.restart(self._world.issuer_of(node))
-        await self._settler.retire_lost_nodes(node)
+        await self._settler.retire(identity)
 
-    def _lose(self, node: str) -> None:
+    def _lose(self, node: str) -> str:
         self._session.is_calm = False
-        self._session.note_lost(node)
         self._settler.note_lost_replica()
+        return self._session.note_lost(node)
 
     async def _replace(self, node: str, name: str) -> None:
         """Loses a machine with all that it has not sent, and enrols an empty one at its address.
@@ -105,7 +105,6 @@ class Churn:
         self._backups.discard(node)
         self._observer.expired_before_restore.pop(node, None)
         with world.without(node):
-            await self._settler.converge()
             await self._settler.retire_lost_nodes()
             held = (self._observer.model(each).readable for each in world.running)
             self.destroyed |= (before.logged | before.outbox).difference(*held)

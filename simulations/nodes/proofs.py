@@ -8,7 +8,6 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from hive.api.erasure.certificates import verify_certificate
-from hive.protocol.consensus.members import EXPIRED_KEPT_MS
 
 from .model import Write
 from .session import Session
@@ -73,13 +72,12 @@ def _is_gone(session: Session, node: str, write: Write) -> bool:
 def _check_lost_nodes(
     session: Session, node: str, certificate: Mapping[str, Any], write: Write
 ) -> None:
-    """A certificate must name every lost node that had the text, and no running one as retired.
-
-    A node that joins or is reverted after the log has dropped a retired node cannot know of it.
-    """
+    """A certificate must name every lost node that had the text, and no running one as retired."""
     named = {each["node"] for each in certificate.get("retired_nodes", ())}
-    since_ms = session.world.now_ms - EXPIRED_KEPT_MS
-    holders = {id for id, x in session.lost.items() if write in x.held and x.at_ms > since_ms}
+    now_ms = session.world.now_ms
+    holders = {
+        id for id, x in session.lost.items() if write in x.held and not x.has_departed(now_ms)
+    }
     wrong = sorted((holders - named) | (named - session.lost.keys()))
     session.expect("P11", node, f"retired nodes in a certificate: {write.id}", wrong, [])
 

@@ -10,6 +10,8 @@ from dataclasses import dataclass, field
 from hashlib import sha256
 from typing import Any, Final
 
+from hive.protocol.consensus.members import EXPIRED_KEPT_MS
+
 from ..peers.invariants.guarantees import Violation
 from .features import pairs_of
 from .model import Holdings, Model, Write
@@ -54,7 +56,10 @@ class LostNode:
     at_ms: int
     held: frozenset[Write]
     """The writes whose text it had at the end."""
-    is_retired: bool = False
+
+    def has_departed(self, now_ms: int) -> bool:
+        """Whether the log may have dropped it, so that a new or reverted node cannot know of it."""
+        return self.at_ms + EXPIRED_KEPT_MS < now_ms
 
 
 class Session:
@@ -79,11 +84,12 @@ class Session:
         self.report.operations.add(operation)
         return await self.world.call(node, operation, **arguments)
 
-    def note_lost(self, node: str) -> None:
-        """Call it just before a running node loses its identity."""
+    def note_lost(self, node: str) -> str:
+        """Call it just before a running node loses its identity. Returns that identity."""
         held = frozenset(self.observer.model(node).readable)
         identity = self.world.node(node).own.inception.hex()
         self.lost[identity] = LostNode(node, self.world.now_ms, held)
+        return identity
 
     def expect(self, promise: str, node: str, check: str, found: object, expected: object) -> None:
         """Raises `Mismatch` unless the values are equal."""

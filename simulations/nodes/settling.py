@@ -6,16 +6,18 @@ from contextlib import suppress
 from typing import Any, Final
 
 from hive.errors import NotYetReplicated, QuorumNotMet, StateError
+from hive.wire.ids import Inception
 
 from .outboxes import Outboxes
 from .reads import Reader
 from .script import FOUNDER, GRANTED, NODES
-from .session import Session
+from .session import LostNode, Session
 from .world import NotSettled
 
 SWEEP_S: Final = 2.1
 """Enough for two of a node's sweeps for expired and forgotten bodies."""
 ACTION_S_MAX: Final = 60
+RETIREMENT_POLL_S: Final = 0.5
 ORDERER_ATTEMPT_COUNT: Final = 4
 
 
@@ -31,18 +33,41 @@ class Settler:
         if self.revert_count > 1:
             self._session.keys.doubt(self._session.observer.writes.values())
 
-    async def retire_lost_nodes(self, machine: str = "") -> bool:
-        """Retires the lost identities, or one machine's, as `hive doctor` advises. A restored node
-        keeps its new identity. Returns whether there were any."""
-        world, lost = self._world, self._session.lost
-        due = {id: x for id, x in lost.items() if not x.is_retired and machine in ("", x.machine)}
-        for identity, each in reversed(due.items()):
-            is_restored = each.machine in world.running
-            keep = [world.node(each.machine).own.inception.hex()] if is_restored else []
+    async def retire_lost_nodes(self) -> None:
+        """Converges, and retires the lost identities as `hive doctor` advises.
+
+        A reverted issuer may have lost a retirement, or may first have to fetch the node's record.
+        """
+        await self.converge()
+        for identity, lost in reversed(self._session.lost.items()):
+            node = Inception(bytes.fromhex(identity))
+            for _ in range(ACTION_S_MAX):
+                rosters = (self._world.node(each).roster for each in self._world.running)
+                known = [x for each in rosters if (x := each.find(node))]
+                if not all(each.is_retired for each in known):
+                    await self.retire(identity)
+                elif not known or self._is_in_every_history(node, lost):
+                    break
+                await self._world.advance(RETIREMENT_POLL_S)
+                await self.converge()
+            else:
+                raise NotSettled(f"a lost identity of {lost.machine} is not retired everywhere")
+            if not known:  # only its issuer knew of it, and a revert has destroyed that knowledge
+                lost.held = frozenset()
+
+    def _is_in_every_history(self, node: Inception, lost: LostNode) -> bool:
+        histories = (self._world.node(each).roster.history() for each in self._world.running)
+        is_known = all(any(x.entry.member.node == node for x in each) for each in histories)
+        return is_known or lost.has_departed(self._world.now_ms)
+
+    async def retire(self, identity: str) -> None:
+        """Retires a lost identity, if its issuer has its record. A restored node is kept."""
+        world, machine = self._world, self._session.lost[identity].machine
+        issuer, self._session.is_calm = world.issuer_of(machine), False
+        if world.node(issuer).trust.named(identity, world.now_ms):
+            keep = [world.node(machine).own.inception.hex()] if machine in world.running else []
             arguments = {"name": identity, "reason": "retired", "keep": keep, "wait_s": 1}
-            await self._session.call(world.issuer_of(each.machine), "revoke", **arguments)
-            each.is_retired, self._session.is_calm = True, False
-        return bool(due)
+            await self._session.call(issuer, "revoke", **arguments)
 
     async def open_actions(self) -> list[dict[str, Any]]:
         return list((await self._session.call(FOUNDER, "policy_pending"))["actions"])
@@ -64,9 +89,7 @@ class Settler:
         policies in force."""
         session, queued_reads = self._session, await self._outboxes.read_as_authors()
         for _ in range(ACTION_S_MAX):
-            await self.converge()
-            if await self.retire_lost_nodes():
-                await self.converge()
+            await self.retire_lost_nodes()
             actions = await self.open_actions()
             running = [each for each in actions if each["state"] in ("prepared", "approved")]
             running = [each for each in running if not self._is_abandoned(each)]

@@ -235,6 +235,19 @@ def test_a_mutant_fails_the_check(monkeypatch, check):
 
 
 FOUND = {
+    "a node joins and is retired before the log can list it": """
+        1 acme-1 remember in=commons/notes
+        2 bell-1 partition
+        3 bell-1 join
+        4 bell-1 wait seconds=4
+        5 bell-1 retire-node
+        6 acme-1 forget of=1""",
+    "a reverted issuer must retire a lost node that it does not know": """
+        1 bell-1 join
+        2 bell-1 wait seconds=8
+        3 bell-1 partition
+        4 bell-1 revert
+        5 bell-1 retire-node""",
     "an agent writes just before and after its node's former identity is retired": """
         1 acme-2 backup
         2 acme-2 restore-backup

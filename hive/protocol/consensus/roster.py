@@ -148,6 +148,19 @@ class NodeRoster:
         log = self._members
         return [self.entry_of(each, log.revocations) for each in log.nodes.values()]
 
+    def records_missing_at(self, issuer: Inception) -> list[RecordId]:
+        """The records that an issuer's node needs to retire its organisation's listed nodes."""
+        own = self._members.nodes.get(issuer)
+        if own is None or not own.may_issue:
+            return []
+        return [
+            RecordId(each.record)
+            for each in self._members.nodes.values()
+            if each.org == own.org and not self._trust.node_chain(each.node)
+            if not self._trust.recalled(RecordId(each.record))
+            and not self.entry_of(each).is_retired
+        ]
+
     def history(self) -> list[Tenure]:
         """Every node of `entries`, and the removed nodes that it has dropped. Reads the store."""
         notes = {each.member.node: each for each in self._notes()}

@@ -8,6 +8,9 @@ While gossip or discovery names a peer that has not become a contact, this node 
 neighbours for the nodes that they know, and fetches the records that it lacks. Its neighbours do
 the same, so a record can pass several of them. Node records name no namespace, and any member may
 fetch them. A node that reaches all others sends nothing.
+
+With a log, only an issuer's node fetches: the records of its organisation's listed nodes. A standby
+or a restored issuer may never have met a node that is now lost, and could not retire it otherwise.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ from hive.protocol.connections.handshake import Handshakes
 from hive.protocol.consensus.members import Member
 from hive.protocol.core import Core, Effects
 from hive.protocol.limits.backoff import Delays, Retry
-from hive.protocol.messages import WantRecords
+from hive.protocol.messages import ID_COUNT_MAX, WantRecords
 from hive.protocol.recovery.version_survey import WantKnownNodes
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import PeerId, RecordId
@@ -42,9 +45,16 @@ class HiddenNodes(Component):
 
     version = NEW_FORMATS
 
-    def __init__(self, core: Core, handshakes: Handshakes, has_roster: Callable[[], bool]) -> None:
+    def __init__(
+        self,
+        core: Core,
+        handshakes: Handshakes,
+        has_roster: Callable[[], bool],
+        missing: Callable[[], Sequence[RecordId]],
+    ) -> None:
         super().__init__(core)
         self._handshakes, self._has_roster = handshakes, has_roster
+        self._missing = missing
         self._hidden: dict[PeerId, None] = {}
         self._retry = Retry(_DELAYS)
         self._review_at_us = self._turn = 0
@@ -56,7 +66,9 @@ class HiddenNodes(Component):
         if now_us < self._review_at_us:
             return []
         self._review_at_us = now_us + REVIEW_US
-        if self._has_roster() or len(contacts) > NODE_COUNT_MAX:
+        if self._has_roster():
+            return self._fetch_listed(now_us)
+        if len(contacts) > NODE_COUNT_MAX:
             return []
         before, self._hidden = self._hidden, {}
         for peer, at_us in self._handshakes.mentioned.items():
@@ -68,8 +80,20 @@ class HiddenNodes(Component):
         is_lasting = any(peer in before for peer in self._hidden)
         return self._ask(now_us) if is_lasting and self._retry.is_due(now_us) else []
 
+    def _fetch_listed(self, now_us: int) -> Effects:
+        if not (ids := tuple(self._missing()[:ID_COUNT_MAX])):
+            self._retry.reset()
+            return []
+        peers = self._next_neighbours(now_us) if self._retry.is_due(now_us) else []
+        return [each for peer in peers for each in self.send(peer, WantRecords(ids))]
+
     def _ask(self, now_us: int) -> Effects:
-        """Asks the next neighbours in turn."""
+        asked = self._next_neighbours(now_us)
+        self._asked |= dict.fromkeys(asked)
+        return [each for peer in asked for each in self.send(peer, WantKnownNodes())]
+
+    def _next_neighbours(self, now_us: int) -> list[PeerId]:
+        """The neighbours whose turn it is. Counts an attempt if there are any."""
         core = self.core
         peers = [
             peer
@@ -80,9 +104,7 @@ class HiddenNodes(Component):
             return []
         self._retry.attempted(now_us)
         self._turn = (self._turn + FAN_OUT) % len(peers)
-        asked = (peers[self._turn :] + peers[: self._turn])[:FAN_OUT]
-        self._asked |= dict.fromkeys(asked)
-        return [each for peer in asked for each in self.send(peer, WantKnownNodes())]
+        return (peers[self._turn :] + peers[: self._turn])[:FAN_OUT]
 
     def listed(self, nodes: Sequence[Member], sender: PeerId, now: Now) -> Effects:
         """Requests the records of the unknown nodes. `RecordSync` verifies them."""

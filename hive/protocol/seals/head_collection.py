@@ -48,13 +48,13 @@ from hive.protocol.commands import Answer, BackgroundCommand, Command
 from hive.protocol.component import Component, Cost
 from hive.protocol.consensus.members import Member, Members
 from hive.protocol.consensus.roster import NodeRoster
-from hive.protocol.seals.issued_logs import IssuedLogs
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, SendFrame
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.limits.requests import Pins, RequestTracker
 from hive.protocol.machine import earliest
 from hive.protocol.messages import WantRecords
+from hive.protocol.seals.issued_logs import IssuedLogs
 from hive.trust.identity.clones import sources_of
 from hive.trust.records import SEAL_ENTRY_COUNT_MAX, IssuerRecord, NodeRecord, OrgRecord
 from hive.trust.seals.head_tree import ABOVE_ALL

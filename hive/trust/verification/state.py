@@ -270,6 +270,11 @@ class TrustState:
         """How many organisations were ever admitted."""
         return len(self._orgs)
 
+    @property
+    def known_node_count(self) -> int:
+        """How many nodes have a record in memory."""
+        return len(self._org_of_node)
+
     def knows_org(self, org: bytes) -> bool:
         """Whether a record of the organisation was admitted."""
         return org in self._orgs
