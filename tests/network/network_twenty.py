@@ -21,7 +21,7 @@ def twenty(folder, launcher, *, org_count, has_log=True):
         try:
             made.start(voter := made.first("acme"))
             root = f"--dir {made.realm.founder('acme')} --home {voter.home.path}"
-            done(f"governance enable --voter acme-1 {root}" if has_log else f"upgrade {root}")
+            done(f"governance enable --voter acme-1 {root}" if has_log else f"upgrade --yes {root}")
             made.start(*(made.first(org) for org in orgs[1:]))
             _await_nodes(made, has_log)
             if has_log:
