@@ -23,7 +23,7 @@ RECOVERY_S = 60
 """Four rounds of reconciliation, each with up to three connected peers."""
 
 
-def crowd(*, is_flash: bool, seed: int, outlook_count: int) -> GossipWorld:
+def crowd(*, is_flash: bool, seed: int, **view: int) -> GossipWorld:
     """All nodes join at once.
 
     In a covert flash, the Sybils go silent once the trees have formed.
@@ -32,7 +32,7 @@ def crowd(*, is_flash: bool, seed: int, outlook_count: int) -> GossipWorld:
         regions=("eu",), cluster_count=1, zone_count=1, in_zone_us=1_500, one_way_us=((0,),)
     )
     topology = Topology(shape)
-    cell = ViewConfig(mesh_max=0, outlook_count=outlook_count)
+    cell = ViewConfig(mesh_max=0, **view)
     config = DisseminationConfig(cell=cell)
     world = GossipWorld(topology, bytes([seed] * 8), config, is_repaired=True)
     for number in range(HONEST + SYBILS):
@@ -82,7 +82,7 @@ def test_without_org_limits_and_outlooks_the_sybils_isolate_honest_nodes(
     monkeypatch.setattr(Places, "_org_max", lambda self, members: self._config.active_max)
 
     def missed(seed: int) -> int:
-        world = crowd(is_flash=is_flash, seed=seed, outlook_count=0)
+        world = crowd(is_flash=is_flash, seed=seed, outlook_count=0, successor_retry_us=0)
         ids = publish(world, seed)
         world.run(RECOVERY_S)
         return world.missed(ids)

@@ -43,7 +43,9 @@ SPACE = "commons/otters"
 EVERYBODY = Scope((), lambda peer: None)
 MINUTE_US = 60 * SECOND_US
 SPARSE = DisseminationConfig(
-    cell=ViewConfig(active_max=2, own_choice_min=1, mesh_max=0, outlook_count=0)
+    cell=ViewConfig(
+        active_max=2, own_choice_min=1, mesh_max=0, outlook_count=0, successor_retry_us=0
+    )
 )
 FULL = PeerConfig(dissemination=SPARSE, quota=QuotaConfig(namespace_bytes_max=1))
 """The settings of a peer whose quota lets it store nothing."""
