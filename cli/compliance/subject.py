@@ -266,6 +266,7 @@ def certificate(session: Session, case: str, output: Path) -> None:
     """
     with session.explained("Waiting for holders to answer..."):
         found = session.call("subject_certificate", case=case)
+    session.warn(found)
     issued = found["certificate"]
     write_once(output, as_json(issued) + b"\n")
     result = {

@@ -147,6 +147,8 @@ def _move(
     if not options.is_quiet:
         session.emit({"dry_run": False, **report}, outline(report))
     _report_revoked(session, survey, plan, switch)
+    if count := plan.unsent_count:
+        session.say(f"Some writes were refused or still wait ({count:,}): see `hive outbox list`.")
     if "pid" not in report:
         session.say("Next: `hive up`, so that the organisation's nodes get every memory.")
     if not (survey["is_personal"] or plan.is_following):

@@ -13,6 +13,7 @@ from hive.memory.deltas.authority import org_in
 from hive.memory.deltas.bodies import Body, ForgetBody, parse_body_untrusted
 from hive.memory.deltas.delta import Delta, Kind, commitment_of
 from hive.memory.deltas.log import Held, State
+from hive.memory.moved import FORGOTTEN_BEFORE_MOVE
 from hive.memory.reissue import drop_target
 from hive.protocol.ports import StoreReader, binding_forgets
 from hive.wire.ids import DeltaId
@@ -68,7 +69,12 @@ class StoredDeltas:
         return (self._org_of(delta.header.leaf) or b"").hex()
 
     def forgets(self, id: bytes, held: Held | None) -> list[Held]:
-        if held is None or held.state is not State.FORGOTTEN:
+        if held is None:
+            named = (
+                self._store.delta(each.forgetting) for each in self._store.forgets_of(DeltaId(id))
+            )
+            return [each for each in named if each and is_from_move(each.delta)]
+        if held.state is not State.FORGOTTEN:
             return []
         binding = binding_forgets(self._store, held.delta)
         return list(filter(None, (self._store.delta(each.forgetting) for each in binding)))
@@ -117,11 +123,16 @@ class FetchedDeltas:
 
     def forgets(self, id: bytes, held: Held | None) -> list[Held]:
         if held is None:
-            return self._forgets.get(id, [])
+            return self._forgets.get(id) or (self._local.forgets(id, None) if self._local else [])
         return self._local.forgets(id, held) if self._local else []
 
     def cut_off_state(self, delta: Delta) -> State:
         return self._local.cut_off_state(delta) if self._local else State.VOID
+
+
+def is_from_move(forget: Delta) -> bool:
+    """Whether a forget names entries of a former federation, whose authors cannot be checked."""
+    return getattr(intact_body(forget), "reason", "") == FORGOTTEN_BEFORE_MOVE
 
 
 def is_intact(delta: Delta) -> bool:

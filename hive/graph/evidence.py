@@ -24,7 +24,7 @@ from dataclasses import field
 from itertools import chain
 from typing import Final, NamedTuple
 
-from hive.graph.deltas import intact_body
+from hive.graph.deltas import intact_body, is_from_move
 from hive.graph.index import GraphIndex
 from hive.graph.lineage import Lineage
 from hive.graph.marks import Mark, MarkKind, in_turns
@@ -130,6 +130,8 @@ class EvidenceReader:
         self._marks: dict[str, list[Mark]] = {}
         self._lives = self.view.lives(wall_ms)
         self._cited: dict[bytes, Held | None] = {}
+        self._absent_sources: set[tuple[bytes, str]] = set()
+        """Each id that is not stored, with an organisation that cites it."""
         self._standings: dict[bytes, Standing] = {}
 
     def read(
@@ -187,6 +189,8 @@ class EvidenceReader:
             self._cited[id] = held = held if held and self.view.sees(held) else None
             if by and not held:
                 self.asked.setdefault(id.hex(), by.delta.header.namespace)
+        if by and not self._cited[id]:
+            self._absent_sources.add((id, self.view.deltas.org(by.delta)))
         return self._cited[id]
 
     def marks(self, ids: Sequence[str]) -> list[Mark]:
@@ -282,7 +286,7 @@ class EvidenceReader:
 
     def flaws(self, id: bytes, held: Held | None) -> list[Flaw]:
         """What is wrong with a source, worst first. A later version's retraction reaches it."""
-        if forgets := list(filter(self.view.sees, self.view.deltas.forgets(id, held))):
+        if forgets := self._forgets(id, held):
             first = min(forgets, key=lambda each: (each.delta.header.hlc, each.delta.id)).delta
             self.statements[first.id] = None
             body = intact_body(first)
@@ -310,6 +314,17 @@ class EvidenceReader:
         for dispute in standing.disputes[:1]:
             found.append(Flaw("disputed", dispute.text or _conflict(dispute), dispute.origin.org))
         return found
+
+    def _forgets(self, id: bytes, held: Held | None) -> list[Held]:
+        """Only the citing organisation can say that a source was forgotten before its move."""
+        deltas = self.view.deltas
+        return [
+            each
+            for each in filter(self.view.sees, deltas.forgets(id, held))
+            if held
+            or not is_from_move(each.delta)
+            or (id, deltas.org(each.delta)) in self._absent_sources
+        ]
 
     def ancestors(self, start: Held, count: int) -> tuple[list[Ancestor], bool]:
         """What a memory rests on, nearest first, and whether there is more than `count`."""

@@ -404,13 +404,19 @@ class Life:
         heads = dict.fromkeys(each.id for each in self.heads)
         return [*(x.id for x in self.versions if x.has_body and x.id not in heads), *heads]
 
-    def history(self) -> list[DeltaId]:
-        """`stored_ids` without the uncommitted ones and those to erase. It needs all versions."""
+    def expired_ids(self) -> dict[bytes, None]:
+        """The ids that a later version's expiry has ended. It needs all versions."""
         expired: dict[bytes, None] = {}
         for each in reversed(self.versions):
             has_expired = 0 < each.expires_at_ms <= self.now_ms and not each.is_cut_off
             if has_expired or each.id in expired:
                 expired.update(dict.fromkeys(each.replaces))
+        return expired
+
+    def history(self) -> list[DeltaId]:
+        """`stored_ids` without the uncommitted ones and those to erase. It needs all versions."""
+        expired = self.expired_ids()
+        for each in self.versions:
             if each.replaced_hlc == UNCOMMITTED and not each.origins:  # a restore is history
                 expired[each.id] = None
         if not self.current:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from enum import Enum
 from itertools import product
 from typing import Final
 
@@ -25,11 +26,25 @@ from hive.memory.deltas.bodies import (
 )
 from hive.memory.deltas.delta import Delta, Header, Kind, commitment_of
 from hive.memory.reissue import CurrentId, reissue_draft
-from hive.wire.ids import DeltaId
+from hive.wire.ids import DeltaId, digest
 
 FormerIds = Callable[[DeltaId], Sequence[DeltaId]]
 """Maps the id of a reissued delta to the ids that it replaces."""
 _ID: Final = re.compile("[0-9a-f]{64}")
+FORGOTTEN_BEFORE_MOVE: Final = "forgotten before a move"
+"""The reason of the forgets in which a move names what it left out."""
+
+
+class Tombstone(Enum):
+    """The kinds of fact that a move records as the target of a forget, which erases nothing."""
+
+    ENDED_ENTRY = "hive/moved/ended"
+    RETIRED_PREFIX = "hive/moved/retired"
+    MOVED_NODE = "hive/moved/node"
+
+    def of(self, name: bytes) -> DeltaId:
+        """`name` is an id, a prefix or an inception of the old federation."""
+        return DeltaId(digest(self.value, name))
 
 
 def moved_draft(original: Delta, new_id: CurrentId, expired: Sequence[DeltaId] = ()) -> Draft:

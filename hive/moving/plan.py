@@ -98,6 +98,8 @@ class Plan:
         """The agents to issue again. No capabilities means all that the invite offers."""
         self.unknown_revocations: list[str] = []
         """After the transfer: whom this node knew to be revoked, and the first node did not."""
+        self.unsent_count = 0
+        """After the transfer: the writes that are refused or still wait in the new outbox."""
         self._require_distinct_names()
 
     @property

@@ -94,15 +94,17 @@ async def carry_revocations(old: Node, new: Node, plan: Plan) -> list[str]:
         if not new.trust.is_ever_revoked(new.own.org, moved_workload(each["name"]))
     ][-CARRIED_COUNT_MAX // 2 :]
     carried = wanted[len(workloads) - CARRIED_COUNT_MAX :]
-    for workload in workloads:
-        await _sign(new, workload, 0, RETIRED, at_ms)
+    # A repeated revocation gives the same record again, which the marker must count only once.
+    signed = {await _sign(new, workload, 0, RETIRED, at_ms) for workload in workloads}
     for subject, generation, reason, source in carried:
-        await _sign(new, subject, generation, reason, at_ms, _seal_of(old.trust, source))
+        signed.add(
+            await _sign(new, subject, generation, reason, at_ms, _seal_of(old.trust, source))
+        )
     is_marked = not wanted and new.trust.is_ever_revoked(new.own.org, old.own.org)
     is_complete = len(carried) == len(wanted)
     has_followers = not (plan.is_following or (is_alone and plan.survey["is_personal"]))
     if has_followers and is_complete and not is_marked:
-        await _sign(new, old.own.org, len(workloads) + len(carried), RETIRED, at_ms)
+        await _sign(new, old.own.org, len(signed), RETIRED, at_ms)
     named = (old.trust.named(subject.hex(), at_ms)[-1:] for subject, *_ in carried)
     return sorted({each.record.name for found in named for each in found})
 
@@ -114,7 +116,7 @@ async def _sign(
     reason: str,
     at_ms: int,
     seal: Iterable[SealEntry] = (),
-) -> None:
+) -> RecordId:
     signer, key = new.identity.issuer_service.require_agent_parent()
     draft = make_revocation(
         federation=new.federation,
@@ -129,6 +131,7 @@ async def _sign(
     revocation, pages = new.facades.seals.fitted(draft)
     signed = await signing.run(sign_record, revocation, key)
     await admit_own(new, [signed.to_bytes(), *page_envelopes(signed.id, pages)])
+    return signed.id
 
 
 async def wait_for_revocations(old: Node, new: Node) -> None:

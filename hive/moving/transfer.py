@@ -13,7 +13,8 @@ from typing import Final
 import trio
 
 from hive.api.admin.agents import issue_agent
-from hive.api.admin.moving import Inventory, take_inventory
+from hive.api.admin.moving import require_movable, survey_of
+from hive.api.admin.own_entries import OwnEntries, read_own_entries
 from hive.api.admin.revocations import revoke
 from hive.api.calls.call import OPERATOR, Call, SharedState, find_agent
 from hive.api.calls.tokens import TABLE_FILE, TokenTable
@@ -22,6 +23,7 @@ from hive.custody.passphrase import Passphrase
 from hive.importers.marks import Marks, marks_file
 from hive.importers.model import destination
 from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind
+from hive.memory.deltas.expiry import replaced_by
 from hive.memory.proofs.bundle import PART_BYTES_MAX, cited_records, needed_records, write_bundle
 from hive.moving.copying import Copier
 from hive.moving.plan import Plan, shared_error
@@ -58,36 +60,40 @@ async def transfer(
     async with running(
         switch.old, switch.old.settings(), passphrase, is_online=False, log=log
     ) as old:
-        inventory, left = await _inventory(old), list[Delta]()
-        plan = Plan(plan.offer, inventory.survey, plan.into, plan.default_agent)
+        await require_movable(_operator(old))
+        entries, left = await read_own_entries(_operator(old)), list[Delta]()
+        plan = Plan(plan.offer, await survey_of(old, entries), plan.into, plan.default_agent)
         settings = _write_settings(switch.old, switch.new, plan, network)
         for stale in switch.new.path.glob(f"{TABLE_FILE}*"):  # some may be revoked by now
             stale.unlink()
         settings = replace(settings, model_directory=str(_models(old)))
         async with running(switch.new, settings, passphrase, is_online=True, log=log) as new:
-            copier = Copier(old, new, plan, inventory)
+            await new.outbox.discard(list(new.outbox.entries))  # left by an interrupted run
+            copier = Copier(old, new, plan, entries)
             await copier.wait_until_ready(*plan.destinations)
             _require_private(new, plan)
             if plan.is_following:
                 await copier.wait_for_earlier_reissues()
-                plan, inventory, left = await _without_revoked(old, new, plan, inventory)
-                copier = Copier(old, new, plan, inventory)
+                entries = await _with_missed(old, new, plan, entries)
+                plan, entries, left = await _without_revoked(old, new, plan, entries)
+                copier = Copier(old, new, plan, entries)
             await copier.require_allowed()
             copier.require_retained()
             switch.fix_destination(plan.into)
             unknown = await carry_revocations(old, new, plan)
             plan.unknown_revocations = unknown if plan.is_following else []
             await _issue_agents(new, plan)
-            with shown(len(inventory.ids) + len(inventory.queued)) as advance:
+            with shown(len(entries.stored)) as advance:
                 await copier.run(advance)
             await copier.wait_until_durable()
             copier.require_retained()  # a policy may have arrived meanwhile
             agents = {
                 each["inception"]: find_agent(new, each["name"]).hex()
-                for each in inventory.survey["agents"]
+                for each in plan.survey["agents"]
                 if each["name"] in plan.agents
             }
-            kept = list(meta_that_is(old.store, Move.KEPT))
+            plan.unsent_count = len(new.outbox.entries)
+            kept = [*meta_that_is(old.store, Move.KEPT), copier.erasures.holders_left_behind()]
             await trio.to_thread.run_sync(new.store.apply, kept)
             await new.projects.carry_from(old.projects, plan.namespace)
             fetched = _outside_interest(old, new, plan)
@@ -95,14 +101,26 @@ async def transfer(
             await trio.to_thread.run_sync(compact, switch.new, fetched)
         await _copy_tokens(switch.old.path, switch.new.path, agents, plan)
         _keep_revoked_writes(left, switch.old, switch.new)
-        _keep_originals(old, inventory, switch.new)
+        _keep_originals(old, entries, switch.new)
         _keep_import_marks(old, plan, agents)
         switch.commit()  # while the old store is locked, so that no write is left behind
     return plan
 
 
-async def _inventory(old: Node) -> Inventory:
-    return await take_inventory(Call(old, SharedState(old), OPERATOR, None, True))
+def _operator(node: Node) -> Call:
+    return Call(node, SharedState(node), OPERATOR, None, True)
+
+
+async def _with_missed(old: Node, new: Node, plan: Plan, entries: OwnEntries) -> OwnEntries:
+    """Applies the erasures that the old home had missed, if the organisation has moved here."""
+    missed = await Copier(old, new, plan, entries).erasures.missed()
+    if any(missed):
+        entries = await read_own_entries(_operator(old), missed)
+    Copier(old, new, plan, entries).require_same_move()
+    if any(missed) and entries.queued:
+        await old.outbox.apply_missed(missed.forgotten, missed.retired)
+        entries = await read_own_entries(_operator(old), missed)
+    return entries
 
 
 def _models(old: Node) -> Path | str:
@@ -118,35 +136,44 @@ def _write_settings(old: Home, new: Home, plan: Plan, network: NodeConfig) -> No
 
 
 async def _without_revoked(
-    old: Node, new: Node, plan: Plan, inventory: Inventory
-) -> tuple[Plan, Inventory, list[Delta]]:
+    old: Node, new: Node, plan: Plan, entries: OwnEntries
+) -> tuple[Plan, OwnEntries, list[Delta]]:
     """Applies the revocations that the old home had missed. Also returns the writes left out."""
     await wait_for_revocations(old, new)
     if not (revoked := CarriedRevocations(old, new)):
-        return plan, inventory, []
+        return plan, entries, []
     queued = (each.held.delta for each in old.outbox.entries.values())
     if forgets := [x.id for x in queued if x.header.kind == Kind.FORGET and revoked.refuses(x)]:
         await old.outbox.discard(forgets)
-        inventory = await _inventory(old)
-    left = [each for each in inventory.queued if revoked.refuses(each)]
-    for held in filter(None, map(old.store.delta, inventory.ids)):
+        entries = await read_own_entries(_operator(old), entries.missed)
+    left = [each.held.delta for each in entries.queued if revoked.refuses(each.held.delta)]
+    for held in filter(None, map(old.store.delta, entries.stored)):
         left += [held.delta] if revoked.cuts_off(held.delta) else []
         await trio.lowlevel.checkpoint()
     ids = {each.id for each in left}
-    forgotten = frozenset(
+    forgotten = {
         id
-        for id in inventory.forgotten
+        for id in entries.forgotten
         if not (made := old.store.forgets_of(id)) or any(x.forgetting not in ids for x in made)
-    )
-    survey = inventory.survey.copy()
+    }
+    # Nor may the expiry of a version that is left out end what other nodes have.
+    cut_off = [await old.lives.of(x.id, whole=True) for x in left if replaced_by(x.header)]
+    spared = {each.id for life in cut_off for each in life.versions}
+    survey = plan.survey.copy()
     survey["agents"] = [
         {**each, "revoked": each["revoked"] or bool(revoked.of(bytes.fromhex(each["record"])))}
         for each in survey["agents"]
     ]
     return (
         Plan(plan.offer, survey, plan.into, plan.default_agent),
-        replace(inventory, survey=survey, erased=inventory.erased | ids, forgotten=forgotten),
-        [x for x in left if x.id not in inventory.erased and x.header.kind not in PERMANENT_KINDS],
+        replace(
+            entries,
+            ended=entries.ended - spared,
+            without_effect=entries.without_effect - spared,
+            erased=entries.erased | ids,
+            forgotten=forgotten,
+        ),
+        [x for x in left if x.id not in entries.erased and x.header.kind not in PERMANENT_KINDS],
     )
 
 
@@ -202,19 +229,19 @@ async def _copy_tokens(old: Path, new: Path, agents: Mapping[str, str], plan: Pl
         await TokenTable(new).add(*tokens)
 
 
-def _keep_originals(old: Node, inventory: Inventory, new: Home) -> None:
+def _keep_originals(old: Node, entries: OwnEntries, new: Home) -> None:
     """Keeps the old headers and signatures as bundles. `hive.memory.moved` rebuilds the bodies."""
     for stale in new.originals:
         stale.unlink()
-    for number, part in enumerate(_parts(old, inventory), 1):
+    for number, part in enumerate(_parts(old, entries), 1):
         records = needed_records(old.trust, cited_records(part), old.store.record)
         write_private(new.path / ORIGINALS.format(f"{number:04}"), write_bundle(records, part))
 
 
-def _parts(old: Node, inventory: Inventory) -> Iterator[list[Delta]]:
+def _parts(old: Node, entries: OwnEntries) -> Iterator[list[Delta]]:
     """The old deltas, in groups that fit a bundle. Only forgets and read logs keep their bodies."""
     part, size = list[Delta](), 0
-    for delta in (held.delta for held in map(old.store.delta, inventory.ids) if held):
+    for delta in (held.delta for held in map(old.store.delta, entries.stored) if held):
         if len(part) == ORIGINALS_COUNT_MAX or size > PART_BYTES_MAX:
             yield part
             part, size = [], 0

@@ -19,7 +19,7 @@ FEATURES: Final = (
     *("put", "ttl", "scope", "update", "tag", "remove", "invalidate", "dispute", "link"),
     *("forget", "forget-key", "forget-tag", "forget-scope", "erase-subject", "prove"),
     *("policy", "approve", "reach", "outbox", "coordinate", "claim", "export", "backup"),
-    *("retire", "quota", "refusal", "audit", *FAULTS),
+    *("retire", "quota", "refusal", "audit", *FAULTS, "move-org"),
 )
 COMPLETE_ROWS: Final = ("outbox", "coordinate")
 """In a long sweep, these features must meet all others."""

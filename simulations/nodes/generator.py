@@ -114,6 +114,8 @@ AFTER: Final = {
     "claim": "coordinate",
 }
 """Verbs that are drawn only after a step with another verb or option."""
+SETTLING_VERBS: Final = ("settle", "skew", "jump", "away", "coordinate", "replace")
+MOVE_PERCENT: Final = 40
 KEY_VERBS: Final = ("put", "forget-key", "forget", "claim", "coordinate")
 SHARED_KEY: Final = (COMMON, "door")
 NUMBERS: Final = {
@@ -154,13 +156,31 @@ def draw_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:
     if settings.unattended_days:
         return _draw_unattended(Stream(seed, "script"), settings)
     generator = _Generator(Stream(seed, "script"), settings.without)
-    return tuple(generator.step(number) for number in range(1, settings.length + 1))
+    steps = [generator.step(number) for number in range(1, settings.length + 1)]
+    if "move-org" not in settings.without:
+        _add_move(Stream(seed, "move"), steps)
+    return tuple(steps)
+
+
+def _add_move(stream: Stream, steps: list[Step]) -> None:
+    """Puts it at the end of acme's longest outage, where its two nodes differ most."""
+    if stream.below(100) >= MOVE_PERCENT:
+        return
+    best, since = (0, len(steps)), len(steps)
+    for at, step in enumerate(steps):
+        if step.verb in SETTLING_VERBS:
+            since = len(steps)
+        elif step.org == "acme" and step.verb in ("offline", "partition", "crash"):
+            since = min(since, at)
+        best = max(best, (at - since, at + 1))
+    steps.insert(best[1], Step(len(steps) + 1, NODES[stream.below(4) == 0], "move-org"))
 
 
 class _Generator:
     def __init__(self, stream: Stream, without: Sequence[str]) -> None:
         self._stream = stream
-        self._unused = {x for x in FEATURES if self._chance(50 if x in RARE_FEATURES else 25)}
+        drawn = (each for each in FEATURES if each != "move-org")  # see `_add_move`
+        self._unused = {x for x in drawn if self._chance(50 if x in RARE_FEATURES else 25)}
         self._unused.update(without)
         self._verbs = [x for x, weight in WEIGHTS.items() if self._uses(x) for _ in range(weight)]
         self._written: list[tuple[Step, dict[str, str]]] = []
@@ -299,7 +319,7 @@ class _Generator:
         elif step.verb == "offline":
             self._offline, self._offline_until = step.node, step.number + OFFLINE_STEP_COUNT
             self._plan("settle", self._offline_until + 1)
-        elif step.verb in ("settle", "skew", "jump", "away", "coordinate", "replace"):
+        elif step.verb in SETTLING_VERBS:
             self._down.clear()
             self._offline_until = 0
             later = self._planned.items()

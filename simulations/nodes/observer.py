@@ -157,9 +157,9 @@ class Observer:
                 overwrites[id] = each.write.overwrites_until_ms
         return queued, refused, overwrites
 
-    def holdings(self, node: str) -> Holdings:
-        """What a running node holds now."""
-        found = self._read(node, self._world.node(node).store)
+    def holdings(self, node: str, store: ports.StoreReader | None = None) -> Holdings:
+        """What a node holds now. A stopped one needs its `store`."""
+        found = self._read(node, store or self._world.node(node).store)
         if not (ignored := {x for x in found.logged if x.original in self.uncommitted}):
             return found
         return replace(found, logged=found.logged - ignored, held_back=found.held_back | ignored)

@@ -29,7 +29,6 @@ _POLICIES: Final = "it shows or checks policies, not memories"
 _CLIENT_KEYS: Final = "the agents of the scenario have their keys on their nodes"
 _POSTGRES: Final = "a database server cannot run in virtual time"
 _EXITS: Final = "the scenario has fixed members; `departures` has exits"
-_MOVES: Final = "the scenario has one federation; `revocations` has moves"
 
 LEFT_OUT: Final[Mapping[str, str]] = {
     "aggregate": "its counts are noisy by design, and it returns no memory",
@@ -56,5 +55,4 @@ LEFT_OUT: Final[Mapping[str, str]] = {
     **dict.fromkeys(("signing_prepare", "signing_commit", "signing_renew"), _CLIENT_KEYS),
     **dict.fromkeys(("postgres_detach", "postgres_restore", "postgres_sync"), _POSTGRES),
     **dict.fromkeys(("org_expel", "org_forget", "org_leave"), _EXITS),
-    **dict.fromkeys(("move_survey", "originals_bundle"), _MOVES),
 }

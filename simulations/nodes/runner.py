@@ -22,6 +22,7 @@ from .claims import Claims
 from .clients import Clients
 from .features import FAULTS
 from .model import Write
+from .moves import Moves, check_inventory
 from .operator_steps import OPERATOR_VERBS, OperatorSteps
 from .outboxes import Outboxes
 from .policies import Policy
@@ -109,6 +110,7 @@ class Runner:
         self._backups, self._settler = Backups(session), Settler(session, self._outboxes)
         self._operator = OperatorSteps(session, self._settler, self._outboxes, self._backups)
         self._churn = Churn(session, self._settler, self._backups, _set_up_node)
+        self._moves = Moves(session, self._clients.revoked)
         self._at_risk: set[Write] = set()
         """Writes of which a revert, a restore or a replacement destroyed the only copy."""
 
@@ -121,6 +123,7 @@ class Runner:
             await self._world.advance(STEP_S)
             self._clients.check_commits()
         await self._conclude()
+        await self._moves.run()
 
     async def _step(self, step: Step) -> str:
         session, world, node = self._session, self._world, step.node
@@ -138,6 +141,8 @@ class Runner:
                 session.without_orderer.clear()
                 await world.restart(node)
                 await Reader(session, node).check_listing()
+            case "move-org":
+                self._moves.take_disks(node)
             case "coordinate":
                 return await self._operator.coordinate(step.namespace)
             case _ if node not in world.running:
@@ -250,6 +255,7 @@ class Runner:
         for node in world.names:
             await session.call(node, "compact")
             check_files(session, node)
+            check_inventory(session, node)
             await Reader(session, node).check_listing()
         await self._outboxes.discard_refused()  # a receipt waits for a refused update
         for node in NODES:

@@ -104,6 +104,7 @@ VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "retire-node": ("", ""),
     "replace": ("", ""),
     "rotate": ("", ""),
+    "move-org": ("", ""),
     "survey": ("of", ""),
     "snoop": ("of", "with"),
     "wait": ("seconds", ""),

@@ -39,7 +39,8 @@ SCRIPT = """
     acme-2 outbox-discard
     acme-2 backup
     acme-2 restore
-    acme-2 drop"""
+    acme-2 drop
+    acme-1 move-org"""
 
 
 @pytest.fixture(scope="module")

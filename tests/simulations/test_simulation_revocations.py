@@ -67,3 +67,11 @@ def test_a_mutant_is_caught(monkeypatch, name):
         case_of(load("revocations"), 0), script=parse_script(steps, has_revocations=True)
     )
     assert [each.promise for each in run(case).violations] == [promise]
+
+
+@pytest.mark.integration
+def test_a_node_follows_a_move_after_a_repeated_revocation():
+    verbs = *RESTORE[:3], "lose-disk days=2 confirm=operator", "move"
+    steps = [f"{number} bell-1 {verb}" for number, verb in enumerate(verbs, 1)]
+    script = parse_script(steps, has_revocations=True)
+    assert run(replace(case_of(load("revocations"), 91001), script=script)).violations == ()

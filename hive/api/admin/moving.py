@@ -10,37 +10,31 @@ from typing import Annotated, Final, NotRequired, TypedDict
 import trio
 
 from hive.api.admin.agents import agent_page
+from hive.api.admin.own_entries import OwnEntries, read_own_entries
 from hive.api.calls.arguments import Id
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.api.calls.pacing import paced_map, to_base64
-from hive.api.coordination.listings import displaced_ids
 from hive.api.cut_off.lookup import restorable
 from hive.api.cut_off.restoring import restored_as
-from hive.errors import DAMAGED_HINT, MalformedFrame, NotFound, StateError, StoreDamaged, StoreError
+from hive.errors import MalformedFrame, NotFound, StateError, StoreError
 from hive.federation.file import orgs_of
-from hive.lazy_dataclass import dataclass
-from hive.memory.deltas.delta import ACTION_OF, PERMANENT_KINDS, Delta, Kind
-from hive.memory.deltas.log import State
+from hive.memory.deltas.delta import ACTION_OF, Delta, Kind
 from hive.memory.moved import original_body
 from hive.memory.proofs.bundle import parse_bundle_untrusted, write_bundle
 from hive.memory.reissue import origins_of
 from hive.node import views
-from hive.node.coordination.requests import is_coordinated
-from hive.node.coordination.table import key_of
 from hive.node.home import ROOT
 from hive.node.identity.agent_table import AgentFilter
 from hive.node.inventory.stored import lost_in_move
 from hive.node.monitoring.recovery import unconfirmed_members
 from hive.node.node import Node
-from hive.node.outbox.families import Families
 from hive.node.views import View
-from hive.protocol.ports import is_dropped
 from hive.protocol.state.confirmation import CONFIRM_HINT
 from hive.trust.links import keys_of
 from hive.trust.offline_recall import RECALL_DAYS, recall_days
 from hive.trust.records import RootRecord
-from hive.wire.ids import DeltaId, RecordId
+from hive.wire.ids import DeltaId
 
 AGENT_PAGE_COUNT: Final = 1_000
 
@@ -64,89 +58,20 @@ class Survey(TypedDict):
     dropped: Annotated[NotRequired[list[str]], "What this home has that a move does not keep."]
 
 
-@dataclass(frozen=True, slots=True)
-class Inventory:
-    """The deltas that a home's organisation wrote."""
-
-    ids: list[DeltaId]
-    """All of them, oldest first."""
-    erased: set[DeltaId]
-    """Those that are forgotten or expired, even if a sweep has yet to remove their bodies."""
-    survey: Survey
-    queued: Sequence[Delta] = ()
-    """The outbox, oldest first. Its forgets count in `forgotten`."""
-    forgotten: frozenset[DeltaId] = frozenset()
-
-
 @operation(read_only=True)
 async def move_survey(call: Call) -> Survey:
     """Count what `hive join --move` would move. Fails if this home cannot be moved."""
-    return (await take_inventory(call)).survey
+    await require_movable(call)
+    return await survey_of(call.node, await read_own_entries(call))
 
 
-async def take_inventory(call: Call) -> Inventory:
-    """Reads every delta. Raises a `HiveError` if a move would lose something."""
-    node = call.node
-    await node.outbox.review()
-    await _require_movable(call)
-    outbox, foreign_count = list(node.outbox.entries.values()), 0
-    forgotten = {DeltaId(id) for each in outbox for id in getattr(each.body, "targets", ())}
-    found: dict[DeltaId, tuple[int, str, int]] = {}
-    erased, updates = set[DeltaId](), set[DeltaId]()
-    keys: dict[str, dict[str, None]] = {}
-    for head in (head for name in node.store.namespaces() for head in node.store.heads(name)):
-        last = node.store.delta(head.delta)
-        org = node.trust.org_of(RecordId(last.delta.header.leaf)) if last else node.own.org
-        if org is None:
-            raise StoreDamaged(f"an author in {head.namespace} is unknown", hint=DAMAGED_HINT)
-        if org != node.own.org:
-            foreign_count += head.sequence
-            continue
-        count = 0
-        for count, held in enumerate(views.log_of(node.store, head), 1):
-            if not count % 128:
-                await trio.lowlevel.checkpoint()
-            if held.state is State.VOID:
-                continue
-            id, header = held.delta.id, held.delta.header
-            found[id] = header.hlc, header.namespace, header.kind
-            if header.kind in PERMANENT_KINDS:  # forgets and read logs stay among the originals
-                continue
-            if header.kind == Kind.SUPERSEDE:
-                updates.add(id)
-            is_over = node.retention.has_ended(header) or is_dropped(node.store, held)
-            if held.state is State.FORGOTTEN:
-                forgotten.add(id)
-            if id in forgotten or is_over:
-                erased.add(id)
-            elif views.body_of(held.delta) is None:
-                raise StoreDamaged(
-                    f"the content of {id.hex()[:12]} is unreadable", hint=DAMAGED_HINT
-                )
-            elif is_coordinated(node, head.namespace) and (key := key_of(node, held)) is not None:
-                keys.setdefault(head.namespace, {})[key] = None
-        if count != head.sequence:
-            raise StoreDamaged(f"a log in {head.namespace} is damaged", hint=DAMAGED_HINT)
-    await node.key_order.settle(node.store.namespaces())
-    erased.update(id for id in found if id in node.graph.uncommitted)
-    for namespace, names in keys.items():
-        erased.update(await displaced_ids(call, namespace, list(names)))
-    while updates:  # an expiry or a forget may be about to erase other versions too
-        life = await node.lives.of(updates.pop(), whole=True)
-        erased.update(set(life.stored_ids).difference(life.history()))
-        updates.difference_update(each.id for each in life.versions)
-    moving = [found[id] for id in found if id not in erased and found[id][2] not in PERMANENT_KINDS]
-    queued = [each.held.delta for each in outbox if each.write.kind != Kind.FORGET]
-    erased.update(each.id for each in queued if node.retention.has_ended(each.header))
-    families = await Families(node.lives, node.own.org, outbox, forgotten).all()
-    versions = (families[each.id].life.get(each.id) for each in outbox if each.content)
-    erased.update(each.id for each in versions if each and each.is_forgotten)
-    moving += [(0, x.header.namespace, x.header.kind) for x in queued if x.id not in erased]
+async def survey_of(node: Node, entries: OwnEntries) -> Survey:
+    moving = entries.moving()
     orgs = [each.record for each in orgs_of(node.trust) if each.record.inception == node.own.org]
-    carried = {each.write.action for each in outbox}
+    carried = {each.write.action for each in entries.queued}
     kinds = Counter(Kind(kind) for _, _, kind in moving)
     own, issuer = node.trust.recalled(node.own.record), node.identity.issuer_service
-    survey = Survey(
+    return Survey(
         owned=list(dict.fromkeys(name for each in orgs for name in each.namespaces)),
         namespaces=dict(Counter(namespace for _, namespace, _ in moving)),
         kinds={kind.name.lower(): count for kind, count in sorted(kinds.items())},
@@ -155,7 +80,7 @@ async def take_inventory(call: Call) -> Inventory:
         org=orgs[-1].name,
         region=node.own.region,
         is_personal=_is_personal(node),
-        foreign_count=foreign_count,
+        foreign_count=entries.foreign_count,
         regions=list(orgs[-1].regions),
         recall_days=recall_days(own.record) if own else RECALL_DAYS,
         is_issuer=issuer.is_open or issuer.closed is not None,
@@ -164,8 +89,6 @@ async def take_inventory(call: Call) -> Inventory:
             bool(bodies) and id not in carried for id, _, bodies in node.approvals.held_writes()
         ),
     )
-    ids = sorted(found, key=lambda id: (found[id][0], id))
-    return Inventory(ids, erased, survey, queued, frozenset(forgotten))
 
 
 async def all_agents(node: Node) -> list[View]:
@@ -183,13 +106,10 @@ def _is_personal(node: Node) -> bool:
     return has_root and node.trust.org_count == 1
 
 
-async def _require_movable(call: Call) -> None:
+async def require_movable(call: Call) -> None:
+    """Raises a `HiveError` if a move would lose something."""
     node = call.node
-    if any(each.write.refusal for each in node.outbox.entries.values()):
-        raise StateError(
-            "the outbox has refused writes, which a move would erase",
-            hint="save them with `hive outbox list --json`, then `hive outbox discard` them",
-        )
+    await node.outbox.review()
     if unconfirmed_members(node)[0]:
         raise StateError("this home was restored, and may lack revocations", hint=CONFIRM_HINT)
     if node.settings.postgres_url:

@@ -49,6 +49,7 @@ from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.erasure.terms import Term
 from hive.node import views
 from hive.node.approvals.pending_writes import written_by
+from hive.node.erasure.former_holders import former_holder_warnings
 from hive.protocol.erasure.receipts import erasable
 from hive.protocol.policy.held_outcomes import HeldOutcome
 from hive.protocol.policy.held_writes import forget_of
@@ -120,7 +121,7 @@ class Cases(TypedDict):
     cases: list[CaseView]
 
 
-class Certified(TypedDict):
+class Certified(Warned):
     certificate: Certificate
     outstanding: Annotated[list[str], "What keeps it from being complete."]
 
@@ -297,6 +298,7 @@ async def subject_certificate(call: Call, case: Id, wait_s: Wait = 5) -> Certifi
     store, eraser = call.node.store, call.node.storage.eraser
     cases = await trio.to_thread.run_sync(stored_cases, store)
     found = _find("case", case, cases, lambda each: each.id)
+    call.warnings += former_holder_warnings(call.node.home, call.node.store, call.node.own.org)
     ids, drafts = _ids(found.ids), []
     for action, proposal in found.proposals.items():
         if written := await written_by(store, proposal):  # it was approved before the forget came
@@ -339,6 +341,7 @@ async def _select(
 
     excluded = {group[0].id for group in await paced_map(group_of, exclude)}
     selection.groups = [group for group in selection.groups if group[0].id not in excluded]
+    call.warnings += former_holder_warnings(call.node.home, call.node.store, call.node.own.org)
     call.warnings += await unerasable_places(call, term, prefix)
     if call.node.settings.strict_interest:
         call.warnings += filter(None, [notice_for(call, prefix)])

@@ -99,7 +99,7 @@ INVENTORY: Final = (
         "The list of revoked and retired nodes",
         Backup.COPIED,
         Restore.KEPT,
-        Move.ARCHIVED,
+        Move.REBUILT,
         Erasure.NO_TEXT,
         meta=("former-node/*",),
     ),
@@ -238,6 +238,14 @@ INVENTORY: Final = (
         Move.REBUILT,
         Erasure.NO_TEXT,
         meta=("kin", "other-orgs", "departure-announced", "workload-keys/*"),
+    ),
+    Item(
+        "Who kept copies in the federation before a move",
+        Backup.COPIED,
+        Restore.KEPT,
+        Move.CONVERTED,
+        Erasure.NO_TEXT,
+        meta=("former-holders",),
     ),
     # Files.
     Item(

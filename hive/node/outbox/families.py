@@ -66,11 +66,18 @@ class Family:
 
 
 class Families:
-    """Finds the families of some queued writes, and keeps them. `forgets` are queued targets."""
+    """Finds the families of some queued writes, and keeps them."""
 
     def __init__(
-        self, lives: Lives, org: bytes, writes: Iterable[Queued], forgets: Container[bytes] = ()
+        self,
+        lives: Lives,
+        org: bytes,
+        writes: Iterable[Queued],
+        forgets: Container[bytes] = (),
+        missed: Container[bytes] = (),
     ) -> None:
+        """`forgets` are queued targets. The `missed` ones count as if their forgets were stored."""
+        self._missed = missed
         self._lives, self._org, self._forgets = lives, org.hex(), forgets
         self._writes = [each for each in writes if each.content or each.base]
         self._by_name: dict[tuple[str, bytes], list[Queued]] = {}
@@ -135,7 +142,7 @@ class Families:
             seen.add(name)
         life = reader.life(stored.values(), namespace)
         family = Family(
-            life,
+            with_provisional(life, (), self._missed) if self._missed else life,
             sorted(writes.values(), key=lambda each: each.write.after_hlc),
             reader.invalidations(life, namespace, self._org) if writes else (),
             self._forgets,

@@ -3,7 +3,7 @@ has reached."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Container, Iterable, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -74,6 +74,11 @@ class Outbox:
                 await trio.lowlevel.checkpoint()
             await self._commit(ChangeOutbox(tuple(added)))
         return tuple(added)
+
+    async def adopt(self, writes: Sequence[Queued]) -> None:
+        """Takes over another home's writes. They were acknowledged, so no limit refuses them."""
+        async with self._lock:
+            await self._commit(ChangeOutbox(tuple(writes)))
 
     def _decoded(self, write: QueuedWrite) -> Queued:
         return Queued.of(self._federation, self._node.own.org, write)
@@ -173,17 +178,23 @@ class Outbox:
             await self.apply_forgets(list(self.entries.values()))
             self._compared = state
         async with self._lock:
-            await self._retire()
+            await self._retire(self._node.driver.facades.access.policies.retired)
             await self._expire()
 
-    async def apply_forgets(self, writes: Sequence[Queued]) -> None:
+    async def apply_missed(self, forgotten: Container[bytes], retired: Collection[str]) -> None:
+        """Like `review`, for the forgets and retirements that a node learns of in a move."""
+        await self.apply_forgets(list(self.entries.values()), forgotten)
+        async with self._lock:
+            await self._retire(retired)
+
+    async def apply_forgets(self, writes: Sequence[Queued], missed: Container[bytes] = ()) -> None:
         """Erases the writes that a stored forget has reached, such as the edits that keep its text.
 
         A new text survives a forget that did not know it. An unconditional put is still sent, and
         any other version is refused, which reports it.
         """
         node, based = self._node, [each for each in writes if each.base]
-        families = await Families(node.lives, node.own.org, based).all()
+        families = await Families(node.lives, node.own.org, based, missed=missed).all()
         erased = [each.id for each in writes if self._is_action_forgotten(each)]
         erased, overtaken = [each.id for each in self.with_successors(erased)], []
         for each in based:
@@ -191,6 +202,7 @@ class Outbox:
             base, version = family.base_of(each), family.whole.get(each.id)
             held = erasable(node.store, self.real_id(each.base)) if each.base else None
             is_gone = base.is_forgotten if base else held and held.state is State.FORGOTTEN
+            is_gone = is_gone or (held and held.delta.id in missed)
             if version.is_forgotten if version else is_gone and not each.content:
                 erased.append(each.id)
             elif is_gone and not (write.overwrites_until_ms or write.refusal or write.action):
@@ -210,9 +222,9 @@ class Outbox:
             if each.namespace == write.namespace
         )
 
-    async def _retire(self) -> None:
+    async def _retire(self, retired: Collection[str]) -> None:
         """Erases the writes of retired namespaces. A refused forget of them is left as a report."""
-        retired, erased = self._node.driver.facades.access.policies.retired, list[Queued]()
+        erased: list[Queued] = []
         by_log: dict[tuple[bytes, str], list[Queued]] = {}
         for each in self.entries.values() if retired else ():
             prefix = next((x for x in prefixes_of(each.write.namespace) if x in retired), None)

@@ -61,7 +61,7 @@ OFFLINE_REFUSALS: Final = frozenset(
     )
 )
 """The refusals that a connection to other nodes can end."""
-_EXPIRED: Final = "conflict: the memory has changed, and has expired since"
+EXPIRED_CONFLICT: Final = "conflict: the memory has changed, and has expired since"
 _HOLDER_REFUSALS: Final = (refusals.REPLICATION_LAG, refusals.DURABILITY_NOT_MET)
 
 
@@ -251,7 +251,9 @@ class OutboxSender:
                 return []
             if current:
                 raise _Conflict(_changed(current.id))
-            raise _Conflict(FORGOTTEN_CONFLICT if known and known.is_forgotten else _EXPIRED)
+            raise _Conflict(
+                FORGOTTEN_CONFLICT if known and known.is_forgotten else EXPIRED_CONFLICT
+            )
         base = current.id if current else base
         draft = reissue_draft(
             queued.held.delta, lambda id: base if base and id == queued.base else real_id(id)
