@@ -142,6 +142,7 @@ class ListOptions(PageOptions, Place, HistoryFilters, total=False):
 
     prefix: str
     offset: int
+    brief: bool
 
 
 class ChangesOptions(PageOptions, Place, total=False):

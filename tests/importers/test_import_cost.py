@@ -14,7 +14,7 @@ from hive import connect, initialise
 from hive.errors import ConfigError
 from hive.importers import files
 from hive.wire.randomness import Stream
-from tests.store.row_counts import counting_rows
+from tests.store.row_counts import counting_rows, update_indexes
 
 
 @pytest.fixture(scope="module")
@@ -54,7 +54,7 @@ def load(opened, monkeypatch):
 
 def test_an_import_reads_only_the_files_and_rows_that_changed(load, client, tmp_path, monkeypatch):
     def cost():
-        client.recall("bring the indexes up to date")
+        update_indexes(client)
         parsed.clear()
         with counting_rows() as rows:
             done = load(tmp_path, "home/notes")
