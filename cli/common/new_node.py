@@ -196,6 +196,12 @@ def start_node(session: Session, passphrase: Passphrase | None) -> dict[str, Any
         if failure.exit_code == USAGE:
             failure.exit_code = FAILED  # type: ignore[misc]
         raise failure from None
+    await_first_contact(session)
+    return {name: started[name] for name in ("udp", "tls", "pid")}
+
+
+def await_first_contact(session: Session) -> None:
+    """Waits until a new node accepts writes, or says why it does not, and reports its catch-up."""
     with session.client() as client, session.explained("Waiting for the federation's issuers."):
         private_polls = 0
         for _ in range(READY_WAIT_S * 4):
@@ -220,4 +226,3 @@ def start_node(session: Session, passphrase: Passphrase | None) -> dict[str, Any
             f"Catching up: {fetched:,} of {fetched + remaining:,} entries so far. It continues in "
             "the background; `hive status` shows its progress."
         )
-    return {name: started[name] for name in ("udp", "tls", "pid")}

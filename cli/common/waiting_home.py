@@ -14,7 +14,8 @@ from hive.store.lock import StoreInUse, StoreOpenHere
 
 from .session import STORE_WAIT_S, Session
 
-_POLL_S: Final = 0.02
+_FIRST_PAUSE_S: Final = 0.02
+_PAUSE_S_MAX: Final = 0.5
 """Shorter than the pauses of waiting commands, so that the node usually gets the store first."""
 
 
@@ -32,5 +33,6 @@ class WaitingHome(Home):
                 if is_late or isinstance(error, StoreOpenHere) or session.is_node_running():
                     raise
             trio.from_thread.check_cancelled()
-            time.sleep(_POLL_S)
-            waited_s += _POLL_S
+            pause_s = min(_FIRST_PAUSE_S + waited_s / 10, _PAUSE_S_MAX)
+            time.sleep(pause_s)
+            waited_s += pause_s

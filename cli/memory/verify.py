@@ -21,7 +21,7 @@ from ..common.session import Session
 if TYPE_CHECKING:
     from hive.wire.ids import Digest
 
-FEDERATION_BYTES_MAX = 65_536
+FEDERATION_BYTES_MAX = 8 * 1_024 * 1_024
 ACKNOWLEDGEMENT_BYTES_MAX = 16 * 1_024 * 1_024
 _REFUSED_SHOWN = 5
 _AUTHORS_SHOWN = 20

@@ -25,8 +25,8 @@ _RETRIES: Final = delays_s(0.5, 10)
 _PORT: Final = 7440
 
 
-def join_if_new(session: Session, argument: str) -> Passphrase | None:
-    """Returns once the home is complete, with the keys' passphrase if it had to ask for one."""
+def join_if_new(session: Session, argument: str) -> tuple[bool, Passphrase | None]:
+    """Completes the home. Returns whether it joined now, and the passphrase if it asked for one."""
     require_one_stdin_reader(session, argument)
     home, text = Home(session.home), ""
     try:
@@ -46,7 +46,7 @@ def join_if_new(session: Session, argument: str) -> Passphrase | None:
             )
     warn_of_foreign_home(session)
     with provisioning(home) as is_new:
-        return _join(session, text) if is_new else None
+        return is_new, _join(session, text) if is_new else None
 
 
 def _credential_or(argument: str) -> str:

@@ -65,19 +65,22 @@ def up(
     """
     if http and http.startswith("localhost:"):
         http = http.replace("localhost", "127.0.0.1")
-    passphrase = None
+    is_new, passphrase = False, None
     if invite is not None:
         from .first_start import join_if_new
 
-        passphrase = join_if_new(session, invite)
+        is_new, passphrase = join_if_new(session, invite)
         if detach and session.is_node_running():
             found = {"home": str(session.home), "was_running": True}
             session.emit(found, f"The node in {session.home} is already up.")
             return
     if detach:
         from ..common.detached import start
+        from ..common.new_node import await_first_contact
 
         started = start(session, session.home / LOG_FILE, bootstrap, http, passphrase=passphrase)
+        if is_new:
+            await_first_contact(session)
         session.warn(started)
         session.emit(*_shown(started))
         return

@@ -122,6 +122,8 @@ class Listener:
                 nursery.start_soon(sample_lag, driver)
                 nursery.start_soon(self._watch_address, links)
                 await self._bootstrap()
+                seeds = node.networking.peer_cache
+                nursery.start_soon(seeds.follow_names, self._reached_addresses, self._greet)
                 nursery.start_soon(node.workloads.run, bool(node.settings.http))
                 task_status.started()
                 await trio.sleep_forever()
@@ -270,7 +272,17 @@ class Listener:
     async def _bootstrap(self, *, is_alone: bool = True) -> None:
         cache = self._node.networking.peer_cache
         if known := await (cache.gather() if is_alone else cache.gather_anew()):
-            await self._node.driver.ask(Join(known))
+            await self._greet(known)
+
+    async def _greet(self, addresses: tuple[Address, ...]) -> None:
+        await self._node.driver.ask(Join(addresses))
+
+    def _reached_addresses(self) -> set[Address]:
+        """The addresses of live peers, and this node's own, because a seed may name it."""
+        own = self._node.networking.addresses
+        live = (x for x in self._node.network.contacts() if x.is_reached and not x.is_dead)
+        found = {(at.host, at.port) for each in live for at in each.all_endpoints}
+        return found | {each for each in (own.udp, own.tls) if each}
 
     async def _maintain(self, links: Links) -> None:
         """Periodically renews records, contacts known addresses and closes expired links.

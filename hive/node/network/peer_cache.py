@@ -1,7 +1,7 @@
 """Addresses to try at start: bootstrap settings, DNS names and previously seen peers.
 
-Only names from the operator are resolved. They are resolved again periodically and whenever nobody
-is reachable, so seeds can move without a restart. Every address must still authenticate.
+Only names from the operator are resolved. They are resolved again periodically, and with back-off
+while a seed is unreached, so seeds can move without a restart. Every address must authenticate.
 
 The file `peers` in the home lists one address per line. It may be deleted, edited or copied;
 invalid lines are skipped.
@@ -10,7 +10,7 @@ invalid lines are skipped.
 from __future__ import annotations
 
 import socket
-from collections.abc import Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from typing import Final
 
 import trio
@@ -19,6 +19,7 @@ from hive.errors import ConfigError
 from hive.node.facades.network import Network
 from hive.node.home import Home
 from hive.node.logs import Log
+from hive.node.waiting import Failures, delays_s
 from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.limits.bounded import in_turn
 from hive.protocol.peer import Peer
@@ -28,6 +29,8 @@ from hive.transport.addresses import Address, format_address, is_numeric, parse_
 RESOLVE_TIMEOUT_S: Final = 5
 NAMES_INTERVAL_S: Final = 600
 """The interval at which bootstrap names are resolved again."""
+UNREACHED_RETRIES: Final = delays_s(2, 30)
+"""The pauses between lookups while a named seed is unreached."""
 GREETED_COUNT_MAX: Final = 1_024
 ADDRESSES_PER_NAME_MAX: Final = 16
 PEERS_MAX: Final = 64
@@ -42,7 +45,8 @@ class PeerCache:
         self._log = log
         self._configured = [parse_seed(text) for text in bootstrap]
         self._resolved: dict[Address, tuple[Address, ...]] = {}
-        self._greeted: dict[Address, None] = {}
+        self._latest: dict[Address, tuple[Address, ...]] = {}
+        """Each name's last answer, which may be newer than the one in `seeds`."""
         self._asked_at = 0.0
 
     @property
@@ -64,7 +68,6 @@ class PeerCache:
     async def gather(self) -> tuple[Address, ...]:
         """Resolves the seeds again, and returns them followed by the peers of the last run."""
         self._resolved |= await self._answers()
-        self._note(self.seeds)
         return tuple(dict.fromkeys((*self.seeds, *self.remembered())))
 
     async def gather_anew(self) -> tuple[Address, ...]:
@@ -72,15 +75,38 @@ class PeerCache:
         leaves `seeds` unchanged, because a node with peers derives its own address from them."""
         if trio.current_time() < self._asked_at + NAMES_INTERVAL_S:
             return ()
-        answers = await self._answers()
-        found = [each for answer in answers.values() for each in answer]
-        if all(each in self._greeted for each in found):
-            return ()
-        self._note(found)
-        return tuple(dict.fromkeys((*found, *self.seeds, *self.remembered())))
+        return await self._gather_if_moved()
 
-    def _note(self, greeted: Iterable[Address]) -> None:
-        self._greeted = dict.fromkeys([*self._greeted, *greeted][-GREETED_COUNT_MAX:])
+    async def follow_names(
+        self,
+        reached: Callable[[], Collection[Address]],
+        greet: Callable[[tuple[Address, ...]], Awaitable[object]],
+    ) -> None:
+        """Looks the names up again while one has no address, or an address that is not `reached`.
+
+        Returns at once if no seed is a name.
+        """
+        names, failures = [each for each in self._configured if not is_numeric(each[0])], Failures()
+        while names:
+            await failures.pause(UNREACHED_RETRIES)
+            live, answers = reached(), [self._latest.get(name) for name in names]
+            if all(answer and all(each in live for each in answer) for answer in answers):
+                failures.reset()
+            elif addresses := await self._gather_if_moved():
+                self._resolved = self._latest | self._resolved  # a name's first answer is a seed
+                await greet(addresses)
+
+    async def _gather_if_moved(self) -> tuple[Address, ...]:
+        """Resolves the names. Returns every address to greet if one is new, and otherwise none."""
+        before = self._latest_addresses()
+        await self._answers()
+        found = self._latest_addresses()
+        if all(each in before for each in found):
+            return ()
+        return tuple(dict.fromkeys((*found, *self.seeds, *self.remembered())))[:GREETED_COUNT_MAX]
+
+    def _latest_addresses(self) -> list[Address]:
+        return [each for answer in self._latest.values() for each in answer]
 
     async def _answers(self) -> dict[Address, tuple[Address, ...]]:
         """Resolves the configured names, omitting those that fail."""
@@ -89,6 +115,7 @@ class PeerCache:
             for each in self._configured:
                 if not is_numeric(each[0]):
                     nursery.start_soon(self._resolve, each, answers)
+        self._latest |= answers
         return answers
 
     async def _resolve(self, named: Address, into: dict[Address, tuple[Address, ...]]) -> None:

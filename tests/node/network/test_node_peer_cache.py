@@ -317,3 +317,47 @@ def test_a_seed_that_answers_from_another_of_its_addresses_is_accepted(tmp_path:
             await settled([one, two])
 
     run(main)
+
+
+@pytest.mark.integration
+def test_a_node_finds_a_seed_whose_name_has_moved(tmp_path, names, monkeypatch):
+    monkeypatch.setattr(listener, "CHECK_INTERVAL_S", 3_600)
+    realm = founded(tmp_path, ("acme", "bell"), 1)
+    seed, other = realm.member("acme"), realm.member("bell")
+    at = f"seed.example:{seed.settings().udp_port}"
+
+    async def main():
+        trio.socket.set_custom_hostname_resolver(names)
+        names.known["seed.example"] = ["127.0.0.5"]
+        async with living(seed) as one, living(other, bootstrap=(at,)) as two:
+            await until(lambda: len(names.asked) >= 2, "the lookups of the start are over")
+            names.known["seed.example"] = ["127.0.0.1"]
+            await settled([one, two])
+
+    run(main)
+
+
+def test_an_unreached_seed_is_looked_up_with_backoff_and_a_reached_one_is_not(tmp_path, names):
+    cache, _ = made(tmp_path, "seed.example:7440")
+    reached, greeted = [], []
+
+    async def greet(addresses):
+        greeted.append(addresses[0])
+
+    async def main():
+        trio.socket.set_custom_hostname_resolver(names)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(cache.follow_names, lambda: reached, greet)
+            await trio.sleep(300)
+            assert 10 <= len(names.asked) <= 15
+            for host in ("192.0.2.1", "192.0.2.2", "192.0.2.1"):
+                names.known["seed.example"] = [host]
+                await trio.sleep(31)
+                assert greeted.pop() == (host, 7440)
+            reached.append(("192.0.2.1", 7440))
+            names.asked.clear()
+            await trio.sleep(300)
+            assert (names.asked, greeted) == ([], [])
+            nursery.cancel_scope.cancel()
+
+    trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
