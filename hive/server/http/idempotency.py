@@ -148,7 +148,7 @@ def _replay(is_same: bool, status: int, body: bytes) -> Response:
 
 def _may_have_effect(error: HiveError) -> bool:
     if isinstance(error, Refused):
-        return error.reason == APPROVAL_REQUIRED.code
+        return error.reason == APPROVAL_REQUIRED.code or bool(error.ids)
     return not isinstance(error, LocalError)
 
 

@@ -5,13 +5,22 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hive.node.runtime.inbox import DATAGRAMS_OF_PEER_MAX, OWN_IN_A_ROW, QUESTION_LIFE_US, Inbox
+from hive.node.runtime.inbox import (
+    DATAGRAMS_OF_PEER_MAX,
+    OWN_IN_A_ROW,
+    QUESTION_LIFE_US,
+    URGENT_IN_A_ROW,
+    Inbox,
+)
+from hive.protocol.consensus.messages import Read
+from hive.protocol.consensus.roots.branches import WantBranches
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.messages import Ping, Pong, encode_message
 from hive.protocol.dissemination.messages import Push
 from hive.protocol.events import (
     DISCOVERY,
     MEMBERSHIP,
+    SMALL_TALK,
     DatagramOpened,
     Endpoint,
     Event,
@@ -21,7 +30,8 @@ from hive.protocol.events import (
     StreamOpened,
 )
 from hive.protocol.machine import Ticked
-from hive.protocol.messages import MESSAGE_BYTES, Deltas
+from hive.protocol.messages import MESSAGE_BYTES, Deltas, Records
+from hive.protocol.policy.leases import LEASE_US
 from hive.wire.clock import Now
 from hive.wire.ids import PeerId
 
@@ -150,3 +160,42 @@ def test_the_events_of_one_stream_keep_their_order_and_none_is_lost(
 
 def _peer_of(event: Event) -> PeerId:
     return event.sender if isinstance(event, FrameReceived) else event.peer  # type: ignore[union-attr]
+
+
+def test_leases_and_freshness_go_before_anchors_and_bulk_data_even_while_the_disk_lags() -> None:
+    inbox = Inbox()
+    others = [
+        FrameReceived(HONEST, Deltas((b"bulk",)).to_body()),
+        FrameReceived(HONEST, WantBranches((1,)).to_body()),
+        DatagramOpened(HONEST, MEMBERSHIP, b"ping"),
+    ]
+    urgent = [
+        FrameReceived(HONEST, Read(1).to_body()),
+        DatagramOpened(HONEST, SMALL_TALK, Records((b"statement",)).to_body()),
+    ]
+    for event in (*others, *urgent):
+        inbox.put(event)
+    assert [inbox.take(with_streams=False) for _ in urgent] == urgent
+    assert set(drained(inbox)) == set(others)
+
+
+def test_a_flood_of_lease_requests_leaves_other_frames_a_turn() -> None:
+    inbox, honest = Inbox(), FrameReceived(HONEST, b"honest")
+    for nonce in range(100):
+        inbox.put(FrameReceived(FLOODER, Read(nonce).to_body()))
+    inbox.put(honest)
+    assert inbox.has_frames_of(FLOODER)
+    assert drained(inbox).index(honest) == URGENT_IN_A_ROW
+
+
+def test_expired_and_retransmitted_governance_requests_are_dropped() -> None:
+    now_us = 0
+    inbox = Inbox(lambda: Now(now_us, now_us))
+    expired, wanted = (FrameReceived(HONEST, Read(nonce).to_body()) for nonce in (1, 2))
+    for event in (wanted, expired):
+        inbox.put(event)
+    now_us = LEASE_US
+    for _ in range(3):
+        inbox.put(wanted)
+    assert drained(inbox) == [wanted]
+    assert inbox.bytes_count == 0

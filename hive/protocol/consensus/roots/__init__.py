@@ -15,5 +15,5 @@ index       when each head was anchored, by author log
 reports     this node's next report
 replay      on an archive, fills the index for times before the node joined
 
-One root over all of a node's logs would have to be recomputed and fetched every 3 s.
+One root over all of a node's logs would have to be recomputed and fetched in every round.
 """
