@@ -9,6 +9,7 @@ import numpy as np
 
 from hive.errors import ConfigError
 from hive.protocol.dissemination.messages import ID_BYTES, Graft, IHave, Prune, Push
+from hive.protocol.dissemination.plumtree import DIGEST_BURST_US, DIGEST_SPACING_US
 
 from ..engine.network import NetworkConfig
 from ..engine.randomness import Draws, entity_key
@@ -99,6 +100,8 @@ def settings_of(config: OverlayConfig) -> list[int]:
         INGRESS_US,
         ORGS,
         tree.graft_far_us,
+        DIGEST_SPACING_US,
+        DIGEST_BURST_US,
         config.end_us,
     ]
 

@@ -118,8 +118,9 @@ def announce(c: Tables, i: Any, k: Any, first: Any, end: Any) -> None:
             hops = PAST_THE_TREE if c.held[i, d, t.IS_ASIDE] else c.held[i, d, t.HOPS] - 1
             waiting[last] = hops << 12 | entry
             m[t.WAITING_COUNT] = last + 1
-    if not m[t.DIGESTS_AT]:
-        m[t.DIGESTS_AT] = c.g[t.G_NOW] + c.s[t.S_GATHER]
+    due = max(c.g[t.G_NOW] + c.s[t.S_GATHER], m[t.PACED_UNTIL] - c.s[t.S_DIGEST_BURST])
+    if not m[t.DIGESTS_AT] or due < m[t.DIGESTS_AT]:
+        m[t.DIGESTS_AT] = due
 
 
 @compiled

@@ -35,6 +35,7 @@ def ticked(c: Tables, i: Any) -> None:
     m = c.m[i]
     if m[t.DIGESTS_AT] and c.g[t.G_NOW] >= m[t.DIGESTS_AT]:
         m[t.DIGESTS_AT] = 0
+        m[t.PACED_UNTIL] = max(m[t.PACED_UNTIL], c.g[t.G_NOW]) + c.s[t.S_DIGEST_SPACING]
         for k in range(m[t.LINK_COUNT]):
             flush(c, i, k)
         m[t.WAITING_COUNT] = 0
@@ -150,7 +151,7 @@ def _graft_due(c: Tables, i: Any) -> None:
 def grafted(c: Tables, i: Any, k: Any, count: Any) -> None:
     """Handles a graft: makes the edge eager and sends the payloads, grouped by hop count."""
     ids, wanted = c.lists[t.OF_EVENT], c.lists[t.OF_MESSAGE]
-    c.links[i, k, t.LAZY] = 0
+    c.links[i, k, t.LAZY] = c.m[i, t.PACED_UNTIL] = 0
     c.m[i, t.STORED_AT] = c.g[t.G_NOW]
     for first in range(count):
         hops, together = np.int64(0), 0

@@ -29,8 +29,8 @@ EVENTS_MIN: Final = 1 << 14
 (
     S_DELTAS, S_GATHER, S_GRAFT_FIRST, S_GRAFT_NEXT, S_GRAFT_LONGEST, S_REPLY,
     S_CACHE, S_FAILURES, S_BURST, S_REFILL, S_PAYLOAD, S_TOGETHER, S_ONE_WAY, S_SPREAD, S_LOSS,
-    S_INGRESS, S_ORGS, S_GRAFT_FAR, S_END,
-) = range(19)  # fmt: skip
+    S_INGRESS, S_ORGS, S_GRAFT_FAR, S_DIGEST_SPACING, S_DIGEST_BURST, S_END,
+) = range(21)  # fmt: skip
 
 # Indexes of the cell's counters. The first three have the same positions as in `layout`.
 (
@@ -42,9 +42,9 @@ COUNTER_COUNT: Final = 10
 # Columns of `m`: a node.
 (
     TRACE, POSTED, LATENCY, LUCK, BYTES, LINK_COUNT, TICK_AT, DIGESTS_AT, STORED_AT,
-    PATIENCE, LACK_COUNT, WAITING_COUNT,
-) = range(12)  # fmt: skip
-NODE_COLUMNS: Final = 12
+    PATIENCE, LACK_COUNT, WAITING_COUNT, PACED_UNTIL,
+) = range(13)  # fmt: skip
+NODE_COLUMNS: Final = 13
 # `STORED_AT` is when the node last trimmed its payload cache: at its last store or graft.
 
 # Columns of `links`: the neighbour, this node's slot at the neighbour, and the edge's state.

@@ -13,6 +13,10 @@ grafts and an ever deeper tree. So one delta in 32, selected by id, is a *shapin
 edges on its route become *settled*. An ordinary duplicate prunes the unsettled one of two edges,
 unless it is very late. A cycle of settled edges remains until the next shaping delta.
 
+A node has several lazy links for each eager one, so under steady writes most frames would be
+digests of one id each. After a short burst, a namespace therefore gets one digest a second on each
+link. A graft shows that its tree needs repair, and allows another burst.
+
 In a mesh (a small cell), the node that wrote a delta or received it from the ring pushes it to all
 members, and the others only announce it. With partial views, an author also pushes its deltas off
 the tree (*aside*) to its *outlooks*, a few peers of other organisations. An outlook announces such
@@ -32,7 +36,7 @@ of one organisation, and each organisation has a reserve on every link.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from hive.protocol.dissemination.config import TreeConfig
@@ -60,7 +64,7 @@ from hive.protocol.dissemination.payloads import ANNOUNCED, Arriving, Origin, Pa
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Send, earliest
 from hive.protocol.messages import PREFIX_COUNT_MAX, bulk_wait_us
-from hive.wire.clock import MonotonicUs, Now
+from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
 
@@ -72,6 +76,10 @@ PENDING_MAX = 16_384
 """Pushed ids awaiting the result of ingress. The oldest is evicted, as if it had never arrived."""
 PUSHED_MAX = 1_024
 """Local writes whose receivers are remembered, so that a receipt request need not repeat them."""
+DIGEST_SPACING_US = SECOND_US
+"""The time between a busy namespace's digests. It bounds the extra delay when its tree breaks."""
+DIGEST_BURST_US = 8 * DIGEST_SPACING_US
+"""How far a namespace's digests may be ahead of that pace."""
 LATE_WAITS = 4
 """A duplicate that is later than this many times `graft_first_us` prunes even a settled edge,
 because every delta on so slow an edge would need a graft. Lower values prune edges after one lost
@@ -113,6 +121,8 @@ class PlumTree:
         self._arriving: BoundedMap[bytes, Arriving] = BoundedMap(PENDING_MAX)
         self._pushed_on: BoundedMap[bytes, tuple[Link, ...]] = BoundedMap(PUSHED_MAX)
         self._digests_at: MonotonicUs | None = None
+        self._paced_until: BoundedMap[str, int] = BoundedMap(config.tree_max)
+        """For each namespace, when its digests so far would have ended at the steady pace."""
         self._out: list[Out] = []
 
     @property
@@ -397,7 +407,8 @@ class PlumTree:
 
     # Digests.
 
-    def _announce(self, link: Link, payloads: Iterable[Payload], now_us: MonotonicUs) -> None:
+    def _announce(self, link: Link, payloads: Sequence[Payload], now_us: MonotonicUs) -> None:
+        """Queues ids of one namespace for the link's next digest."""
         for payload in payloads:
             if not link.may_announce(payload.org, self._config):
                 self.counts.digests_dropped += 1
@@ -410,16 +421,27 @@ class PlumTree:
                 link.digest_count += 1
                 link.digests_of[payload.org] = link.digests_of.get(payload.org, 0) + 1
         gather_us = self._config.gather_us(self._views.is_in_mesh(link.peer))
-        self._digests_at = earliest(self._digests_at, MonotonicUs(now_us + gather_us))
+        paced_us = (self._paced_until.get(payloads[0].namespace) or 0) - DIGEST_BURST_US
+        due_us = MonotonicUs(max(now_us + gather_us, paced_us))
+        self._digests_at = earliest(self._digests_at, due_us)
 
     def ticked(self, now: Now) -> None:
         """Sends the digests and grafts that are due."""
         now_us = now.monotonic_us
         if self._digests_at is not None and now_us >= self._digests_at:
             self._digests_at = None
+            self._pace_digests(now_us)
             for link in self.links.values():
                 self._flush(link)
         self._graft_due(now_us)
+
+    def _pace_digests(self, now_us: int) -> None:
+        """Counts one digest for each namespace with queued ids, up to the size of a burst."""
+        for namespace in dict.fromkeys(x for link in self.links.values() for x in link.digests):
+            from_us = min(
+                max(self._paced_until.get(namespace) or 0, now_us), now_us + DIGEST_BURST_US
+            )
+            self._paced_until.put(namespace, from_us + DIGEST_SPACING_US)
 
     def _flush(self, link: Link) -> None:
         waiting, link.digests, link.digest_count = link.digests, {}, 0
@@ -514,6 +536,7 @@ class PlumTree:
             self.counts.withheld += 1
             return
         self._make_eager(sender, graft.namespace)
+        self._paced_until.pop(graft.namespace)
         self.payloads.expire(now.monotonic_us)
         groups: dict[tuple[int, bytes, bytes], list[Payload]] = {}
         for id in ids_in(graft.ids):

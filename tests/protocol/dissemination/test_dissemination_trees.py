@@ -523,3 +523,21 @@ def test_a_flood_evicts_only_its_own_payloads() -> None:
     bench, _ = flood_then_honest(TreeConfig(cache_bytes_max=1_000))
     assert pushes(bench.hear(ALICE, Graft(NAME, id_of(1)))) == [ALICE]
     assert bench.machine.tree.payloads.bytes_kept == 1_000
+
+
+def test_a_busy_namespace_gets_one_digest_a_second_until_its_tree_needs_repair() -> None:
+    bench, step_us = Bench(ALICE), SECOND_US // 10
+    bench.hear(ALICE, Prune(NAME))
+
+    def announced(number, namespace=NAME):
+        bench.tell(stored(number, namespace=namespace), number * step_us)
+        sends = bench.tick(number * step_us + TreeConfig().digest_interval_us)
+        return [id for x in sends for id in ids_in(IHave.from_body_untrusted(x.payload).ids)]
+
+    digests = [ids for number in range(61) if (ids := announced(number))]
+    assert [len(each) for each in digests] == [1] * 9 + [2] + [10] * 5
+    assert announced(61) == []
+    assert announced(62, "acme/quiet") == [id_of(61), id_of(62)]
+    bench.hear(ALICE, Graft(NAME, id_of(61)), 63 * step_us)
+    bench.hear(ALICE, Prune(NAME), 63 * step_us)
+    assert announced(63) == [id_of(63)]
