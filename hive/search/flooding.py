@@ -91,14 +91,17 @@ def best_rivals(ranked: Candidates) -> Candidates:
 
 def _echoing(asked: bytes, hits: Candidates) -> set[bytes]:
     """An echo quotes every word of the question, or adds no word to it."""
-    wanted, echoes = set(memoryview(asked).cast("I")), Counter[bytes]()
+    wanted, echoes = _term_set(asked), Counter[bytes]()
     for each in hits:
-        own = memoryview(each.words).cast("I")
         has_stop_words = len(wanted) > each.matched.bit_count()
-        if has_stop_words and asked[:8] in each.words and wanted.issubset(own):
+        if has_stop_words and asked[:8] in each.words and wanted <= _term_set(each.words):
             # Duplicates take one place, but still distort the word statistics.
             echoes.update([duplicate.org for duplicate in each.duplicates] or [each.org])
-        elif wanted.issuperset(own):
+        elif wanted.issuperset(memoryview(each.words).cast("I")):
             echoes[each.org] += 1
     least = 2 if echoes.total() >= FIRST_PAGE_COUNT else ECHO_COUNT
     return {org for org, count in echoes.items() if count >= least}
+
+
+def _term_set(words: bytes) -> frozenset[int]:
+    return frozenset(memoryview(words).cast("I"))

@@ -57,12 +57,11 @@ class Ordering:
         """The same hits with their final order, scores and strengths."""
         if not ranked:
             return ranked
-        reader = self._reader
-        prefers = preference(reader.query, self._text_of(ranked[0].delta_id))
-        prefers = Prefer.NEITHER if self.names_past_period else prefers
+        reader, prefers = self._reader, self._preference(ranked[0])
         if self._reranker and not any(each.is_dated for each in ranked[:SORTED_COUNT]):
             ranked = rerank(self._reranker, self._query.text, ranked, self._text_of)
-            return _with_later_strong(_valid_first(_ties_by_date(ranked, prefers, needed=0)))
+            ranked = _ties_by_date(ranked, prefers, needed=0)
+            return _with_later_strong(_valid_first(ranked))
         has_facts = reader.has_facts(ranked)
         ranked = _ties_by_date(ranked, prefers, needed=ranked[0].matched)
         if has_facts and reader.is_question and not (self._periods or self._query.is_keyword):
@@ -70,6 +69,11 @@ class Ordering:
         ranked = _with_later_strong(_valid_first(ranked))
         is_read = reader.can_read if has_facts else reader.is_fact
         return self._updates_first(ranked, prefers, is_read)
+
+    def _preference(self, best: Candidate) -> Prefer:
+        if self.names_past_period:
+            return Prefer.NEITHER
+        return preference(self._reader.query, self._text_of(best.delta_id))
 
     def _classified(self, ranked: list[Candidate]) -> list[Candidate]:
         """Adds the classifier's odds to the best scores. Further down, it checks strong hits."""

@@ -23,6 +23,9 @@ SPARE_COUNT: Final = 5
 CROWD_PLACES_MIN: Final = 3
 """A shorter page cannot show a crowd, and is tested as if it had this length."""
 
+_STATEMENT: Final = attrgetter("fingerprint", "is_ended")
+_MEMORY: Final = attrgetter("delta_id")
+
 Ask = Callable[[Query], tuple[list[Candidate], bool]]
 """A backend's `query`."""
 TextOf = Callable[[bytes], str]
@@ -39,7 +42,7 @@ class _Builder:
         self._size = min(query.count, FIRST_PAGE_COUNT)
         self._depth = max(query.count, FIRST_PAGE_COUNT) + SPARE_COUNT
         self._sought_count = max(self._depth, reranker.depth if reranker else 0)
-        self._key = attrgetter("fingerprint", "is_ended") if query.folds else attrgetter("delta_id")
+        self._key: Callable[[Candidate], object] = _STATEMENT if query.folds else _MEMORY
         self._ordering = Ordering(query, text_of, reranker)
 
     def page(self) -> Page:

@@ -294,7 +294,8 @@ def read_question(query: Query, embedder: Embedder, terms_max: int) -> Question:
 def strong_matcher(embedder: Embedder, query: str, query_vector: bytes = b"") -> Matcher:
     """Analyses and embeds the query once, for any number of texts. Dates are not read."""
     words = analyse_query(query, MASK_BITS, is_question=True)
-    names, vector = _names(words, query), _vector(embedder, query, words, query_vector)
+    names = _names(words, query)
+    vector = _vector(embedder, query, words, query_vector)
     question = Question(query, words, vector, names, 0, subject_phrases(query), (), 0, embedder)
     subjects, variants = {each | 1 for each in question.subjects}, words.variants()
     reader = Reader(query, bytes.decode)

@@ -48,7 +48,10 @@ class Reader:
         self._odds: dict[tuple[bytes, bytes], float] = {}
 
     def has_facts(self, ranked: Sequence[Candidate]) -> bool:
-        """Whether at least half of the best few hits are short facts."""
+        """Whether at least half of the best few hits are short facts.
+
+        Among longer texts the classifier costs more than the search, and orders them worse.
+        """
         return 2 * sum(map(self.is_fact, best := ranked[:SAMPLE_COUNT])) >= len(best)
 
     def is_fact(self, hit: Candidate) -> bool:

@@ -51,5 +51,12 @@ def _has(text: Sequence[str], word: str) -> bool:
     """Whether the text has the word, perhaps with another ending, as an inflected name has."""
     if word[0].isdigit():
         return word in text
-    starts = (word.lower()[: max(2, min(len(word), len(each)) - 1)] for each in text)
-    return any(map(str.startswith, map(str.lower, text), starts))
+    word = _plain(word)
+    return any(
+        each.startswith(word[: max(2, min(len(word), len(each)) - 1)]) for each in map(_plain, text)
+    )
+
+
+def _plain(word: str) -> str:
+    """In lower case. A Russian name may lose the dots of its yo when it is inflected."""
+    return word.lower().replace("\u0451", "\u0435")
