@@ -24,7 +24,7 @@ pytestmark = pytest.mark.slow
 ROOT = Path(__file__).parents[1]
 UV = (sys.executable, "-m", "uv", "--no-python-downloads")
 PACKAGES = {"hive": "hive", "cli": "hive/cli", "simulations": "hive/simulations"}
-NOT_SHIPPED = ("simulations/results/", "simulations/benchmarks/training/", "hive/client/pyproject")
+NOT_SHIPPED = ("simulations/results/", "hive/client/pyproject")
 
 
 def run(*command, cwd=None):

@@ -33,7 +33,7 @@ def test_every_source_folder_is_an_installed_package():
     assert [folder for folder in folders if not (ROOT / folder / "__init__.py").exists()] == []
     names = {name if name.startswith("hive") else f"hive/{name}" for name in folders}
     listed = {name.replace(".", "/") for name in PYPROJECT["tool"]["setuptools"]["packages"]}
-    assert listed == names - {"hive/simulations/benchmarks/training"}  # it needs a checkout
+    assert listed == names
 
 
 def test_every_dependency_has_an_upper_bound():

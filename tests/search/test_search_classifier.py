@@ -7,15 +7,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hive.errors import ConfigError
 from hive.search.answers import alignment, classifier, layers, lexicon, topics
 from hive.search.answers.asking import only_asks, question_in
 from hive.search.answers.features import LEXICON_PART, ONE, read_word, split
 from hive.search.answers.subjects import Subject
 from hive.search.languages import detect
 from hive.search.ordering import UPDATE_ODDS
-from simulations.benchmarks.search.facts import facts, histories, subjects
-from simulations.benchmarks.training.examples import FACTS, Corpus
+from simulations.benchmarks.search.facts import facts
 
 
 def score(question, old, new):
@@ -171,48 +169,6 @@ def test_text_without_spaces_is_split_into_known_words_and_loses_nothing():
     assert {"ทำงาน", "โรงพยาบาล"} <= set(words := split(text := "เขาทำงานอยู่โรงพยาบาล"))
     assert "".join(words) == text
     assert lexicon.meaning("qxzqxzqxz", 4)[1] == 0
-
-
-def test_no_fact_of_the_development_set_is_training_data():
-    lines = [
-        x for file in FACTS.rglob("*.txt") for x in file.read_text(encoding="utf-8").splitlines()
-    ]
-    answers = {line.split(" || ")[1] for line in lines if line}
-    assert answers.isdisjoint(each.answer for each in facts())
-    for groups in subjects().values():
-        assert answers.isdisjoint(answer for group in groups for _, answer in group)
-    for each in histories().values():
-        assert answers.isdisjoint(fact.answer for fact in each)
-
-
-def test_an_epoch_has_each_statement_with_its_label(tmp_path):
-    line = "Who leads? || Bo leads || Al took over | Cy does || Bo sat on the lawn"
-    (tmp_path / "xx.txt").write_text(f"\ufeff{line}\r\n\r\n", encoding="utf-8")
-    (batch,) = Corpus(tmp_path, seed=0).batches(99)
-    assert {(len(x.texts[2]), x.is_answer) for x in batch} == {(3, True), (2, True), (5, False)}
-    (tmp_path / "xx.txt").write_text(f"{line}\nWho leads? || Bo leads\n")
-    with pytest.raises(ConfigError, match=r"xx\.txt:2"):
-        Corpus(tmp_path, seed=0)
-
-
-def test_a_contrastive_batch_hides_the_subject_and_ends_with_the_look_alikes(tmp_path):
-    (tmp_path / "subjects").mkdir()
-    lines = (
-        "Bo's job? || Bo nurses || Bo bakes || Bo hates his job\nBo's age || Bo is 9 || Bo is 10"
-    )
-    (tmp_path / "subjects/xx.txt").write_text(lines)
-    (batch,) = Corpus(tmp_path, seed=0).contrasts(99)
-    assert (len(batch.asked), list(map(len, batch.stated))) == (2, [2, 3, 4])
-    assert {text[0] for text in batch.stated} == {topics.HIDDEN}
-
-
-def test_a_fact_about_the_same_subject_is_an_example_of_a_wrong_answer(tmp_path):
-    (tmp_path / "subjects").mkdir()
-    lines = "Bo's job? || Bo nurses || Bo bakes\nBo is how old? || Bo is now 9 || Bo is now 10"
-    (tmp_path / "subjects/xx.txt").write_text(lines)
-    (batch,) = Corpus(tmp_path, seed=0).batches(99)
-    alone = {(len(x.texts[0]), len(x.texts[2]), x.is_answer) for x in batch if not x.texts[1]}
-    assert alone == {(4, 2, True), (4, 4, False), (5, 4, True), (5, 2, False)}
 
 
 @pytest.mark.parametrize(

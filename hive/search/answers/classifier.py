@@ -2,8 +2,8 @@
 
 Two small neural networks read the texts, and their scores are added. `topics` tells whether the
 text is about the right fact. If it may be, the slower `alignment` compares the words. They make
-different mistakes, so the sum is much better than either. `simulations/benchmarks/training` makes
-their weights. Neither uses a node's configured embedder.
+different mistakes, so the sum is much better than either. Their weights are frozen. Neither
+uses a node's configured embedder.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The classifier's input: each word of a text, and how it matches the words of the other texts.
 
-Training uses the same code, so any change to a feature needs new weights. Every value is a small
+Training used the same code, so any change to a feature needs new weights. Every value is a small
 integer, which makes the sums exact on every machine.
 """
 

@@ -1,8 +1,8 @@
 """Word vectors that are comparable across languages, so "moved" is close to "переехал".
 
 The table holds what the multilingual MiniLM computes for single words, reduced to `DIMENSIONS`
-components of four bits. `simulations/benchmarks/training/lexicon.py` makes it. Words are stored as
-hashes. An inflected or compound word that it lacks gets the vectors of its longest known parts.
+components of four bits. Words are stored as hashes. An inflected or compound word that it lacks
+gets the vectors of its longest known parts.
 """
 
 from __future__ import annotations
