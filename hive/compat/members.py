@@ -62,12 +62,22 @@ def _overloaded(function: Callable[..., Any], target: str) -> Any:
         try:
             return function(*arguments, **keywords)
         except TypeError as error:
-            if error.__traceback__ and error.__traceback__.tb_next:  # raised inside the function
+            if _is_from_inside(error):
                 raise
-            return _resolve(target)(*arguments, **keywords)
+            try:
+                return _resolve(target)(*arguments, **keywords)
+            except TypeError as other:
+                if _is_from_inside(other):
+                    raise
+                raise error from None  # it fits neither, so describe the current signature
 
     vars(call)["released_form"] = target
     return call
+
+
+def _is_from_inside(error: TypeError) -> bool:
+    """Whether the called function raised it, as opposed to the binding of its arguments."""
+    return bool(error.__traceback__ and error.__traceback__.tb_next)
 
 
 def _wrapped(function: Callable[..., Any], target: str) -> Any:

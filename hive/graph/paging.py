@@ -13,7 +13,6 @@ from __future__ import annotations
 import base64
 import hashlib
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from hive.errors import ConfigError, StateError
@@ -60,6 +59,18 @@ class Query(NamedTuple, Generic[T]):
     arguments: tuple[object, ...] = ()
     seeks: bool = False
     names: tuple[str, ...] = ()
+    label: str = ""
+    """Its name in cursors, which must never change. The default is the function's name."""
+
+
+def cursor_name(query: Query[T], scope: Scope) -> bytes:
+    """What a cursor is bound to. Changing this text invalidates the cursors that clients hold."""
+    return (
+        f"({query.label or query.run.__name__!a}, {query.arguments!a}, Scope(namespaces=(), "
+        f"as_of_ms={scope.as_of_ms}, valid_at_ms={scope.valid_at_ms}, relation={scope.relation!a}, "
+        f"include_invalidated={scope.include_invalidated}, hidden=frozenset()))"
+        f"{'+' if scope.follow else ''}"
+    ).encode()
 
 
 class Pager:
@@ -85,8 +96,7 @@ class Pager:
     def _page(
         self, index: GraphIndex, scope: Scope, query: Query[T], count: int, cursor: str | None
     ) -> Page[T]:
-        filters = replace(scope, namespaces=(), hidden=frozenset())
-        name = ascii((query.run.__name__, query.arguments, filters)).encode() + b"+" * scope.follow
+        name = cursor_name(query, scope)
         digest, key = _decode(name, cursor) if cursor else (_EMPTY_DIGEST, b"")
         values: list[T] = []
         try:

@@ -10,6 +10,7 @@ import pytest
 
 from hive.compat import members
 from hive.compat.finder import rows
+from hive.protocol.core import Core
 
 doubled = property(lambda self: 2 * self.size)
 
@@ -83,3 +84,9 @@ def test_every_row_names_the_defining_module_and_a_target_that_exists():
             ours = [each for each in owner.__mro__ if each.__module__.startswith("hive.")]
             source = "".join(map(inspect.getsource, ours))
             assert hasattr(owner, first) or f"{first}:" in source or f".{first}" in source, member
+
+
+def test_a_call_that_fits_no_form_is_told_the_current_signature():
+    with pytest.raises(TypeError, match=r"Core.__init__\(\) missing") as caught:
+        Core()
+    assert "'law'" not in str(caught.value)

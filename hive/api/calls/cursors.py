@@ -8,11 +8,14 @@ from __future__ import annotations
 
 import base64
 import hmac
+from collections.abc import Sequence
 from typing import Final
 
 import trio
 
 from hive.errors import ConfigError
+from hive.memory.queries.cursor_form import cursor_form, tuple_form
+from hive.memory.queries.filters import RecallFilter
 from hive.node import clocks
 from hive.node.home import NODE, software_key
 from hive.node.node import Node
@@ -30,7 +33,7 @@ class Cursors:
         self._creating = trio.Lock()
 
     async def key(self, node: Node, *scope: object) -> bytes:
-        """The key of one query, described by values with a stable `repr`."""
+        """The key of one query, described by built-in values and filters."""
         async with self._creating:
             secret = node.store.meta(SECRET_META)
             if secret is None and node.store.is_read_only:
@@ -39,7 +42,13 @@ class Cursors:
                 secret = clocks.entropy(KEY_BYTES)
                 await trio.to_thread.run_sync(node.store.apply, [PutMeta(SECRET_META, secret)])
         # A restored store has other rows under the same secret, but also a new identity.
-        return hmac.digest(secret, ascii((node.own.inception, scope)).encode(), "sha256")
+        return hmac.digest(secret, scope_text(node.own.inception, scope).encode(), "sha256")
+
+
+def scope_text(node: bytes, scope: Sequence[object]) -> str:
+    """What a cursor is bound to. Changing this text invalidates the cursors that clients hold."""
+    items = [cursor_form(x) if isinstance(x, RecallFilter) else ascii(x) for x in scope]
+    return tuple_form([ascii(node), tuple_form(items)])
 
 
 def seal_cursor(key: bytes, position: bytes) -> str:

@@ -95,7 +95,9 @@ async def kg_query(
     """
     scope, then = await past_scope(call, prefix, as_of, valid_at, relation, include_invalidated)
     name = node_name(call, entity)
-    query = Query(results.neighbourhood, (name, depth, direction), names=(name,))
+    query = Query(
+        results.neighbourhood, (name, depth, direction), names=(name,), label="neighbourhood"
+    )
     gathering = Gathering(call, prefix, timeout_s) if reach == "federation" else None
     page, answer = await _run(
         call, gathering, replace(scope, follow=follow), then, query, count, cursor
@@ -116,7 +118,8 @@ async def kg_links(
 ) -> Links:
     """List all links in the order in which they were written."""
     scope, then = await past_scope(call, prefix, as_of, valid_at, relation, include_invalidated)
-    page = await call.node.graph.page(scope, Query(results.all_links, seeks=True), count, cursor)
+    query = Query(results.all_links, seeks=True, label="all_links")
+    page = await call.node.graph.page(scope, query, count, cursor)
     return {"links": page.items, **_answer(scope, then, page)}
 
 
@@ -140,7 +143,7 @@ async def kg_timeline(
         call, prefix, as_of, valid_at, relation, include_invalidated=True
     )
     name = node_name(call, entity)
-    query = Query(results.timeline, (name, direction), names=(name,))
+    query = Query(results.timeline, (name, direction), names=(name,), label="timeline")
     gathering = Gathering(call, prefix, timeout_s) if reach == "federation" else None
     page, answer = await _run(
         call, gathering, replace(scope, follow=follow), then, query, count, cursor
@@ -168,7 +171,7 @@ async def find_paths(
     """Find the paths between two entities or memories, shortest first."""
     scope, then = await past_scope(call, prefix, as_of, valid_at, relation)
     ends = node_name(call, source, "source"), node_name(call, target, "target")
-    query = Query(results.paths, (*ends, depth, direction), names=ends)
+    query = Query(results.paths, (*ends, depth, direction), names=ends, label="paths")
     gathering = Gathering(call, prefix, timeout_s) if reach == "federation" else None
     page, answer = await _run(
         call, gathering, replace(scope, follow=follow), then, query, count, cursor
@@ -199,7 +202,10 @@ async def kg_contradictions(
     scope, then = await past_scope(call, prefix, as_of, valid_at, relation)
     subject = None if entity is None else node_name(call, entity)
     query = Query(
-        results.contradictions, (subject, between_orgs), names=(subject,) if subject else ()
+        results.contradictions,
+        (subject, between_orgs),
+        names=(subject,) if subject else (),
+        label="contradictions",
     )
     gathering = Gathering(call, prefix, timeout_s) if reach == "federation" else None
     page, answer = await _run(

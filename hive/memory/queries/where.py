@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import field
 from functools import cached_property
 from typing import Any, Final, NamedTuple
 
@@ -51,7 +50,7 @@ class Condition:
     or_missing: bool = False
     """It also holds if the path has no value."""
     is_negated: bool = False
-    elements_path: bytes = field(default=b"", repr=False)  # stored cursors depend on the repr
+    elements_path: bytes = b""
     """If set, it also holds if an element of the list at `path` is one of `values`."""
 
     @cached_property

@@ -9,6 +9,7 @@ from hive.api.calls.schema import Schema, compile_type
 from hive.api.registry import operations
 from hive.server.http.changes import STREAM_PATH, StreamQuery
 from hive.server.http.idempotency import KEY_PATTERN
+from hive.server.http.openapi_tags import tag_of
 from hive.server.http.problems import JSON, PROBLEM_JSON
 
 ERRORS: Final = {
@@ -82,14 +83,8 @@ def document() -> dict[str, Any]:
     }
 
 
-def _tag(operation: Operation) -> str:
-    """Generated clients name their classes after the tags, so a released tag must not change."""
-    package, *below = operation.handler.__module__.split(".")[2:]
-    return below[0] if package in ("memories", "erasure") else package
-
-
 def _post(operation: Operation) -> dict[str, Any]:
-    topic, schema = _tag(operation), operation.request_schema
+    topic, schema = tag_of(operation.name), operation.request_schema
     return _route(operation.name, operation.description, topic, operation.result_schema) | {
         "parameters": [] if operation.read_only else [_IDEMPOTENCY_KEY],
         "requestBody": {
