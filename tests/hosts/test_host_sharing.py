@@ -152,11 +152,13 @@ def test_a_team_grows_and_works_while_the_founder_is_away(person):
     ann.gets("shop", REDIS), cora.gets("shop", REDIS), bob.gets("shop", queued)
 
     issuers = [f"--issuer={each}" for each in ("home", "bob", "cora")]
+    ann.ask("governance", "enable", *issuers[:2])
     ann.ask("governance", "voters", "--voter=laptop", *issuers)
     ann.store("shop", note := "The founder is on leave")
     bob.gets("shop", note), cora.gets("shop", note)
     ann.ask("down")
     time.sleep(45)  # until the founder's last freshness statement has expired
+    bob.ask("down"), bob.ask("up", "--detach")
     bob.store("shop", later := "Invoices are numbered by year")
     cora.gets("shop", later)
     assert not texts_on_disk(cora.home, [post])
