@@ -28,7 +28,10 @@ class AsyncLink(Protocol):
 def require_signable(target: object) -> None:
     """Raises `ConfigError` if a client of this target cannot sign with its own key."""
     if find_spec(".signing", __package__) is None:
-        raise ConfigError("hive-client cannot sign", hint="install the package `hive` to use `key`")
+        raise ConfigError(
+            "hive-client cannot sign",
+            hint="to use `key`, run `pip install .` in hive's source directory",
+        )
     if isinstance(target, Mapping):
         hint = "pass the URL of the node that issued it"
         raise ConfigError("an agent with its own key cannot fail over", hint=hint)

@@ -4,6 +4,8 @@ import re
 import sys
 import tomllib
 
+import pytest
+from packaging.markers import Marker
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
@@ -11,8 +13,7 @@ from hive.client import hatch_build
 from hive.system import VERSION
 from tests.architecture.source_tree import PRODUCT, PYPROJECT, ROOT, sources
 
-PIN = re.compile(r"^([a-z0-9._-]+)==(\S+)(?: *\\\n +--hash=sha256:[0-9a-f]{64})+$", re.MULTILINE)
-PINNED_FOR = {"sys_platform": "linux", "platform_machine": "x86_64", "python_version": "3.11"}
+PIN = re.compile(r"^([a-z0-9._-]+)==(\S+)(?: ; (.*))?(?: \\\n +--hash=sha256:[0-9a-f]{64})+$", re.M)
 
 
 def requirements():
@@ -21,11 +22,15 @@ def requirements():
     return [Requirement(line) for group in groups for line in group]
 
 
-def pins(name):
+def pins(name, environment=None):
     text = (ROOT / ".ci" / name).read_text(encoding="utf-8")
     rest = [line for line in PIN.sub("", text).splitlines() if line and line[0] != "#"]
     assert rest == [], f"{name} may hold only pins with hashes"
-    return dict(PIN.findall(text))
+    return {
+        package: version
+        for package, version, marker in PIN.findall(text)
+        if not marker or Marker(marker).evaluate(environment)
+    }
 
 
 def test_every_source_folder_is_an_installed_package():
@@ -41,10 +46,14 @@ def test_every_dependency_has_an_upper_bound():
         assert {part.operator for part in each.specifier} & {"<", "<=", "==", "~="}, each
 
 
-def test_pins_satisfy_the_declared_dependencies():
-    pinned = pins("requirements.txt")
+@pytest.mark.parametrize("python", ["3.11", "3.14"])
+@pytest.mark.parametrize(("system", "machine"), [("linux", "x86_64"), ("darwin", "arm64")])
+def test_pins_satisfy_the_declared_dependencies(system, machine, python):
+    environment = {"sys_platform": system, "platform_machine": machine}
+    environment |= {"python_version": python, "python_full_version": f"{python}.0"}
+    pinned = pins("requirements.txt", environment)
     for each in requirements():
-        if each.marker and not each.marker.evaluate(PINNED_FOR):
+        if each.marker and not each.marker.evaluate(environment):
             continue
         version = pinned.get(canonicalize_name(each.name))
         assert version, f"{each} is not pinned: run .ci/lock"

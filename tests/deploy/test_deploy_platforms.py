@@ -11,11 +11,14 @@ import sys
 import tempfile
 from pathlib import Path
 
+import lmdb
 import pytest
 
 from hive import connect, system
 from hive.compat.fulltext import FullTextIndex
+from hive.errors import StoreError
 from hive.node.home import Home, initialise
+from hive.protocol.ports import PutMeta
 from hive.search.index import FullTextConfig
 from hive.store.errors import fault_of
 from hive.store.lmdb import store
@@ -101,6 +104,31 @@ def test_a_full_sync_falls_back_only_where_it_is_unsupported(failure, monkeypatc
     else:
         system.fsync(3)
     assert calls == (["full", "plain"] if failure == errno.ENOTSUP else ["full"])
+
+
+def test_on_macos_a_commit_is_acknowledged_only_after_a_forced_sync(tmp_path, monkeypatch):
+    synced, real_open = [], lmdb.open
+
+    class Environment:
+        def __init__(self, *arguments, **options):
+            self.real = real_open(*arguments, **options)
+
+        def __getattr__(self, name):
+            return getattr(self.real, name)
+
+        def sync(self, force):
+            synced.append((force, opened.meta("note")))
+            if len(synced) > 1:
+                raise lmdb.Error("Input/output error")
+
+    monkeypatch.setattr(lmdb, "open", Environment)
+    with store.LmdbStore(tmp_path / "store") as opened:
+        monkeypatch.setattr(store, "NEEDS_FULL_FLUSH", True)
+        opened.apply([PutMeta("note", b"1")])
+        for value in (b"2", b"3"):
+            with pytest.raises(StoreError):
+                opened.apply([PutMeta("note", value)])
+    assert synced == [(True, b"1"), (True, b"2")]
 
 
 @pytest.mark.parametrize(("platform", "reported"), [("linux", 2), ("darwin", 2_048)])

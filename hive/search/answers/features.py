@@ -37,7 +37,6 @@ SIMILARITY_COUNT: Final = 4
 """By stem, and by each part of the vector."""
 TEXT_COUNT: Final = 3
 """The question, the earlier text and the later text, in that order."""
-MATCH_COUNT: Final = SIMILARITY_COUNT * TEXT_COUNT + 1
 UNSPACED_WORD_MAX: Final = 7
 SHORTEST_PART: Final = {"ar": 3, "hi": 3, "ko": 1, "ja": 1, "th": 2, "zh": 1}
 """In letters. In other scripts, a part of under four letters says little about a word."""

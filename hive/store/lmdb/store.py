@@ -11,6 +11,7 @@ import os
 import resource
 import shutil
 import struct
+import sys
 import threading
 import weakref
 from collections.abc import Iterator, Sequence
@@ -39,6 +40,9 @@ from hive.store.lmdb.writer import Writer
 from hive.store.lock import StoreLock
 from hive.store.memory_store import Done, is_refused_when_full
 
+NEEDS_FULL_FLUSH: Final = sys.platform == "darwin"
+"""There LMDB flushes a commit's data with `F_FULLFSYNC`, but writes its meta page only with
+`O_DSYNC`, which leaves it in the drive's cache. A forced sync uses `F_FULLFSYNC` again."""
 DATA_FILE: Final = "data.mdb"
 REWRITE_PREFIX: Final = "rewrite-"
 _LMDB_LOCK_FILE: Final = "lock.mdb"
@@ -263,6 +267,18 @@ class LmdbStore(LmdbReader):
                 f"a write cannot be stored: {error}", hint="report this as a bug"
             ) from error
         self._cache_heads(changed)
+        if NEEDS_FULL_FLUSH and self.config.is_durable:
+            self._flush_fully()
+
+    def _flush_fully(self) -> None:
+        """A failure is final: the commit is already visible, so it must not be repeated."""
+        try:
+            self._file.env.sync(True)
+        except lmdb.Error as error:
+            self._has_disk_failed = True
+            raise StoreError(
+                f"a commit could not be flushed: {error}", hint="restart hive"
+            ) from None
 
     def _apply_batches(self, txn: Any, batches: Sequence[Sequence[Write]]) -> Heads | None:
         transaction = WriteTransaction(txn, self.tables, self._heads)
