@@ -24,6 +24,7 @@ from hive.memory.deltas.bodies import TARGET_COUNT_MAX, ForgetBody
 from hive.memory.deltas.delta import PERMANENT_KINDS, SALT_BYTES, Delta, Kind
 from hive.memory.deltas.expiry import replaced_by
 from hive.memory.deltas.log import Held, State
+from hive.memory.life_cycle import BodyState, Version, resolve
 from hive.memory.moved import FORGOTTEN_BEFORE_MOVE, Tombstone
 from hive.memory.namespaces import prefixes_of
 from hive.memory.reissue import cited_parents, first_signed_ms, origins_of
@@ -177,11 +178,19 @@ class Erasures:
             await trio.lowlevel.checkpoint()
 
     async def _lends_text(self, reissue: Held, ended: set[DeltaId]) -> bool:
-        """Whether a lasting version keeps its text. A forget would erase that one too."""
+        """Whether a forget of it would also erase a lasting version, which keeps its text."""
         life = await self._new.lives.of(reissue.delta.id, whole=True)
-        version = life.get(reissue.delta.id)
-        lasting = (x for x in life.versions if life.is_readable(x) and x.id not in ended)
-        return version is not None and any(each.text_id == version.text_id for each in lasting)
+        lasting = {x.id for x in life.versions if life.is_readable(x) and x.id not in ended}
+
+        def afterwards(version: Version) -> Version:
+            if version.id not in ended:
+                return version
+            body = BodyState.FORGOTTEN if version.id == reissue.delta.id else BodyState.ABSENT
+            return version._replace(body=body, text_digest=b"")
+
+        return any(
+            x.is_forgotten and x.id in lasting for x in resolve(map(afterwards, life.versions))
+        )
 
     def _retired_reissues(self) -> Iterator[Held]:
         """This node has purged their originals. Anything newer than its store is left alone."""

@@ -18,6 +18,7 @@ from hive.node.inventory.stored import undeclared_in
 
 from .disk import Image
 from .model import Holdings, Model, Write
+from .ordered_keys import Key
 from .proofs import markers_in
 from .reads import PAGE_COUNT
 from .revocations import disks
@@ -56,9 +57,17 @@ class Moves:
         session.touch(own, "move-org")
         for each in own:
             if key := keys.key_of(each):
-                is_known = session.is_calm and not keys.has_undecided_versions(key)
                 is_value = keys.candidates(key) == {each.original}
-                self._key_values[each] = is_value if is_known and keys.is_known(key) else None
+                self._key_values[each] = is_value if self._is_evident(key) else None
+
+    def _is_evident(self, key: Key) -> bool:
+        """Whether the stored versions show a key's value. The move cannot ask the orderer."""
+        session, keys = self._session, self._session.keys
+        if not session.is_calm or keys.has_undecided_versions(key) or not keys.is_known(key):
+            return False
+        readable = session.observer.model(MOVED[0]).readable
+        versions = (x for x in session.observer.writes.values() if keys.key_of(x) == key)
+        return all(x in readable and not x.expires_at_ms for x in versions if x.org != ORG)
 
     async def run(self) -> None:
         """Call it last: the federation does not survive it."""
@@ -98,9 +107,8 @@ class Moves:
     async def _check(self, first: Holdings, second: Holdings) -> None:
         session, stored = self._session, Model(_merged(first, second), self._world.now_ms)
         model, unsure = stored.seen_by(None), _markers(self._unpredicted(stored, first, second))
-        everything = (x for x in session.observer.writes.values() if x.org == ORG)
         held = first.logged | first.outbox | second.logged | second.outbox
-        erased = _markers(x for x in everything if x in held) - _markers(stored.kept)
+        erased = _markers(held) - _markers(stored.kept)
         erased -= _markers(self._set_aside(stored))
         current = _markers(x for x in model.listed() if self._key_values.get(x, True))
         current |= _markers(model.links())
@@ -147,7 +155,8 @@ class Moves:
             is_ordered |= bool(waiting) and not stored.expired.isdisjoint(group)
             is_shared = not (first.queued.isdisjoint(group) or second.queued.isdisjoint(group))
             is_revocable = self._has_revocations and (differs or bool(waiting))
-            if (differs and is_ordered) or is_shared or is_revocable:
+            lacks_expiry = not group.isdisjoint((first.expired | second.expired) - stored.expired)
+            if (differs and is_ordered) or is_shared or is_revocable or lacks_expiry:
                 yield from group
 
     async def _read(self, node: str, operation: str, **arguments: object) -> set[str]:

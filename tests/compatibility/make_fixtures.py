@@ -2,7 +2,7 @@
 
 Usage: python -m tests.compatibility.make_fixtures COMMIT [PART...]
 
-The parts are files (the default), adapters, life_cycle, outbox, keys and hosts.
+The parts are files (the default), adapters, life_cycle, outbox, keys, hosts and tables.
 
 It needs a Postgres with pgvector on PATH, and a package index for the agent frameworks. The keys in
 the archives are made here and protect nothing.
@@ -30,6 +30,7 @@ from tests.compatibility import (
     life_cycle_states,
     outbox_states,
     surface,
+    table_states,
     walkthrough,
 )
 from tests.compatibility.release import (
@@ -168,6 +169,7 @@ PARTS = {
     "outbox": lambda commit, code: outbox_states.store(),
     "keys": lambda commit, code: key_states.store(),
     "hosts": lambda commit, code: host_states.store(),
+    "tables": lambda commit, code: table_states.store(),
 }
 
 

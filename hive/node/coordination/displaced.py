@@ -144,7 +144,8 @@ class DisplacedVersions:
             self.needs_sweep, targets = bool(self._by_target), list(self._by_target)
 
         def removed(target: bytes) -> DeltaId | None:
-            held = store.delta(id) if (id := self._by_target.get(target)) else None
+            id = self._by_target.get(target)
+            held = store.delta(id) if id else None
             return id if held and is_removed(store, held.delta) else None
 
         ids: Iterable[bytes] = filter(None, await paced_map(removed, targets))
