@@ -19,7 +19,7 @@ from hive.trust.capability import ISSUE_AGENT
 
 from ..common.new_node import is_loopback, keyring_passphrase, warn_of_foreign_home
 from ..common.session import Session
-from .join import _enrol, _NewNode, _text_of, require_one_stdin_reader
+from .join import _NewNode, _text_of, create_home, require_one_stdin_reader
 
 _RETRIES: Final = delays_s(0.5, 10)
 _PORT: Final = 7440
@@ -77,7 +77,7 @@ def _join(session: Session, text: str) -> Passphrase | None:
     joined = None
     while joined is None:
         try:
-            joined = _enrol(session, text, node, ask_passphrase, is_up=False)
+            joined = create_home(session, text, node, ask_passphrase)
         except TransportError as error:
             if str(error) != reported:
                 session.say(f"Waiting for the inviting node: {error}")

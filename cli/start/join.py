@@ -205,6 +205,16 @@ def _enrol(
     *,
     is_up: bool,
 ) -> tuple[Made, Passphrase | None, dict[str, str]] | None:
+    """`create_home`, after a check of the --listen option."""
+    from hive.federation.invites import parse_invite
+
+    check_listen(session, node.listen, parse_invite(text).addresses, is_up=is_up, proxy=node.proxy)
+    return create_home(session, text, node, ask_passphrase)
+
+
+def create_home(
+    session: Session, text: str, node: _NewNode, ask_passphrase: Callable[[], Passphrase | None]
+) -> tuple[Made, Passphrase | None, dict[str, str]] | None:
     """Creates the home. Returns it with its passphrase and more to report; None if pending."""
     from hive.federation.invites import ORG, OrgInvite, checkpoint_of, read_token
     from hive.node import placement
@@ -219,7 +229,6 @@ def _enrol(
         name, agent = node.name or f"{offer.name[:62]}-1", node.agent or "me"
         settings = first_settings(name, agent, node.listen, node.advertise, offer.addresses)
         settings = replace(settings, proxy=node.proxy)
-        check_listen(session, node.listen, offer.addresses, is_up=is_up, proxy=node.proxy)
         region = node.region or next(iter(offer.regions), "local")
         place = NodePlace(region, node.zone or placement.ZONE, node.cell or placement.CELL)
         passphrase = ask_passphrase()
@@ -233,13 +242,7 @@ def _enrol(
     from hive.node.issuer.enrolment import join as enrol
     from hive.node.issuer.enrolment import read_node_invite
 
-    check_listen(
-        session,
-        node.listen,
-        read_node_invite(text, session.home).addresses,
-        is_up=is_up,
-        proxy=node.proxy,
-    )
+    read_node_invite(text, session.home)  # fail before prompting for a passphrase
     passphrase = ask_passphrase()
     made = enrol(
         session.home,
