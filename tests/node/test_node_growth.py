@@ -79,6 +79,9 @@ def test_an_export_reads_each_row_once_and_equals_that_of_an_older_node(home, mo
         update_indexes(client)
         with counting_rows() as rows:
             export = export_lines(client)
+        brief, full = (client.list(brief=each)["memories"] for each in (True, False))
+        for one, other in zip(brief, full, strict=True):
+            assert one.items() <= (other | {"chain": []}).items()
         monkeypatch.setattr(type(client), "list", older_list)
         assert export == export_lines(client)
     assert COUNT <= len(rows) < 1.25 * COUNT

@@ -27,6 +27,9 @@ from hive.wire.schema import Record, record
 RECEIPT_CACHE_COUNT: Final = 512
 """The size of the cache of decoded receipts, about 1 kB each. Up to 64 deltas share one."""
 
+_SHORT_BODY: Final = b"\x94\xc4"
+"""Starts an array of four whose first item has under 256 bytes. Its length follows."""
+
 _Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
 _Number = Annotated[int, Integer()]
 
@@ -98,6 +101,13 @@ def parse_receipt_untrusted(untrusted: bytes) -> ReceiptProof:
         untrusted, PROOF_SHAPE, bytes_max=RECEIPT_BYTES_MAX
     )
     return ReceiptProof(_read(body)[0], body, signature, index, path)
+
+
+def stored_receipt(proof: bytes) -> Receipt:
+    """The receipt in a `ReceiptProof` that ingress has checked, without decoding its audit path."""
+    if proof.startswith(_SHORT_BODY) and len(proof) > 2:
+        return _read(proof[3 : 3 + proof[2]])[0]
+    return parse_receipt_untrusted(proof).receipt
 
 
 @lru_cache(maxsize=RECEIPT_CACHE_COUNT)

@@ -6,6 +6,7 @@ from hive.memory.deltas.bodies import Content
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.metadata import parse_metadata
+from hive.memory.deltas.receipt import stored_receipt
 from hive.memory.proofs.fork import ForkProof
 from hive.node import views
 from hive.node.memory_cache import DecodedMemory
@@ -33,6 +34,17 @@ class Renderer:
         view["metadata"] = parse_metadata(memory.content.metadata)
         view["chain"] = list(map(dict.copy, provenance["chain"]))
         return view
+
+    def brief(self, delta: Delta, content: Content, provenances: dict[object, View]) -> View:
+        """Like `memory` for a stored delta, with an empty `chain`. `provenances` is a cache."""
+        if not delta.receipt:
+            return self.memory(delta, content) | {"chain": []}
+        header, receipt = delta.header, stored_receipt(delta.receipt)
+        key = header.author, header.leaf, header.writer, receipt.node_record, header.parents
+        if (provenance := provenances.get(key)) is None:
+            provenance = provenances[key] = views.provenance(self._core, delta)
+        own = {"hlc_ms": header.hlc >> 16, "admitted_at_ms": receipt.admitted_at_ms, "chain": []}
+        return {**views.content_view(delta, content), **provenance, **own}
 
     def log_entry(self, held: Held) -> View:
         return views.log_view(self._core, held)

@@ -46,7 +46,9 @@ def _in_single_entries(
     txn: Transaction, tables: Tables, matches: Matcher, rows: range
 ) -> Iterator[int]:
     with txn.cursor(db=tables.bodies) as cursor:
-        remaining = iter(cursor if cursor.set_range(number_key(rows.start)) else ())
+        if not cursor.set_range(number_key(rows.start)):
+            return
+        remaining: Iterator[tuple[bytes, bytes]] = iter(cursor)
         while (bodies := dict(islice(remaining, JOINED_COUNT))) and number_of(min(bodies)) in rows:
             if matches(b"".join(bodies.values())):
                 found = (number_of(key) for key, body in bodies.items() if matches(body))
