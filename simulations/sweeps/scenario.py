@@ -96,6 +96,8 @@ class WorldConfig:
     """If above 0, the sizes of organisations or clusters follow Zipf's law with this exponent."""
     root_holders: int = KEY_COUNT_MAX
     """The first organisations, up to this many, hold a root key and attest freshness."""
+    small_dht: bool = False
+    """Shrinks the DHT's buckets, so that a node meets only some others, as in a larger network."""
     upgraded_percent: int = 75
     """The share of seeds on the current formats. With voters, `pruned_percent` decides instead."""
 

@@ -12,6 +12,7 @@ from dataclasses import replace
 from itertools import accumulate
 from typing import Final, TypeVar
 
+from hive.protocol.config import PeerConfig
 from hive.wire.randomness import Stream
 
 from ..engine.randomness import MILLION
@@ -50,6 +51,7 @@ def with_drawn_shape(scenario: Scenario, key: bytes) -> Scenario:
         warm_s=scenario.phases.warm_s + nodes // 5 + GOVERNANCE_WARM_S * bool(governance.voters),
         inject_s=scenario.phases.inject_s * (LONG_FACTOR if is_long else 1),
     )
+    world = replace(world, small_dht=stream.below(nodes) >= 8)  # likelier in a costly network
     return replace(scenario, shape=ShapeConfig(), world=world, governance=governance, phases=phases)
 
 
@@ -99,6 +101,14 @@ def _between(stream: Stream, low: int, high: int) -> int:
 
 def _choose(stream: Stream, options: Sequence[T]) -> T:
     return options[stream.below(len(options))]
+
+
+def with_small_dht(config: PeerConfig) -> PeerConfig:
+    """Scales the DHT down to a quarter."""
+    discovery = replace(
+        config.discovery, k=5, alpha=3, record_paths=2, region_peers=10, diverse_min=3
+    )
+    return replace(config, discovery=discovery)
 
 
 def org_numbers(world: WorldConfig, key: bytes) -> list[int]:

@@ -57,11 +57,13 @@ COMMENTS: Final[dict[str, str]] = {
     "world.cluster_skew": "The same for clusters.",
     "world.root_holders": "The first organisations, up to this many, hold a root key and attest "
     "freshness. At most 16.",
+    "world.small_dht": "If true, DHT buckets hold 5 contacts instead of 20. A node then meets only "
+    "some of the others, as in a larger network, and a run costs less.",
     "world.upgraded_percent": "The share of seeds that use the current formats. With voters, "
     "governance.pruned_percent decides instead.",
-    "shape": "Each seed draws its nodes, organisations, clusters, cells and timing preset, instead "
-    "of taking them from [world]. Larger networks get a longer warm_s, and some smaller ones "
-    "three times inject_s.",
+    "shape": "Each seed draws its nodes, organisations, clusters, cells, DHT size and preset, "
+    "instead of taking them from [world]. Larger networks get a longer warm_s, and some smaller "
+    "ones three times inject_s.",
     "shape.nodes_min": "Fewest nodes.",
     "shape.nodes_max": "Most nodes. Odd seeds have at least 16 if they can. 0 disables this table.",
     "shape.orgs_max": "Most organisations.",

@@ -68,7 +68,7 @@ from .line_numbers import line_of
 from .repairs import Scans
 from .revocations import PartialViewRevocations
 from .scenario import SCENARIOS, Scenario, of_plain, to_plain
-from .shapes import org_numbers, places, shape_of, with_drawn_shape
+from .shapes import org_numbers, places, shape_of, with_drawn_shape, with_small_dht
 
 CASE_VERSION: Final = 1
 FEDERATION_COUNT: Final = 8
@@ -561,6 +561,7 @@ def _build(case: Case, make: PeerFactory, journal: Journal | None) -> World:
     node = NodeConfig(network=settings.network)
     law = law_of(dict(scenario.residency))
     config = scenario.collection.applied_to(peer_config(node))
+    config = with_small_dht(config) if settings.small_dht else config
     world = World(
         federation,
         topology,

@@ -19,7 +19,7 @@ from hive.protocol.aggregates.holder import Compute, Computed
 from hive.protocol.aggregates.messages import AggregateRequest, AggregateResponse, Figures, Query
 from hive.protocol.commands import Answer
 from hive.protocol.consensus.charter import RESET
-from hive.protocol.consensus.entries import Entry
+from hive.protocol.consensus.entries import Certified, Entry
 from hive.protocol.consensus.service import Propose
 from hive.protocol.consensus.upgrades import UPGRADE
 from hive.protocol.ports import Write
@@ -61,6 +61,7 @@ class AggregateWorkload:
         self._requests: dict[bytes, Node] = {}
         self._draw_count = 0
         self._backup: Entry | None = None
+        self._backup_entries: list[Certified | None] = []
         self._world.watchers.append(self)
         self._world.listeners.append(self)
 
@@ -102,15 +103,16 @@ class AggregateWorkload:
     def _back_up(self) -> None:
         peer = self._cluster.peers.get(self._holders[0].number)
         if peer and peer.aggregates.budgets.grants():
-            self._backup = peer.governance.log.ledger.last
+            log = peer.governance.log
+            self._backup = log.ledger.last
+            self._backup_entries = [log.entry(index) for index in range(1, log.index + 1)]
 
     def _reset(self) -> None:
         """Resets the log with a charter that continues `_backup`, which loses the later entries."""
         node, voters = self._holders[0], [n.identity.record for n in self._cluster.running[:3]]
         if self._backup is None or not node.is_up:
             return
-        log = self._cluster.log(node)
-        kept = [log.entry(index) for index in range(1, self._backup.index + 1)]
+        log, kept = self._cluster.log(node), self._backup_entries
         if all(kept):
             log.sync.adopt(charter(self._world.federation, RESET, self._backup, voters))
             for certified in filter(None, kept[log.index :]):
