@@ -124,7 +124,7 @@ class GovernanceWorkload:
                 self._world.ask(node, Propose(UPGRADE, bytes([NEW_FORMATS])))
 
     def _govern(self) -> None:
-        source = f'namespace = "{COMMONS}"\nrefuse_credentials = true\n'
+        source = f'namespace = "{COMMONS}"\ndescription = "writers need a lease"\n'
         enact(self.cluster, self._world.nodes[0], source, list(self._world.federation.orgs))
 
     def _change_voters(self, node: Node) -> None:

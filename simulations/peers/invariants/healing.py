@@ -36,11 +36,11 @@ WINDOW_S: Final = 10
 ANCHORS_PER_WRITE_MAX: Final = 2
 """The writer's command, and that of one node that stands in for it."""
 
-# The most that an idle node sends, in bytes a second. These are about twice the measured rates.
+# The most that an idle node sends, in bytes a second. They leave a margin for periodic work.
 IDLE_PER_SWIM_GROUP: Final = 700
 IDLE_PER_ISSUER: Final = 250
 IDLE_WITH_LOG: Final = 600
-IDLE_PER_FOLLOWING_VOTER: Final = 3_000
+IDLE_PER_FOLLOWING_VOTER: Final = 6_000
 
 
 @dataclass(slots=True)

@@ -67,3 +67,29 @@ def test_private_data_converges_although_every_super_peer_is_foreign():
     world.run_until(lambda: all(node.store.has(later) for node in acme[::2]), 60)
     assert narrow.store.namespaces() == ("acme/payroll",)
     assert not any(node.store.namespaces() for node in foreign)
+
+
+@pytest.mark.integration
+def test_holders_that_started_on_two_sides_of_a_long_partition_meet_soon_after_it():
+    """By then their lookups of each other have backed off to over two minutes."""
+    federation = found("acme", *FOREIGN, threshold=1)
+    world, org = World(federation), federation.orgs["acme"]
+    ann, config = org.agent("ann"), PeerConfig(dissemination=NO_MESH)
+    sides, holders = [], []
+    for region, cell in CELLS[1:]:
+        options = {"cell": cell, "config": config}
+        side = [world.add(x, f"{x}-{region}", region, is_issuer=not sides, **options) for x in FOREIGN]
+        sides.append(side)
+    world.join_all(*sides[0], *sides[1])
+    world.run(10)
+    for region, cell in CELLS[1:]:
+        name = unelected_names(org, region, cell)[0]
+        holders.append(world.add("acme", name, region, agents=(ann,), cell=cell, config=config))
+    world.partition([*sides[0], holders[0]], [*sides[1], holders[1]])
+    for side, holder in zip(sides, holders, strict=True):
+        world.join_all(side[0], holder)
+    world.run(165)
+    written = write(world, holders[0], ann, BOARD)
+    assert id_of(holders[1]) not in holders[0].peer.handshakes.known
+    world.heal()
+    world.run_until(lambda: holders[1].store.has(written), 90)
