@@ -39,7 +39,7 @@ ANCHORS_PER_WRITE_MAX: Final = 2
 # The most that an idle node sends, in bytes a second. They leave a margin for periodic work.
 IDLE_PER_SWIM_GROUP: Final = 700
 IDLE_PER_ISSUER: Final = 250
-IDLE_WITH_LOG: Final = 600
+IDLE_WITH_LOG: Final = 1_000
 IDLE_PER_FOLLOWING_VOTER: Final = 6_000
 
 

@@ -7,6 +7,7 @@ from itertools import combinations
 import pytest
 
 from hive.protocol.config import PeerConfig
+from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
 from hive.protocol.membership.election import rank
 from hive.protocol.membership.place import Place
 from hive.trust.identity.issuing import NodePlace
@@ -15,6 +16,7 @@ from tests.protocol.peer.peer_federation import found
 from tests.protocol.peer.peer_world import World
 from tests.protocol.peer.test_peer_holders import BOARD, id_of, write
 
+NO_MESH = DisseminationConfig(cell=ViewConfig(mesh_max=0))
 FOREIGN = ("bell", "corp", "dora")
 CELLS = (("eu", "rhine/a"), ("eu", "rhine/b"), ("us", "ohio/a"))
 
@@ -78,7 +80,9 @@ def test_holders_that_started_on_two_sides_of_a_long_partition_meet_soon_after_i
     sides, holders = [], []
     for region, cell in CELLS[1:]:
         options = {"cell": cell, "config": config}
-        side = [world.add(x, f"{x}-{region}", region, is_issuer=not sides, **options) for x in FOREIGN]
+        side = [
+            world.add(x, f"{x}-{region}", region, is_issuer=not sides, **options) for x in FOREIGN
+        ]
         sides.append(side)
     world.join_all(*sides[0], *sides[1])
     world.run(10)
