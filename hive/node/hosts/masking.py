@@ -48,7 +48,7 @@ _IN_COMMAND: Final = re.compile(
     r"""|\bcurl\s[^\n]{0,200}?(?<=\s)(?:-u|--user)\s["']?[^\s:]{1,64}:)"""
     r"""(?:"[^"\n]+"|'[^'\n]+'|[^\s"']+)"""
 )
-_CODE: Final = re.compile(r"[\w.]+[(\[](?:[\"']|\S*[)\],]|$)|\$[{(A-Z]|[{\[(]$|\*+\W*$")
+_CODE: Final = re.compile(r"[\w.]+[(\[](?:[\"']|\S*[)\],]|$)|\$[{(A-Z]|[{\[(](?:\"|$)|\*+\W*$")
 """A call, a subscript, a variable or a value that is already masked."""
 
 
