@@ -88,7 +88,7 @@ def matches(query: str, candidates: Sequence[Candidate], score_min: float) -> li
     chance = _chance_cosine(cosines)
     counts = Counter(word for each in words[: len(candidates)] for word in each)
 
-    def weight(some: set[str]) -> float:
+    def weight(some: set[int]) -> float:
         return math.fsum(math.log((CANDIDATE_COUNT + 1) / (counts[x] + 0.5)) ** 2 for x in some)
 
     found = []
@@ -101,11 +101,11 @@ def matches(query: str, candidates: Sequence[Candidate], score_min: float) -> li
     return found
 
 
-def _words(text: str) -> set[str]:
+def _words(text: str) -> set[int]:
     return set(stem_terms(text)) - STOP_TERMS
 
 
-def _items(text: str, asked: set[str]) -> list[str]:
+def _items(text: str, asked: set[int]) -> list[str]:
     shared = Counter({each: len(asked & _words(each)) for each in split_list(text)[1]})
     return [item for item, count in shared.most_common(ITEM_COUNT_MAX) if count]
 

@@ -58,7 +58,7 @@ def test_an_offline_capture_is_queued_and_sent_only_while_it_is_private(in_world
         assert [each["text"] for each in stored] == ["zqshop"]
         assert (await world.call("acme-2", "outbox_list"))["counts"] == {"refused": 1}
         assert not world.files_containing("bell-1", "zqdiary")
-        assert not (await capture(world, "zqshop"))["ids"]  # the other machine has captured it
+        assert not (await capture(world, "zqshop", node="acme-2"))["ids"]
 
     in_world(scenario, names=NAMES)
 

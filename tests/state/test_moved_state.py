@@ -180,3 +180,15 @@ def test_a_moved_memory_still_rests_on_its_forgotten_sources(in_world):
             assert [x["state"] for x in (await call("get", id=id))["rests_on"]] == ["forgotten"]
 
     in_world(scenario, names=(OFFICE,))
+
+
+def test_a_move_lets_no_captured_message_repeat_or_return(run):
+    async def scenario(world, office, laptop):
+        items = [{"text": "Anna is ill"}, {"text": "Go on"}]
+        first, _ = (await office("capture", items=items))["ids"]
+        await office("forget", ids=[first])
+        await move(world)
+        (id,) = (await office("capture", items=[*items, {"text": "New"}]))["ids"]
+        assert (await office("get", id=id))["text"] == "New"
+
+    run(scenario)

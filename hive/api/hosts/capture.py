@@ -7,7 +7,7 @@ write itself is an ordinary `remember_many` by the host's agent.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Annotated, Final
+from typing import Annotated, Final, NamedTuple
 
 import trio
 
@@ -21,6 +21,7 @@ from hive.api.memories.scoping import project_named
 from hive.api.service import Api
 from hive.memory.conversations import MESSAGE_KIND
 from hive.memory.deltas.bodies import TEXT_BYTES_MAX, ForgetBody
+from hive.memory.deltas.delta import Header
 from hive.memory.projects import Project
 from hive.node.committing import commit_in_order
 from hive.node.hosts import capture_history as history
@@ -28,7 +29,7 @@ from hive.node.hosts import capture_marks
 from hive.node.hosts.masking import masked, masked_words, without_credentials
 from hive.node.hosts.privacy import require_private
 from hive.node.node import Node
-from hive.wire.ids import DeltaId, Digest
+from hive.wire.ids import DeltaId, Digest, RecordId
 
 _LOCK: Final = Digest(b"capture")
 
@@ -39,6 +40,18 @@ class Captured(Warned):
     namespace: str
     ids: list[str]
     queued: Annotated[bool, "They wait in the outbox."]
+
+
+class _OwnCaptures(NamedTuple):
+    """A host's conversations in a project. Its name is the same after a move, and on each node."""
+
+    agent_name: str
+    namespaces: set[str]
+
+    def includes(self, node: Node, header: Header) -> bool:
+        author = node.trust.chain_of(RecordId(header.leaf))
+        is_same_host = author is None or author.name == self.agent_name
+        return is_same_host and header.namespace in self.namespaces
 
 
 @operation()
@@ -54,17 +67,19 @@ async def capture(
     """
     node, api, host = call.node, Api(call.node), Caller(find_agent(call.node, author))
     await api.prepare(host)
-    found = project_named(Call(node, call.shared, host, None, read_only=True), project)
+    as_host = Call(node, call.shared, host, None, read_only=True)
+    found = project_named(as_host, project)
     namespace = call.namespace(found.conversations)
     require_private(node, namespace)
     result = Captured(namespace=namespace, ids=[], queued=False)
     if found.is_off or not items:
         return result
     prefix = Project(found.personal, "").conversations
-    places = {namespace, *(f"{prefix}/{name}" for name in found.other_names)}
+    names = {namespace, *(f"{prefix}/{name}" for name in found.other_names)}
+    own = _OwnCaptures(as_host.chain.name, names)
     async with call.shared.locks.of(_LOCK):
         await _update_history(node, prefix, namespace)
-        if not (new := await _new_messages(node, places, without_credentials(items))):
+        if not (new := await _new_messages(node, own, without_credentials(items))):
             return result
         require_private(node, namespace)  # a policy may have arrived meanwhile
         request = {"items": list(new.values()), "namespace": namespace, "queue": True}
@@ -91,8 +106,8 @@ async def _update_history(node: Node, prefix: str, namespace: str) -> None:
     await trio.to_thread.run_sync(update)
 
 
-async def _new_messages(node: Node, places: set[str], items: Sequence[Item]) -> dict[str, Item]:
-    """Masked, and by their digests. `places` has the project's conversations."""
+async def _new_messages(node: Node, own: _OwnCaptures, items: Sequence[Item]) -> dict[str, Item]:
+    """Masked, and by their digests."""
     found: dict[str, Item] = {}
     bodies = (each.body for each in node.outbox.entries.values())
     forgetting = {id for each in bodies if isinstance(each, ForgetBody) for id in each.targets}
@@ -106,17 +121,17 @@ async def _new_messages(node: Node, places: set[str], items: Sequence[Item]) -> 
         if digests[0] in found or capture_marks.was_erased(node.store, earlier_text, content.tags):
             continue
         copies = [id for each in digests for id in history.copies_of(node.store, each)]
-        if forgetting.isdisjoint(copies) and await _are_live_elsewhere(node, copies, places):
+        if forgetting.isdisjoint(copies) and await _are_live_elsewhere(node, copies, own):
             found[digests[0]] = {**item, "text": text, "kind": MESSAGE_KIND}
     return found
 
 
-async def _are_live_elsewhere(node: Node, copies: Sequence[DeltaId], places: set[str]) -> bool:
-    """False if a copy is in the project or is erased. A discarded or retired one is absent."""
+async def _are_live_elsewhere(node: Node, copies: Sequence[DeltaId], own: _OwnCaptures) -> bool:
+    """False if a copy is the host's own or is erased. A discarded or retired one is absent."""
     for id in map(node.outbox.real_id, copies):
         queued = node.outbox.entries.get(id)
         held = queued.held if queued else node.store.delta(id)
-        if held is None or held.delta.header.namespace in places:
+        if held is None or own.includes(node, held.delta.header):
             return False
         if not queued:
             life = await node.lives.of(id)
