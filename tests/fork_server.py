@@ -16,8 +16,8 @@ import sys
 
 FORWARDED = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 MESSAGE_BYTES_MAX = 1 << 20
-DESCRIPTORS = range(64)
-"""Up to those of bash's process substitution."""
+DESCRIPTORS = range(250)
+"""Those that a command can inherit. Late in a long test run, a new pipe has a high number."""
 LOADED_ON_DEMAND = (
     "hive.cli.memory.recall",
     "hive.cli.memory.remember",
