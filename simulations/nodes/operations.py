@@ -17,9 +17,11 @@ TOPICS_WITHOUT_MEMORIES: Final[Mapping[str, str]] = {
     "admin.monitoring": "counters and health",
     "admin.dashboard_health": "counters and health",
     "admin.orgs": "membership",
+    "admin.sharing": "where hosts write; tests/hosts/test_host_machines.py runs it on whole nodes",
     "admin.tokens": "tokens",
     "admin.trust": "identities; the step `revoke` covers the effect of a revocation on memories",
     "credentials.workloads": "sign-in rules",
+    "hosts.projects": "the names of projects; the same test covers them",
     "policy.upgrade": "formats; every run starts after the upgrade",
 }
 """Modules below `hive.api`. An entry does not cover an operation that needs a right to memories."""

@@ -35,6 +35,7 @@ def test_two_people_share_two_projects_and_stop(person, monkeypatch):
         each.store("shop", f"A habit of {each.name}", namespace="personal")
         each.store("diary", f"The diary of {each.name}")
         each.call("remember", text=f"A topic of {each.name}", namespace="commons")
+    bob.mcp("audit", "off")
     invite = ann.invite("shop", "bob", "--as", "ann")
     refused = bob.mcp("diary", "share", invite.stdout, "--yes", fails=True)
     assert "another origin" in refused.stderr
@@ -47,7 +48,8 @@ def test_two_people_share_two_projects_and_stop(person, monkeypatch):
     assert set(bob.hook("shop")) >= {SHIP, REDIS, "A habit of bob"}
     assert SHIP in bob.hook("shop", "deploy this to staging")
     assert bob.tool("shop", "recall", query=SHIP)["hits"][0]["person"] == "ann"
-    assert SHIP not in bob.hook("diary")
+    assert set(bob.hook("diary")) == {"The diary of bob", "A habit of bob"}
+    assert not bob.hook("audit")
     # The move's alias `home` hides neither the shared namespace nor his own.
     names = [
         bob.call("destination", namespace=x)["namespace"] for x in (copied["namespace"], "home")

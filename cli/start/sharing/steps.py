@@ -76,7 +76,7 @@ class Sharing:
         if status["invited"]:
             lines.append(f"Invited: {people(status['invited'], status['founder'])}.")
         if status["is_off"]:
-            lines.append("hive is turned off here; `hive mcp off --undo` turns it on.")
+            lines.append("Memory is turned off here; `hive mcp off --undo` turns it on.")
         self.session.emit(status, "\n".join(lines))
 
     def describe_binding(

@@ -102,3 +102,11 @@ def test_an_agent_stays_confined_to_its_regions():
 def test_a_restricted_default_agent_that_gains_rights_loses_its_tokens():
     assert plan_of(agent("ann")).widened_agents == set()
     assert plan_of(agent("ann", ["home/notes"], ["recall"])).widened_agents == {"ann"}
+
+
+@pytest.mark.parametrize("is_personal", [True, False])
+def test_only_an_organisation_keeps_an_alias_for_a_commons_that_the_invite_shares(is_personal):
+    plan = plan_of(agent("ann"), namespaces={"commons": 1}, is_personal=is_personal)
+    assert "commons" in plan.aliases("home")
+    plan.offer = replace(plan.offer, rights=(*plan.offer.rights, ("commons", ALL_ACTIONS)))
+    assert ("commons" in plan.aliases("home")) != is_personal
