@@ -44,6 +44,8 @@ class ClientSettings:
     """The script has only faults, while concurrent workers use a coordinated namespace."""
     slow_links: bool = False
     """The script has only slow lines, crashes and bulk writes."""
+    captures: bool = False
+    """The script captures conversations, shares namespaces and erases people."""
     unattended_days: int = 0
     """If above 0, the script is `length` absences of organisations, spread over this many days."""
     guests: int = 0
@@ -75,6 +77,9 @@ class ClientSettings:
             (self.coordinated, self.revocations, self.unattended_days, self.without)
         ):
             raise ConfigError("slow_links cannot be combined with the other kinds of script")
+        others = self.coordinated, self.revocations, self.slow_links, self.unattended_days
+        if self.captures and (any(others) or self.without):
+            raise ConfigError("captures can be combined only with length")
         drawn = [each for each in FEATURES if each != "reach"]
         if unknown := [each for each in self.without if each not in drawn]:
             hint = f"one of: {', '.join(drawn)}"
@@ -83,7 +88,7 @@ class ClientSettings:
     @property
     def has_every_feature(self) -> bool:
         is_other = self.coordinated or self.unattended_days or self.revocations or self.slow_links
-        return self.length > 0 and not (self.without or is_other)
+        return self.length > 0 and not (self.without or self.captures or is_other)
 
 
 def pairs_of(features: Iterable[str]) -> list[str]:

@@ -29,9 +29,10 @@ async def found(machine: Machine, org: str) -> None:
     await _first_start(machine)
 
 
-async def enrol_org(founder: Machine, machine: Machine, org: str, **terms: Any) -> None:
-    """`hive invite --kind org`, `hive join --up` and `hive org approve`."""
-    text = (await _call(founder, "org_invite", name=org, **terms))["invite"]
+async def enrol_org(founder: Machine, machine: Machine, org: str, **terms: Any) -> dict[str, Any]:
+    """`hive invite --kind org`, `hive join --up` and `hive org approve`. Returns the invite."""
+    invited = await _call(founder, "org_invite", name=org, **terms)
+    text = invited["invite"]
     invite = OrgInvite.from_body_untrusted(read_token(text)[1])
     settings = first_settings(machine.name, "me", machine.listen, "", invite.addresses)
     place = NodePlace("local", ZONE, CELL)
@@ -40,6 +41,7 @@ async def enrol_org(founder: Machine, machine: Machine, org: str, **terms: Any) 
     await _call(founder, "org_approve", name=org, fingerprint=attempt.fingerprint)
     attempt.finish(await attempt.ask())
     await _first_start(machine)
+    return invited
 
 
 async def enrol_node(issuer: Machine, machine: Machine, name: str = "") -> None:

@@ -48,6 +48,9 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "at": ("start",),
     "first": ("newest",),
     "cut": ("network",),
+    "project": ("shop", "diary"),
+    "prefix": ("acme", "acme/shop", "acme/conversations", "acme/conversations/diary"),
+    "role": ("holders", "readers", "owner"),
     "confirm": ("peer", "operator"),
 }
 """The values of each option. The others (`of`, `ttl`, `seconds`, `days`) are numbers.
@@ -85,6 +88,8 @@ VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "settle": ("", ""),
     "line": ("kbit ms", ""),
     "bulk": ("count bytes", ""),
+    "capture": ("project about", ""),
+    "share": ("prefix role", ""),
     "snapshot": ("", ""),
     "revert": ("", ""),
     "revoke": ("", ""),

@@ -29,6 +29,7 @@ from ..engine.randomness import MILLION
 from ..engine.scheduler import Journal
 from ..engine.topology import Topology, TopologyConfig, matrix_of_round_trips
 from ..fleet.shards import young_only
+from ..nodes.captures.generator import draw_capture_script
 from ..nodes.coordination.faults import draw_fault_script
 from ..nodes.generator import draw_script
 from ..nodes.link_faults import draw_link_script
@@ -209,6 +210,7 @@ def case_of(scenario: Scenario, seed: int) -> Case:
         draw = draw_fault_script if scenario.clients.coordinated else draw_script
         draw = draw_revocation_script if scenario.clients.revocations else draw
         draw = draw_link_script if scenario.clients.slow_links else draw
+        draw = draw_capture_script if scenario.clients.captures else draw
         script = draw(key, scenario.clients)
         return Case(scenario=scenario, seed=seed, faults=(), deeds=(), script=script)
     first = phases.warm_s * SECOND_US
@@ -609,6 +611,7 @@ def run(case: Case, on_second: Callable[[int], None] = lambda _: None) -> Outcom
 
 
 def _run_whole_nodes(case: Case) -> Outcome:
+    from ..nodes.captures.runner import run_captures
     from ..nodes.coordination.workers import run_workers
     from ..nodes.revocations.runner import run_revocations
     from ..nodes.runner import run_script  # late, because it loads the API and the indexes
@@ -620,6 +623,8 @@ def _run_whole_nodes(case: Case) -> Outcome:
         report = run_workers(case.seed, case.script)
     elif case.scenario.clients.revocations:
         report = run_revocations(case.seed, case.script)
+    elif case.scenario.clients.captures:
+        report = run_captures(case.seed, case.script)
     elif case.scenario.clients.slow_links:
         report = run_links(case.seed, case.script)
     else:

@@ -1,0 +1,1 @@
+"""Captured conversations on whole nodes, while namespaces are shared and messages erased."""

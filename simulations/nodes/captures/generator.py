@@ -1,0 +1,36 @@
+"""Draws the script of a `captures` run."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from hive.wire.randomness import Stream
+
+from ..features import ClientSettings
+from ..script import CHOICES, FOUNDER, NODES, VERBS, Step
+
+LAPTOP: Final = NODES[1]
+WEIGHTS: Final = {
+    "capture": 9,
+    "erase-subject": 2,
+    "offline": 2,
+    "partition": 1,
+    "crash": 1,
+    "settle": 2,
+    "share": 3,
+}
+
+
+def draw_capture_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:
+    """Nothing is shared in the first third, because sharing can end all capture."""
+    stream, steps = Stream(seed, "captures"), list[Step]()
+    verbs = [verb for verb, weight in WEIGHTS.items() for _ in range(weight)]
+    while len(steps) < settings.length:
+        verb = verbs[stream.below(len(verbs))]
+        if verb == "share" and 3 * len(steps) < settings.length:
+            continue
+        is_anywhere = verb in ("capture", "erase-subject")
+        node = FOUNDER if verb == "share" or (is_anywhere and not stream.below(3)) else LAPTOP
+        options = {name: stream.sample(CHOICES[name], 1)[0] for name in VERBS[verb][0].split()}
+        steps.append(Step(len(steps) + 1, node, verb, options))
+    return tuple(steps)
