@@ -73,7 +73,6 @@ def test_private_data_converges_although_every_super_peer_is_foreign():
 
 @pytest.mark.integration
 def test_holders_that_started_on_two_sides_of_a_long_partition_meet_soon_after_it():
-    """By then their lookups of each other have backed off to over two minutes."""
     federation = found("acme", *FOREIGN, threshold=1)
     world, org = World(federation), federation.orgs["acme"]
     ann, config = org.agent("ann"), PeerConfig(dissemination=NO_MESH)
@@ -97,3 +96,18 @@ def test_holders_that_started_on_two_sides_of_a_long_partition_meet_soon_after_i
     assert id_of(holders[1]) not in holders[0].peer.handshakes.known
     world.heal()
     world.run_until(lambda: holders[1].store.has(written), 90)
+
+
+def test_a_node_looks_for_holders_again_when_a_silent_issuer_is_heard():
+    world = World(found("acme", "bell", threshold=1))
+    issuer = world.add("bell", "bell-1", is_issuer=True)
+    relay = world.add("bell", "bell-2")
+    holder = world.add("acme", "acme-1", config=PeerConfig(dissemination=NO_MESH))
+    world.join_all(issuer, relay, holder)
+    world.run(5)
+    world.partition([issuer], [relay, holder])
+    world.run(180)  # the lookups have backed off, and the next is over two minutes away
+    counts = holder.peer.directories.main.providers.counts
+    reads = counts.reads
+    world.heal()
+    world.run_until(lambda: counts.reads > reads, 60)
