@@ -294,7 +294,7 @@ class _Contents:
         call, held = self._call, erasable(self._call.node.store, id)
         rows = collected or ({} if held else _reported(call, self._holders, _saved(call, id)))
         state = "forgotten" if rows else "not_forgotten" if held else "not_stored"
-        unknown, author = [], None
+        unknown, author = list[str](), None
         if held:
             header = held.delta.header
             unknown = orgs_without_known_nodes(call, header.namespace, rows, self._known_orgs)
