@@ -16,12 +16,12 @@ from hive.node.config import NodeConfig
 from hive.node.inventory.files import undeclared_files
 from hive.node.inventory.stored import undeclared_in
 
+from . import homes
 from .disk import Image
 from .model import Holdings, Model, Write
 from .ordered_keys import Key
 from .proofs import markers_in
 from .reads import PAGE_COUNT
-from .revocations import disks
 from .script import NODES, agent_name
 from .session import Session
 from .settling import SWEEP_S
@@ -82,8 +82,8 @@ class Moves:
             session.report.counts["moves refused"] += 1
             return
         first, second = (world.machines[each] for each in self._images)
-        await disks.found_and_move(first)
-        await disks.follow(first, second)
+        await homes.found_and_move(first)
+        await homes.follow(first, second)
         await world.advance(SWEEP_S)
         await world.settle()
         await self._check(held[0], held[1])

@@ -7,8 +7,8 @@ from functools import partial
 import pytest
 
 from hive.protocol.coordination.service import Coordination
+from simulations.nodes import homes
 from simulations.nodes.coordination.templates import NAMESPACE
-from simulations.nodes.revocations import disks
 from tests.node.test_node_key_order import (
     ALL,
     exported,
@@ -98,13 +98,13 @@ def test_a_removal_reaches_a_node_that_is_restored_from_an_older_backup(run):
         call = partial(world.call, namespace=NAMESPACE)
         with only_replica(world, "acme-2"):
             await call("acme-2", "remember_many", items=[{"text": x, "key": x} for x in "abc"])
-            await disks.back_up(world.machines["acme-2"])
+            await homes.back_up(world.machines["acme-2"])
             await call("bell-1", "remember", text="bell's", key="b")
             for key in "ab":
                 await call("bell-1", "forget", key=key)
             await world.settle()
             former = world.node("acme-2").own.inception.hex()
-            await disks.lose_disk(world.machines["acme-2"])
+            await homes.lose_disk(world.machines["acme-2"])
         await world.settle()
         kept = [world.node("acme-2").own.inception.hex()]
         await world.call("acme-1", "revoke", name=former, wait_s=1, reason="retired", keep=kept)
@@ -122,7 +122,7 @@ def test_a_move_without_the_orderer_revives_no_version(run, never_committed):
         await world.stop("acme-1")
         survey = await world.machines["acme-1"].call_stopped("move_survey", None, {})
         assert "keys there (1) move even if" in survey["warnings"][0]
-        await disks.found_and_move(world.machines["acme-1"])
+        await homes.found_and_move(world.machines["acme-1"])
         assert await states(world, "acme-1", "", include_superseded=True) == {"kept": "current"}
 
 

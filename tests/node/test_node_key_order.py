@@ -20,8 +20,8 @@ from hive.errors import (
 )
 from hive.importers.exporting import export_lines
 from hive.node.runtime.queries.aggregator import has_opendp
+from simulations.nodes import homes
 from simulations.nodes.coordination.templates import NAMESPACE, coordinate
-from simulations.nodes.revocations import disks
 from tests.node.test_node_own_authority import configure
 from tests.privacy.privacy_world import grant
 
@@ -248,7 +248,7 @@ def test_a_move_leaves_displaced_and_uncommitted_versions_behind(run, never_comm
         await world.settle()
         await world.advance(3)
         assert (await world.call("bell-1", "move_survey"))["namespaces"][NAMESPACE] == 1
-        await disks.found_and_move(world.machines["bell-1"])
+        await homes.found_and_move(world.machines["bell-1"])
         assert await states(world, "bell-1", "", include_superseded=True) == {"a": "current"}
 
 

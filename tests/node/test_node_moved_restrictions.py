@@ -13,7 +13,7 @@ from hive.memory.deltas.delta import Kind
 from hive.moving import copying, transfer
 from hive.node import config
 from hive.policy.decisions import DENY, Decision
-from simulations.nodes.revocations import disks
+from simulations.nodes import homes
 
 pytestmark = pytest.mark.integration
 BELL = ("bell-1", "bell-2")
@@ -33,11 +33,11 @@ async def configure(world, node, **settings):
 async def move_first_node(world):
     for name in ("acme-1", "bell-2"):
         await world.stop(name)
-    await disks.found_and_move(world.machines["bell-1"])
+    await homes.found_and_move(world.machines["bell-1"])
 
 
 async def follow(world):
-    await disks.follow(*(world.machines[name] for name in BELL))
+    await homes.follow(*(world.machines[name] for name in BELL))
 
 
 def test_a_following_node_keeps_its_interest_residency_and_screening(run):

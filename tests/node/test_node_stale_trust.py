@@ -8,8 +8,7 @@ import pytest
 from hive.errors import HiveError
 from hive.node.restoring import stage_backup, swap_in_staged
 from hive.trust.records import DAY_MS
-from simulations.nodes import operators
-from simulations.nodes.revocations import disks
+from simulations.nodes import homes, operators
 
 pytestmark = pytest.mark.integration
 
@@ -20,7 +19,7 @@ def run(in_world):
 
 
 async def restore(world, node, days=0):
-    await disks.lose_disk(world.machines[node])
+    await homes.lose_disk(world.machines[node])
     await world.jump(days)
     await world.restart(node)
 
@@ -44,7 +43,7 @@ async def arrives(world, node, seconds):
 def test_a_peer_of_another_organisation_confirms_and_an_own_node_does_not(run, days):
     @run
     async def scenario(world):
-        await disks.back_up(world.machines["acme-1"])
+        await homes.back_up(world.machines["acme-1"])
         await world.stop("bell-1")
         await restore(world, "acme-1", days)
         assert not await arrives(world, "acme-2", 45)
@@ -68,7 +67,7 @@ def test_a_peer_of_another_organisation_confirms_and_an_own_node_does_not(run, d
 def test_an_organisation_without_a_partner_has_a_day_and_then_needs_its_operator(in_world):
     @partial(in_world, names=("acme-1", "acme-2"), is_upgraded=False)
     async def scenario(world):
-        await disks.back_up(world.machines["acme-1"])
+        await homes.back_up(world.machines["acme-1"])
         await restore(world, "acme-1", 0.9)
         assert await arrives(world, "acme-2", 60)
         await operators.enrol_node(world.machines["acme-1"], world.add("acme-3"))
@@ -83,7 +82,7 @@ def test_an_organisation_without_a_partner_has_a_day_and_then_needs_its_operator
 def test_the_operator_does_not_confirm_a_node_that_the_backup_lacks(in_world):
     @partial(in_world, names=("acme-1",), is_upgraded=False)
     async def scenario(world):
-        await disks.back_up(world.machines["acme-1"])
+        await homes.back_up(world.machines["acme-1"])
         await operators.enrol_node(world.machines["acme-1"], world.add("acme-2"))
         await world.stop("acme-2")
         await restore(world, "acme-1", 2)
@@ -120,7 +119,7 @@ def test_a_restored_root_holder_does_not_renew_a_partner_on_that_partners_word(i
             (bell,) = (each for each in orgs if each["name"] == "bell")
             return round((bell["expires_ms"] - world.now_ms) / DAY_MS)
 
-        await disks.back_up(world.machines["acme-1"])
+        await homes.back_up(world.machines["acme-1"])
         await restore(world, "acme-1", 50)
         await world.advance(70)
         assert await days_left() == 40
@@ -139,7 +138,7 @@ def test_a_restored_writer_keeps_its_agents_only_if_its_former_identity_is_retir
         call = partial(world.call, "acme-2")
         for name in ("idle", "leaked"):
             await call("agent_issue", name=name)
-        await disks.back_up(world.machines["acme-2"])
+        await homes.back_up(world.machines["acme-2"])
         await call("revoke", name="leaked", wait_s=1)
         await world.advance(2)
         former = world.node("acme-2").own.inception.hex()

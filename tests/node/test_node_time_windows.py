@@ -7,7 +7,7 @@ import pytest
 from hive.errors import HiveError, NotFound
 from hive.node.orgs.last_contact import CONTACT_META
 from hive.protocol.ports import PutMeta
-from simulations.nodes.revocations import disks
+from simulations.nodes import homes
 
 pytestmark = pytest.mark.integration
 NAMES = ("acme-1", "bell-1", "bell-2")
@@ -126,10 +126,10 @@ def test_an_organisation_writes_to_shared_namespaces_until_its_record_expires(in
 def test_a_member_whose_expulsion_was_lost_replicates_until_its_record_expires(in_world):
     @partial(in_world, names=NAMES[:2], is_upgraded=False)
     async def scenario(world):
-        await disks.back_up(world.machines["acme-1"])
+        await homes.back_up(world.machines["acme-1"])
         await world.stop("bell-1")
         await world.call("acme-1", "org_expel", name="bell", wait_s=1)
-        await disks.lose_disk(world.machines["acme-1"])
+        await homes.lose_disk(world.machines["acme-1"])
         began_ms = world.now_ms
         for day, is_replicated in ((89.9, True), (90.1, False)):
             await world.jump(day - (world.now_ms - began_ms) / 86_400_000)

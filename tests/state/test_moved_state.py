@@ -7,7 +7,7 @@ import pytest
 from hive.errors import Conflict, StoreError
 from hive.moving import transfer
 from hive.moving.erasures import Erasures
-from simulations.nodes.revocations import disks
+from simulations.nodes import homes
 from tests.node.api.offline import states, texts
 
 pytestmark = pytest.mark.integration
@@ -28,11 +28,11 @@ async def move(world, node=OFFICE):
     for each in (OFFICE, LAPTOP):
         await world.stop(each)
     world.heal()
-    await disks.found_and_move(world.machines[node])
+    await homes.found_and_move(world.machines[node])
 
 
 async def follow(world, first=OFFICE, second=LAPTOP):
-    await disks.follow(world.machines[first], world.machines[second])
+    await homes.follow(world.machines[first], world.machines[second])
     await world.settle()
 
 
@@ -175,7 +175,7 @@ def test_a_moved_memory_still_rests_on_its_forgotten_sources(in_world):
             for name in ("acme", "commons")
         ]
         await call("forget", ids=[source])
-        await disks.found_and_move(world.machines[OFFICE])
+        await homes.found_and_move(world.machines[OFFICE])
         for id in decisions:
             assert [x["state"] for x in (await call("get", id=id))["rests_on"]] == ["forgotten"]
 

@@ -19,12 +19,11 @@ from hive.memory.namespaces import COMMONS
 from hive.trust.offline_recall import RECALL_DAYS
 from hive.trust.records import DAY_MS
 
-from .. import operators
+from .. import homes, operators
 from ..disk import Image
 from ..runner import run_checked
 from ..script import Step
 from ..session import Report, Session
-from . import disks
 from .script import ISSUERS
 
 FOUNDER: Final = ISSUERS[0]
@@ -67,7 +66,7 @@ class RevocationRunner:
     async def run(self, script: Sequence[Step]) -> None:
         report = self._session.report
         for issuer in ISSUERS:
-            await disks.back_up(self._world.machines[issuer])
+            await homes.back_up(self._world.machines[issuer])
         for step in script:
             report.counts["steps"] += 1
             act = getattr(self, f"_{step.verb.replace('-', '_')}")
@@ -86,7 +85,7 @@ class RevocationRunner:
         return True
 
     async def _back_up_issuer(self, step: Step) -> bool:
-        await disks.back_up(self._world.machines[step.node])
+        await homes.back_up(self._world.machines[step.node])
         return True
 
     async def _revoke_laptop(self, step: Step) -> bool:
@@ -116,7 +115,7 @@ class RevocationRunner:
         stolen = [each for each in self._laptops_of(step) if each.image]
         for name in partners:
             await world.stop(name)
-        await disks.lose_disk(world.machines[issuer])
+        await homes.lose_disk(world.machines[issuer])
         await world.jump(int(step.options["days"]))
         await world.restart(issuer)
         await self._replace_identity(issuer, former)
@@ -129,7 +128,7 @@ class RevocationRunner:
         await self._replicate(issuer, self._issuers, COMMONS)
         await self._admit_thieves(issuer, stolen)
         await self._check_agents(step)
-        await disks.back_up(world.machines[issuer])
+        await homes.back_up(world.machines[issuer])
         return True
 
     async def _replace_identity(self, issuer: str, former: str) -> None:
@@ -160,9 +159,9 @@ class RevocationRunner:
             write = {"text": laptop.queued_text, "namespace": step.org, "queue": True}
             queue = world.machines[laptop.name].call_stopped("remember", AGENT, write)
             self._session.report.counts["queued"] += bool(await self._unless_refused(queue))
-        await disks.found_and_move(world.machines[step.node])
+        await homes.found_and_move(world.machines[step.node])
         for laptop in laptops:
-            await disks.follow(world.machines[step.node], world.machines[laptop.name])
+            await homes.follow(world.machines[step.node], world.machines[laptop.name])
             laptop.image = None
         await self._check_agents(step)
         for laptop in laptops:
@@ -203,7 +202,7 @@ class RevocationRunner:
             self._session.expect("P9", node, "a write under a void record", authors, ["cora"])
         for issuer in ISSUERS:
             await self._replicate(issuer, ISSUERS, COMMONS)
-            await disks.back_up(world.machines[issuer])  # the root keys have changed
+            await homes.back_up(world.machines[issuer])  # the root keys have changed
         return True
 
     async def _is_renewed(self, name: str) -> bool:
@@ -220,7 +219,7 @@ class RevocationRunner:
         own = await self._replicate(guest, [guest], org)
         await world.stop(guest)
         await self._session.call(FOUNDER, "org_expel", name=org, wait_s=1)
-        await disks.back_up(world.machines[FOUNDER])
+        await homes.back_up(world.machines[FOUNDER])
         world.partition(guest)
         for days, expected in ((RECALL_DAYS + 0.9, [own, text]), (0.2, [own])):
             await world.jump(days)

@@ -23,8 +23,8 @@ from hive.node.restoring import stage_backup, swap_in_staged
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import ALL_ACTIONS
 
-from ..disk import SimulatedHome
-from ..machine import Machine
+from .disk import SimulatedHome
+from .machine import Machine
 
 
 def _backup_folder(machine: Machine) -> Path:
