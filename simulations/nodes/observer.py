@@ -39,6 +39,8 @@ class Observer:
         """The writes that some node has kept as cut off or held back."""
         self.uncommitted: set[str] = set()
         """The ids of versions that failed calls stored in a coordinated namespace."""
+        self.actions: dict[str, str] = {}
+        """The last pending action of each queued write that needed approval."""
         self.expired_before_restore: dict[str, set[Write]] = {}
         self._world, self._federation = world, world.node(world.names[0]).federation
         self._holdings: dict[str, tuple[ports.StoreReader, Holdings]] = {}
@@ -155,6 +157,8 @@ class Observer:
             if write:
                 (refused if each.write.refusal else queued).add(self.writes.setdefault(id, write))
                 overwrites[id] = each.write.overwrites_until_ms
+                if each.write.action:
+                    self.actions[id] = each.write.action.hex()
         return queued, refused, overwrites
 
     def holdings(self, node: str, store: ports.StoreReader | None = None) -> Holdings:

@@ -132,6 +132,14 @@ class Outboxes:
                     self._session.expect("L1", node, check, history, reads.histories[first])
                     self._session.report.counts["queued reads compared"] += 1
 
+    def _is_action_forgotten(self, write: Write) -> bool:
+        """Whether a forget names the pending action of this write, or of one that it builds on."""
+        writes, action = self._observer.writes, self._observer.actions.get(write.id)
+        if any(each.kind == "forget" and action in each.targets for each in writes.values()):
+            return True
+        bases = filter(None, map(writes.get, write.targets))
+        return any(self._is_action_forgotten(each) for each in bases if each.is_provisional)
+
     def check_reported(self, step: Step, write: Write) -> None:
         """Call it at the end, for an acknowledged write that was never sent."""
         model, writes = self._observer.model(step.node), self._observer.writes.values()
@@ -143,6 +151,7 @@ class Outboxes:
         # A statement about a memory is erased with it. A new text is not.
         is_moot = write.kind != "version" and all(x in as_if_sent.erased for x in targets if x)
         is_kept = write in model.holdings.outbox | self._erased | as_if_sent.erased
+        is_kept |= self._is_action_forgotten(write)
         check = f"queued write is sent or reported: {step}"
         self._session.expect(
             "P8", step.node, check, is_kept or (is_moot and bool(write.targets)), True
