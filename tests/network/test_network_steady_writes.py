@@ -15,6 +15,8 @@ def test_twenty_nodes_accept_four_writes_a_second_under_a_policy(namespaces, lau
     with twenty(tmp_path, launcher, org_count=5) as made:
         voter = made["acme-1"]
         action = voter.call("policy_propose", source=POLICY, approve=True, wait_s=0)["id"]
+        proposed = voter.call("governance_status")["index"]
+        made.everywhere(lambda x: x.call("governance_status")["index"] >= proposed, "proposed")
         for host in made.running[1:5]:
             if host.call("policy_action", id=action)["state"] == "pending":
                 host.call("policy_approve", id=action, wait_s=0)
