@@ -263,7 +263,8 @@ class Anchoring(Application):
         must_report = is_first or bool(roots.reports.lost(roots.table))
         self._schedule.is_turn |= must_report
         due, is_complete = logs.due(
-            now,
+            now.monotonic_us,
+            self._schedule.round_us,
             is_first=is_first,
             count_max=NEW_HEAD_COUNT_MAX if roots.is_enabled else 0,
             is_awaited=awaited.__contains__,
@@ -292,7 +293,7 @@ class Anchoring(Application):
         owned = owned_prefixes(core.trust, core.own.record)
         basis = owned, roots.is_enabled, tuple(roots.departed)
         if self._unanchored is None or basis != self._basis:
-            self._unanchored = UnanchoredLogs(core, self.finality, self._schedule, owned)
+            self._unanchored = UnanchoredLogs(core, self.finality, owned, self._schedule)
             self._basis = basis
             inputs = (
                 owned,

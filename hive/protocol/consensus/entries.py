@@ -96,8 +96,8 @@ class Command(Part):
     @property
     def content_id(self) -> Digest:
         """The same for all copies of a proposal, which differ in their nonce and base."""
-        content = [self.kind, self.payload, self.node, self.generation]
-        return digest("hive/command-content", encode(content))
+        content = encode([self.kind, self.payload, self.node, self.generation])
+        return digest("hive/command-content", content)
 
 
 @record("governance-entry", 1, bytes_max=ENTRY_BYTES_MAX)

@@ -144,7 +144,7 @@ class GovernanceLog:
         if isinstance(message, m.Append | m.ReadReply):
             self.sync.heard(sender, message.generation, message.index)
         if isinstance(message, m.ReadReply | m.Rejected):
-            self.requests.receive(sender, message, now)
+            self.requests.receive(sender, message)
         if isinstance(message, m.Read):
             self._answer_read(sender, message.nonce)
         elif self.voter and isinstance(message, m.VoterMessage):

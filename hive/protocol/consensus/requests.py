@@ -102,7 +102,7 @@ class Requests:
         self.open[nonce] = request
         return nonce, request
 
-    def receive(self, sender: PeerId, message: ReadReply | Rejected, now: Now) -> None:
+    def receive(self, sender: PeerId, message: ReadReply | Rejected) -> None:
         """Takes a voter's answer."""
         if sender not in self._ledger.voters.configuration.electorate:
             return
@@ -111,7 +111,8 @@ class Requests:
                 if each.command_id == message.command:
                     each.refusals[sender] = message.reason or "refused"
             return
-        self._answered_us[sender] = now.monotonic_us
+        if now := self._core.now:
+            self._answered_us[sender] = now.monotonic_us
         if message.is_leader or sender == self.reported_leader:
             self.reported_leader = sender if message.is_leader else None
         if request := self.open.get(message.nonce):

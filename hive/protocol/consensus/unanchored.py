@@ -21,7 +21,7 @@ from hive.protocol.ports import Row
 from hive.protocol.state.marks import Mark, Marker
 from hive.protocol.state.namespace_scan import namespaces_under
 from hive.trust.capability import covers_namespace
-from hive.wire.clock import Now, hlc_wall_us
+from hive.wire.clock import Hlc, hlc_wall_us
 from hive.wire.ids import Digest
 
 CHECK_COUNT_MAX: Final = 512
@@ -45,8 +45,13 @@ class UnanchoredLogs:
     """The author logs that may need an anchor, under the prefixes that this organisation owns."""
 
     def __init__(
-        self, core: Core, finality: Finality, schedule: AnchorSchedule, owned: tuple[str, ...]
+        self,
+        core: Core,
+        finality: Finality,
+        owned: tuple[str, ...],
+        schedule: AnchorSchedule | None = None,
     ) -> None:
+        """Without a `schedule`, it is always this node's turn, and there is no back-off."""
         self._schedule = schedule
         self._core, self._finality, self.owned = core, finality, owned
         self._row = Row(0)
@@ -84,7 +89,8 @@ class UnanchoredLogs:
 
     def due(
         self,
-        now: Now,
+        now_us: int,
+        patience_us: int,
         *,
         is_first: bool,
         count_max: int = 0,
@@ -95,11 +101,11 @@ class UnanchoredLogs:
         Urgent logs are due in this node's turn. Before its first report (`is_first`), every log is
         urgent, except those of writers whose own first report `is_awaited`.
         """
-        self._collect(now, is_first=is_first)
+        self._collect(now_us + patience_us, is_first=is_first)
         due: list[Head] = []
         urgent_max, count_max = count_max or CHECK_COUNT_MAX, count_max or ANCHOR_COUNT_MAX
-        urgent = self._urgent if self._schedule.is_turn else {}
-        is_complete, now_us = len(urgent) <= urgent_max, now.monotonic_us
+        urgent = self._urgent if self._schedule is None or self._schedule.is_turn else {}
+        is_complete = len(urgent) <= urgent_max
         watched = (
             x for x, watch in self._watched.items() if is_first or watch.check_at_us <= now_us
         )
@@ -120,28 +126,32 @@ class UnanchoredLogs:
                 self._urgent[chain] = None
                 due.append(head)
             elif watch.sequence <= sequence:
-                waited_us = self._age_us(chain, sequence + 1, now) if watch.sequence else 0
-                check_at_us = now_us + self._schedule.round_us - waited_us
+                waited_us = self._age_us(chain, sequence + 1) if watch.sequence else 0
+                check_at_us = now_us + patience_us - waited_us
                 self._watched[chain] = _Watch(sequence + 1, check_at_us)
             else:
                 self._watched[chain] = watch
-                due += [head] if is_held and self._is_back_off_over(head, now) else []
+                due += [head] if is_held and self._is_back_off_over(head) else []
         return due, is_complete
 
-    def _age_us(self, chain: Digest, sequence: int, now: Now) -> int:
+    def _age_us(self, chain: Digest, sequence: int) -> int:
         """The time since a delta was written, by its stamp."""
-        found = self._core.reader.chain_slice(chain, sequence, 1)
-        return max(0, now.wall_us - hlc_wall_us(found[0].delta.header.hlc)) if found else 0
+        now, found = self._core.now, self._core.reader.chain_slice(chain, sequence, 1)
+        if now is None or not found:
+            return 0
+        return max(0, now.wall_us - hlc_wall_us(Hlc(found[0].delta.header.hlc)))
 
-    def _is_back_off_over(self, head: Head, now: Now) -> bool:
+    def _is_back_off_over(self, head: Head) -> bool:
         """Starts or continues the back-off for a late log."""
-        schedule, watch = self._schedule, self._watched[head.chain]
+        schedule, now, watch = self._schedule, self._core.now, self._watched[head.chain]
+        if schedule is None or now is None:
+            return True
         since = schedule.confirmed_count if watch.late_since is None else watch.late_since
         self._watched[head.chain] = watch._replace(late_since=since)
         schedule.confirm(now)
         return schedule.confirmed_count - since >= schedule.back_off_count(head)
 
-    def _collect(self, now: Now, *, is_first: bool) -> None:
+    def _collect(self, check_at_us: int, *, is_first: bool) -> None:
         for head in self._changed():
             if head.chain in self._watched or head.chain in self._urgent:
                 continue
@@ -150,7 +160,6 @@ class UnanchoredLogs:
             elif self._is_initial:
                 self._backlog.append(head.chain)
             else:
-                check_at_us = now.monotonic_us + self._schedule.round_us
                 self._watched[head.chain] = _Watch(head.sequence, check_at_us)
         self._is_initial = False
         for chain in self._backlog[-PAGE_COUNT:]:
