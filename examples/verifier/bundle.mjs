@@ -8,6 +8,7 @@ import { judgeRecords, readRecord } from "./records.mjs";
 import { FORGET_ANY } from "./rights.mjs";
 
 const MAGIC = "HIVE BUNDLE 1\n";
+const MAX_SIZE = 255 * 2 ** 20; // In hexadecimal, a larger file would not fit in a string.
 const NOT_CHECKED = [
   "that no later delta, log, forget, fork or revocation was left out",
   "that a policy allowed each write, and that parents, residency and expiry were obeyed",
@@ -22,6 +23,7 @@ export const isBundle = (file) => file.toString("latin1", 0, MAGIC.length) === M
 const position = ({ log, sequence }) => log + bigEndian(sequence, 8);
 
 export function verifyBundle(file, federation, nowMs) {
+  expect(file.length <= MAX_SIZE, "this verifier reads bundles of at most 255 MiB");
   const checksum = hex(file.subarray(MAGIC.length, MAGIC.length + 32));
   const content = hex(file.subarray(MAGIC.length + 32));
   expect(sha256(content) === checksum, "the checksum does not match");

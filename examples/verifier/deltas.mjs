@@ -45,9 +45,9 @@ export const permits = ({ authorChain, writerChain, namespace, receipt }, action
   );
 
 export function isSignedByAuthor({ id, federation, log, sequence, proof, authorChain }) {
-  const { key } = authorChain.leaf;
+  const [key] = authorChain.leaf.keys;
   const { signature, first_sequence, count, path } = proof;
-  if (!key || count === 1n) return false;
+  if (count === 1n) return false;
   if (count === 0n) return isSigned(key, "delta", id, signature);
   const root = rootFrom(id, sequence - first_sequence, count, path);
   if (!root) return false;

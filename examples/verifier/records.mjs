@@ -79,6 +79,9 @@ function refusal(record, trust) {
     if (record.not_after_ms - record.not_before_ms > lifeMs) return "life_too_long";
     if (record.not_before_ms > trust.nowMs + CLOCK_SKEW_MS) return "not_yet_valid";
   }
+  if (record.label === "root" && !isFirstRoot(record) && record.previous.length < 64) {
+    return keysRefusal(record) ?? (record.signatures.length > 0 ? "foreign_signature" : "threshold_not_met");
+  }
   const signer = isFirstRoot(record) ? record : trust.get(record.signerId);
   const previous = trust.get(record.previous);
   if (!signer || (record.inception && record.previous.length === 64 && !previous)) return "signer_unknown";

@@ -261,6 +261,11 @@ bad_record("uncommitted-key", "broken_commitment", _rotation_to_uncommitted_key)
 bad_record("renewed-with-new-key", "broken_commitment", _renewal_with_new_key)
 bad_record("old-root-keys", "broken_commitment", lambda e: e.add_root(e.keys_of(e.root.record)))
 bad_record("no-predecessor", "wrong_generation", lambda e: e.add_agent(generation=1))
+bad_record(
+    "root-without-previous",
+    "foreign_signature",
+    lambda e: e.add_root(e.keys_of(e.root.record), previous=b""),
+)
 bad_record("skipped-root", "wrong_generation", lambda e: e.add_root(number=2))
 bad_record("rotated-into-other", "wrong_inception", lambda e: e.rotate(e.agent, inception=OTHER_ID))
 bad_record("of-replaced-root", "signer_superseded", _org_of_replaced_root)

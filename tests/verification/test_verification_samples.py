@@ -1,46 +1,18 @@
 """`hive verify`, the specification and its sample files agree."""
 
-import json
 import re
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner
 
-from cli.main import main
 from hive.memory.proofs.evidence import CHECKS
 from hive.trust.verification.chain import STEPS
-from tests.verification.samples import SAMPLES, write_samples
+from tests.verification.results import verified_by_hive
+from tests.verification.samples import SAMPLES
 
 PAGE = Path(__file__).parents[2] / "docs/reference/verification.md"
 UNSPECIFIED = ("freshness_not_named", "signer_revoked", "quota_exceeded")
 """Two rules for freshness statements, which no file holds, and a bound on memory."""
-
-
-@pytest.fixture(scope="module")
-def samples(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("samples")
-    return folder, write_samples(folder)
-
-
-def verified_by_hive(file, root):
-    """The exit code, and the result in the form of `expected.json`."""
-    done = CliRunner().invoke(main, ["verify", str(file), "--root", root, "--json"])
-    report = json.loads(done.stdout or "{}")
-    if "is_valid" not in report:
-        return done.exit_code, {
-            "is_malformed": done.exit_code == 1 and done.stderr.startswith("error: ")
-        }
-    if "deltas" not in report:
-        return done.exit_code, {key: report[key] for key in ("is_valid", "is_complete")}
-    return done.exit_code, {
-        "is_valid": report["is_valid"],
-        "gap_count": report["gap_count"],
-        "records": sorted(each["reason"] for each in report["refused_records"]),
-        "deltas": [
-            x["reason" if x["verdict"] == "refused" else "verdict"] for x in report["deltas"]
-        ],
-    }
 
 
 @pytest.mark.parametrize("name", SAMPLES)
