@@ -17,14 +17,12 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from hive.node.layout import CONFIG_FILE
 
 from ..common.session import Session
-
-if TYPE_CHECKING:
-    from .hooks import Event
+from .event import Event
 
 KEPT_S: Final = 30 * 86_400
 """How long the ids of an idle conversation are kept."""

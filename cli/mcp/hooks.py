@@ -5,15 +5,15 @@ from __future__ import annotations
 import json
 import re
 import zlib
-from typing import Any, BinaryIO, Final, NamedTuple
+from typing import Any, BinaryIO, Final
 
 from hive.errors import ConfigError
 from hive.node.layout import CONFIG_FILE
 
 from ..common.session import Session
 from . import briefing
+from .event import Event as Event
 from .given import given_ids
-from .hosts import INSTALLABLE
 from .senders import possible_senders
 
 START_EVENT, PROMPT_EVENT, END_EVENT = "SessionStart", "UserPromptSubmit", "SessionEnd"
@@ -26,19 +26,6 @@ OUTPUT_LENGTH_MAX: Final = 10_000
 _CURSOR_EVENTS: Final = ("sessionStart", "beforeSubmitPrompt")
 _HOOK_CONTEXT: Final = re.compile(r"\A<hook_context>[^<]*</hook_context>")
 """`gemini -p` puts the output of the first hook in front of the prompt."""
-
-
-class Event(NamedTuple):
-    """What a host tells a hook. A text that it leaves out is empty."""
-
-    name: str
-    prompt: str | None = None
-    conversation: str = ""
-    folder: str = ""
-    transcript: str = ""
-    has_lost_context: bool = False
-    senders: frozenset[str] = frozenset(INSTALLABLE)
-    """The hosts that may have sent it."""
 
 
 def read_event(stream: BinaryIO) -> Event:

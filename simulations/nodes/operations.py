@@ -13,6 +13,7 @@ from typing import Final
 TOPICS_WITHOUT_MEMORIES: Final[Mapping[str, str]] = {
     "admin.confirmation": "revocations after a restore, which the scenario `revocations` covers",
     "admin.governance": "the governance log holds no memory",
+    "admin.invites": "open invites",
     "admin.keys": "keys and their custody",
     "admin.monitoring": "counters and health",
     "admin.dashboard_health": "counters and health",
@@ -50,6 +51,7 @@ LEFT_OUT: Final[Mapping[str, str]] = {
     "repair": "the scenario damages no disk; `operations` does",
     "subject_decline": "it writes only an answer to a request",
     "policy_withdraw": "it ends a pending action as `policy_reject` does",
+    "versions_gone": "it returns ids for an import, not memories",
     "wait_durable": "it returns receipts, not memories",
     **dict.fromkeys(("entity_register", "entity_register_many", "entity_merge"), _ENTITIES),
     **dict.fromkeys(("entity_split", "entity_get_by_alias"), _ENTITIES),

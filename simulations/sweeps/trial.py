@@ -50,7 +50,6 @@ from ..peers.invariants.guarantees import (
     Guarantees,
     Violation,
 )
-from ..peers.invariants.healing import Healing
 from ..peers.invariants.reach import ReachWorkload
 from ..peers.invariants.residency import law_of
 from ..peers.world import workload as deed_data
@@ -65,6 +64,7 @@ from .agents import AgentWorkload, region_loss
 from .clones import Clones
 from .collection import CollectionWorkload
 from .durability import DurabilityWorkload
+from .healing import Healing
 from .line_numbers import line_of
 from .repairs import Scans
 from .revocations import PartialViewRevocations

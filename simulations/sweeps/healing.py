@@ -23,11 +23,11 @@ from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import Inception
 from hive.wire.randomness import Stream
 
-from ..governance.past import write
-from ..world.federation import COMMONS
-from ..world.nodes import Node
-from ..world.simulation import World
-from .guarantees import Guarantees
+from ..peers.governance.past import write
+from ..peers.invariants.guarantees import Guarantees
+from ..peers.world.federation import COMMONS
+from ..peers.world.nodes import Node
+from ..peers.world.simulation import World
 
 WRITER_COUNT: Final = 2
 """Nodes that write to the commons. One node of each organisation also writes privately."""
