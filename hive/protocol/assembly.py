@@ -22,6 +22,7 @@ from hive.protocol.component import Component
 from hive.protocol.config import PeerConfig, PeerPorts
 from hive.protocol.connections.handshake import Handshakes, KnownPeer, home_of
 from hive.protocol.connections.metering import Metering
+from hive.protocol.connections.new_peers import NewPeers
 from hive.protocol.consensus.former_nodes import FormerNodes
 from hive.protocol.consensus.service import Governance
 from hive.protocol.consensus.upgrade_gossip import UpgradeGossip
@@ -135,6 +136,7 @@ class Assembly:
             self.legacy_forgets,
             self.replication.pins,
             self.replication.strict_peers,
+            self.new_peers,
             self.erasure,
             DepartureErasure(self.core, self.write_queue),
             ClockCheck(self.core, self.write_queue),
@@ -303,6 +305,7 @@ class Assembly:
             record_frames=self.record_sync.author_frames,
             gives_way=ports.is_index_awaited,
         )
+        self.new_peers = NewPeers(core, self.metering, self.replication.reconciler)
 
     def _build_services(self, config: PeerConfig, ports: PeerPorts) -> None:
         core, dispatcher = self.core, self.dispatcher

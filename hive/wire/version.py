@@ -62,5 +62,8 @@ RELAYED_RECEIPTS: Final = 9
 ANCHOR_ROUNDS: Final = 10
 """The first version whose nodes give writers more time to anchor in a larger federation."""
 
+CATCH_UP_NOTICES: Final = 10
+"""The first version whose nodes tell their neighbours that they are in their first catch-up."""
+
 OWN: Final = Versions(4, 10)
 """The versions that this code speaks."""

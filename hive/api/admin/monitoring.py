@@ -93,7 +93,8 @@ async def doctor(call: Call) -> View:
     await await_first_lease(call.node)
     await call.node.driver.ask(MeasureLag(may_connect=True))
     writes = reports.write_findings(call.node)
-    advice = [UPGRADE_ADVICE] if call.node.governance.is_ready_to_upgrade() else []
+    is_new = call.node.networking.first_catch_up.is_pending()  # it may not know of an upgrade yet
+    advice = [UPGRADE_ADVICE] if not is_new and call.node.governance.is_ready_to_upgrade() else []
     advice += network_checks.release_advice(call.node)
     advice += partners.advice(call.node) + renewals.advice(call.node, call.now_ms)
     found = await trio.to_thread.run_sync(reports.doctor, call.node, writes)

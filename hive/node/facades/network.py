@@ -5,6 +5,7 @@ from __future__ import annotations
 from hive.node import clocks
 from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.core import Core
+from hive.protocol.dissemination.disseminator import within
 from hive.protocol.membership.hierarchy import Hierarchy
 from hive.protocol.peer import Peer
 from hive.protocol.state.freshness import NEVER_US
@@ -47,9 +48,19 @@ class Network:
         """Whether this node has everything that its last comparison with the peer found."""
         return self._peer.replication.reconciler.has_fetched_from(peer, clocks.read().monotonic_us)
 
+    def caught_up_peers(self) -> list[PeerId]:
+        """The peers with an open stream, except those that are in their first catch-up."""
+        return [peer for peer in self._core.connected if peer not in self._peer.new_peers.peers]
+
     def linked_peers(self) -> list[PeerId]:
         """The peers with an open stream."""
         return list(self._core.connected)
+
+    def may_hold_interest(self, contact: KnownPeer) -> bool:
+        """Whether a contact's organisation may hold every prefix that this node replicates."""
+        holders = self._core.access.holders
+        wanted = within(self.interest, holders.prefixes(self._core.own.org))
+        return all(contact.chain.org in holders.of(prefix) for prefix in wanted)
 
     def stalls(self) -> list[Stall]:
         """The work that waits for other nodes and makes no progress."""

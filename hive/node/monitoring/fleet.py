@@ -55,8 +55,14 @@ def absent(node: Node) -> list[View]:
     ]
 
 
+def is_removed(node: Node) -> bool:
+    """Whether this node knows that it is retired or revoked, and so receives nothing more."""
+    entry = node.roster.find(node.own.inception)
+    return entry is not None and entry.is_removed
+
+
 def _is_watching(node: Node) -> bool:
-    return node.driver.datagrams is not None and not node.identity.departure.own
+    return node.driver.datagrams is not None and not is_removed(node)
 
 
 def _is_absent(node: Node, entry: RosterEntry, now_ms: int, *, is_voter: bool) -> bool:
@@ -113,12 +119,33 @@ def quota_use(node: Node) -> QuotaUse:
 
 def findings(node: Node) -> list[View]:
     use = quota_use(node)
-    return [*_voter_findings(node), *_absence_findings(node, use.org_name), *_quota_findings(use)]
+    return [
+        *_catch_up_findings(node),
+        *_voter_findings(node),
+        *_absence_findings(node, use.org_name),
+        *_quota_findings(use),
+    ]
 
 
 def _finding(code: str, severity: str, cause: str, remedy: str, detail: str) -> View:
     texts = {"cause": cause, "remedy": remedy, "detail": detail}
     return {"code": code, "step": 0, "severity": severity, **texts}
+
+
+def _catch_up_findings(node: Node) -> list[View]:
+    if not (_has_looked(node) and node.networking.first_catch_up.is_pending()):
+        return []
+    return [
+        _finding(
+            "first_catch_up",
+            "warning",
+            "This node has not finished its first catch-up. It is not ready, and reads may be "
+            "incomplete.",
+            "`hive status` shows the progress. If there is none, start a node that has the data, "
+            "such as the one that made the invite, or check the route to it.",
+            f"linked peers that have caught up: {len(node.network.caught_up_peers())}",
+        )
+    ]
 
 
 def _voter_findings(node: Node) -> list[View]:

@@ -85,8 +85,9 @@ def exposition(node: Node) -> str:
 
 
 def is_ready_for_reads(node: Node) -> bool:
-    """Whether the node has finished its first catch-up, and is not stopping."""
-    return not (node.networking.first_catch_up.is_pending() or node.stop.is_set())
+    """Whether the node has finished its first catch-up, is a member, and is not stopping."""
+    is_pending = node.networking.first_catch_up.is_pending()
+    return not (is_pending or fleet.is_removed(node) or node.stop.is_set())
 
 
 def is_ready(node: Node) -> bool:

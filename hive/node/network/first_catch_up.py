@@ -14,13 +14,12 @@ from hive.errors import HiveError
 from hive.node import clocks
 from hive.node.facades.all import Facades
 from hive.node.logs import Log
+from hive.protocol.connections.new_peers import DONE, FIRST_CATCH_UP_META, PENDING
 from hive.protocol.ports import PutMeta
 from hive.store.lmdb.store import LmdbStore
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId
 
-FIRST_CATCH_UP_META: Final = "first-catch-up"
-PENDING, DONE = b"pending", b"done"
 POLL_S: Final = 0.2
 STALLED_US: Final = 30 * SECOND_US
 """Once one source has nothing more, peers that deliver nothing for this long are not awaited."""
@@ -74,7 +73,8 @@ class FirstCatchUp:
 
     def _has_caught_up(self) -> bool:
         network, now_us = self._facades.network, clocks.read().monotonic_us
-        linked = network.linked_peers()
+        # In a new federation every node is new, so the founders must not wait for the others.
+        linked = network.linked_peers() if self._is_founder else network.caught_up_peers()
         self._fetched_from = [
             peer for peer in linked if peer in self._fetched_from or network.has_fetched_from(peer)
         ]
@@ -88,8 +88,10 @@ class FirstCatchUp:
         return is_complete or now_us - self._progressed_us >= STALLED_US
 
     def _is_source(self, peer: PeerId) -> bool:
-        """Only the organisation's own nodes have its private namespaces. Its first node, the
+        """A partner's node is no source for private namespaces. An organisation's first node, the
         issuer, has none to fetch."""
         network = self._facades.network
         contact = network.contact(peer)
-        return self._is_issuer or (contact is not None and network.is_of_own_org(contact))
+        if contact is None or self._is_issuer:
+            return self._is_issuer
+        return network.is_of_own_org(contact) or network.may_hold_interest(contact)

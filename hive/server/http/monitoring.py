@@ -36,7 +36,8 @@ def routes(api: Api) -> list[Route]:
             raise ResourceError("the node has not finished its first catch-up", hint=hint)
         if request.query_params.get("for") == "reads":
             if not is_ready_for_reads(node):
-                raise ResourceError("the node is stopping", hint="use another node")
+                state = "stopping" if node.stop.is_set() else "retired or revoked"
+                raise ResourceError(f"the node is {state}", hint="use another node")
         elif not is_ready(node):
             raise ResourceError("the node cannot accept writes now", hint="run `hive doctor`")
         return JSONResponse({"status": "ok"})

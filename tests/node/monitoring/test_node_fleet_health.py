@@ -7,6 +7,7 @@ import pytest
 import trio
 
 from hive.errors import NotFound
+from hive.node.issuer.enrolment import join
 from hive.node.monitoring import fleet
 from hive.node.monitoring.prometheus import is_ready, is_ready_for_reads
 from simulations.nodes import operators
@@ -125,3 +126,69 @@ def test_the_advised_commands_end_the_dependence_on_the_founders_node(in_world):
         await world.crash("acme-1")
         await world.advance(60)
         assert await world.call("bell-1", "remember", text="Still here", namespace="commons")
+
+
+async def join_without_starting(world, name):
+    machine = world.add(name)
+    text = (await world.call("acme-1", "invite", name=name, writer=True))["invite"]
+    await trio.to_thread.run_sync(
+        partial(join, machine.home.path, text, listen=machine.listen, run=trio.from_thread.run)
+    )
+    return machine
+
+
+def configure(machine, **settings):
+    path = machine.home.config_file
+    kept = [x for x in path.read_text().splitlines() if x.split(" = ")[0] not in settings]
+    path.write_text("\n".join([*(f"{key} = {x!r}" for key, x in settings.items()), *kept]))
+
+
+def test_new_nodes_that_reach_only_each_other_are_not_ready(in_world):
+    @partial(in_world, names=("acme-1",))
+    async def _(world):
+        await world.call("acme-1", "remember", text="The door code is zebra", key="door")
+        second, third = [await join_without_starting(world, x) for x in ("acme-2", "acme-3")]
+        configure(third, bootstrap=[second.listen])
+        await world.stop("acme-1")
+        for machine in (second, third):
+            await operators._first_start(machine)
+        await world.advance(40)
+        for node in map(world.node, ("acme-2", "acme-3")):
+            assert (node.network.connected_count, is_ready_for_reads(node)) == (1, False)
+        assert "first_catch_up" in await findings(world, "acme-2")
+        assert not (await world.call("acme-2", "doctor"))["advice"]
+
+        world.cut("acme-1", "acme-3")
+        await world.restart("acme-1")
+        with trio.fail_after(120):
+            while not is_ready_for_reads(world.node("acme-3")):
+                await world.advance(0.1)
+        assert "warnings" not in await world.call("acme-3", "get", key="door")
+        assert "first_catch_up" not in await findings(world, "acme-3")
+
+
+@pytest.mark.parametrize(("interest", "expected"), [("commons", True), ("acme", False)])
+def test_a_partner_is_a_source_only_for_what_it_may_hold(in_world, interest, expected):
+    @partial(in_world, names=("acme-1", "bell-1"))
+    async def _(world):
+        machine = await join_without_starting(world, "acme-2")
+        configure(machine, bootstrap=[world.machines["bell-1"].listen], interest=[interest])
+        await world.stop("acme-1")
+        await operators._first_start(machine)
+        await world.advance(40)
+        node = world.node("acme-2")
+        assert (node.network.connected_count, is_ready_for_reads(node)) == (1, expected)
+
+
+def test_a_retired_node_that_starts_again_stops_being_ready(in_world):
+    @in_world
+    async def _(world):
+        await world.advance(5)
+        assert is_ready_for_reads(world.node("acme-2"))
+        await world.crash("acme-2")
+        await world.call("acme-1", "revoke", name="acme-2", reason="retired", wait_s=1)
+        await world.advance(5)
+        await world.restart("acme-2")
+        await world.advance(130)
+        assert not is_ready_for_reads(world.node("acme-2"))
+        assert "nodes_absent" not in await findings(world, "acme-2")
