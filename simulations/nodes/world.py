@@ -285,6 +285,9 @@ def _template(
             else:
                 await operators.enrol_node(issuer, machine)
         await world.settle()
+        with trio.fail_after(SETTLE_S_MAX):
+            while any(world.node(x).networking.first_catch_up.is_pending() for x in names):
+                await world.advance(0.1)
         if is_upgraded:
             await operators.enable_governance(founder)
             await world.settle()

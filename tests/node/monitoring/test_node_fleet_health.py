@@ -181,9 +181,8 @@ def test_a_partner_is_a_source_only_for_what_it_may_hold(in_world, interest, exp
 
 
 def test_a_retired_node_that_starts_again_stops_being_ready(in_world):
-    @in_world
+    @partial(in_world, names=("acme-1", "acme-2"))
     async def _(world):
-        await world.advance(5)
         assert is_ready_for_reads(world.node("acme-2"))
         await world.crash("acme-2")
         await world.call("acme-1", "revoke", name="acme-2", reason="retired", wait_s=1)
