@@ -162,6 +162,11 @@ def test_the_words_after_a_slash_command_are_kept(tmp_path):
         "psql --password 'a zq'",
         "mysql -u root -pzq shop",
         "curl -u ann:zq localhost",
+        "my password is \u201ca zq\u201d",
+        "password = \u201ccorrect zq\u201d",
+        "<password>a zq</password>",
+        "ENV DB_PASSWORD zqzq",
+        "PASSWORD_ADMIN=zq ADMINPASS=zq ROOTPW=zq",
     ],
 )
 def test_a_password_is_masked(text):
@@ -179,6 +184,8 @@ def test_a_password_is_masked(text):
         'pass "--force" to it',
         "bypass=true max_tokens=4096 PWD=/srv/shop",
         "if password == other:",
+        "login <user> <password> opens a session",
+        "PASSWORD_MIN_LENGTH=12",
     ],
 )
 def test_code_and_prose_are_not_masked(text):

@@ -28,7 +28,8 @@ _SINGLE_WORD: Final = re.compile(
 _NAME: Final = (
     r"(?P<name>(?:pass(?:w(?:or)?d|phrase|code)|secret|token|credentials?"
     r"|(?:api|app|access|account|auth|encryption|master|private|signing)[ _-]?key"
-    r"|(?:(?<![a-z])|(?<=db)|(?<=pg)|(?<=ssh))(?:pass|pwd?)|(?-i:Pass|Pwd)|_auth)"
+    r"|(?:(?<![a-z])|(?<=db)|(?<=pg)|(?<=ssh)|(?<=admin)|(?<=root))(?:pass|pwd?)"
+    r"|(?-i:Pass|Pwd|PASSWORD_[A-Z]{1,32})|_auth)"
     r"(?:[_-]?(?:key|base|hash|salt|value|prod|production|staging|dev|test|\d)){0,3})"
 )
 _SIGN: Final = r"""(?:\\?["'`*\]]){0,3}[ \t]{0,32}(?:=>|:=|=(?!=)|:(?!:))"""
@@ -43,8 +44,16 @@ _UNQUOTED: Final = re.compile(
     rf"""(?P<before>{_NAME}(?P<sign>{_SIGN}{_GAP}+))(?P<value>[^\s"'`\\]\S{{0,1024}})""",
     re.IGNORECASE,
 )
+_ENCLOSED: Final = re.compile(
+    rf"(?P<before>{_NAME}(?:{_SIGN}|(?<!\bpass)\s(?:is|to):?){_GAP}[\u201c\u2018])"
+    r"[^\u201d\u2019\n]{1,1024}"
+    r"|(?P<tag><\w{0,32}(?:password|passphrase|secret)>)[^<\n]{1,1024}(?=</)",
+    re.IGNORECASE,
+)
+"""A value in typographic quotes, or in an XML element."""
 _IN_COMMAND: Final = re.compile(
     r"(\b(?:mysql\w*|mariadb)\s[^\n]{0,200}?(?<=\s)-p|\bsshpass\s-p\s?"
+    r"|\bENV[ \t]\w{0,64}(?:PASSWORD|_PASS|SECRET|TOKEN)[ \t]{1,32}"
     r"""|\bcurl\s[^\n]{0,200}?(?<=\s)(?:-u|--user)\s["']?[^\s:]{1,64}:)"""
     r"""(?:"[^"\n]+"|'[^'\n]+'|[^\s"']+)"""
 )
@@ -68,6 +77,7 @@ def masked_words(text: str) -> str:
 
 
 def masked(text: str) -> str:
+    text = _ENCLOSED.sub(rf"\g<before>\g<tag>{MASK}", text)
     text = _QUOTED.sub(rf"\g<before>{MASK}", masked_words(text))
     return _IN_COMMAND.sub(rf"\1{MASK}", _UNQUOTED.sub(_masked_value, text))
 
