@@ -18,11 +18,11 @@ TOPICS_WITHOUT_MEMORIES: Final[Mapping[str, str]] = {
     "admin.monitoring": "counters and health",
     "admin.dashboard_health": "counters and health",
     "admin.orgs": "membership",
-    "admin.sharing": "where hosts write; tests/hosts/test_host_machines.py runs it on whole nodes",
+    "admin.sharing": "where hosts write; the scenario `captures` shares projects and stops",
     "admin.tokens": "tokens",
     "admin.trust": "identities; the step `revoke` covers the effect of a revocation on memories",
     "credentials.workloads": "sign-in rules",
-    "hosts.projects": "the names of projects; the same test covers them",
+    "hosts.projects": "the names of projects; the scenario `captures` covers them",
     "policy.upgrade": "formats; every run starts after the upgrade",
 }
 """Modules below `hive.api`. An entry does not cover an operation that needs a right to memories."""

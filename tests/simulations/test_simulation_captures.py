@@ -22,14 +22,39 @@ CHECKS = {
 }
 
 
+def scripted(*steps):
+    script = parse_script([f"{number} {step}" for number, step in enumerate(steps, 1)])
+    return replace(case_of(load("captures"), 0), script=script)
+
+
 @pytest.mark.integration
 @pytest.mark.parametrize(
     "check", [x if "outbox" in x else pytest.param(x, marks=pytest.mark.release) for x in CHECKS]
 )
 def test_a_run_fails_without_the_check(check, monkeypatch):
     promise, *steps = CHECKS[check]
-    script = parse_script([f"{number} {step}" for number, step in enumerate(steps, 1)])
-    case = replace(case_of(load("captures"), 0), script=script)
+    case = scripted(*steps)
     assert run(case).violations == ()
     monkeypatch.setattr(f"hive.{check}", lambda *_: [])
     assert [each.promise for each in run(case).violations] == [promise]
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("promise", "function", "result"),
+    [
+        ("P15", "derived_name", "api"),
+        pytest.param("L1", "Projects.unannounced", [], marks=pytest.mark.release),
+    ],
+)
+def test_a_run_fails_if_namesakes_merge_or_a_stop_stays_local(
+    promise, function, result, monkeypatch
+):
+    case = scripted(
+        "acme-1 project-share project=shop",
+        "acme-2 project-store project=diary",
+        "acme-1 project-stop project=shop",
+    )
+    assert run(case).violations == ()
+    monkeypatch.setattr(f"hive.node.hosts.projects.{function}", lambda *_: result)
+    assert promise in [each.promise for each in run(case).violations]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Final
 
 from hive.wire.randomness import Stream
@@ -33,4 +34,19 @@ def draw_capture_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ..
         node = FOUNDER if verb == "share" or (is_anywhere and not stream.below(3)) else LAPTOP
         options = {name: stream.sample(CHOICES[name], 1)[0] for name in VERBS[verb][0].split()}
         steps.append(Step(len(steps) + 1, node, verb, options))
-    return tuple(steps)
+    mixed = _with_projects(Stream(seed, "projects"), steps)
+    return tuple(replace(step, number=number) for number, step in enumerate(mixed, 1))
+
+
+def _with_projects(stream: Stream, steps: list[Step]) -> list[Step]:
+    """Puts a step of a project before each step. Sharing and stopping alternate."""
+    mixed, shared = list[Step](), set[str]()
+    for step in steps:
+        (project,) = stream.sample(CHOICES["project"], 1)
+        if stream.below(3):
+            node, verb = LAPTOP if stream.below(2) else FOUNDER, "project-store"
+        else:
+            node, verb = FOUNDER, "project-stop" if project in shared else "project-share"
+            shared ^= {project}
+        mixed += [Step(0, node, verb, {"project": project}), step]
+    return mixed

@@ -22,6 +22,7 @@ from .. import operators
 from ..runner import run_checked
 from ..script import FOUNDER, Step
 from ..session import Report, Session
+from .projects import Projects
 
 ORG: Final = "acme"
 GUEST: Final = "dora-1"
@@ -53,6 +54,7 @@ class _Run:
         """The organisation and prefix of each warning that the laptop may not know of yet."""
         self._erased_at_source: set[str] = set()
         self._maybe_erased: set[str] = set()
+        self._projects = Projects(session)
 
     async def run(self, script: Sequence[Step]) -> None:
         world = self._world
@@ -65,6 +67,8 @@ class _Run:
                 await self._share(step.options["prefix"], step.options["role"])
             elif step.verb == "erase-subject":
                 await self._erase(step.node, step.options["about"])
+            elif step.verb.startswith("project-"):
+                await self._projects.run(step)
             elif step.verb == "settle":
                 await self._check()
             elif step.verb in ("crash", "offline", "partition"):
@@ -118,6 +122,8 @@ class _Run:
                 return
             done = await session.call(FOUNDER, "policy_propose", source=source, approve=True)
             told = done["changes"]
+        if prefix == ORG:
+            self._projects.orgs_with_everything.add(org)
         if any("conversations" in each for each in told.get("warnings", ())):
             self._report.counts["exposures announced"] += 1
             self._unsettled.append((org, prefix))
@@ -139,7 +145,9 @@ class _Run:
         await world.settle()
         await world.advance(SEND_S)
         self._unsettled.clear()
+        await self._projects.check_settled()
         said = [text for each in self._conversations.values() for text in each]
+        said += self._projects.notes
         for node in (each for each in world.names if world.org_of(each) != ORG):
             reached = {text for text in said if world.files_containing(node, text)}
             with suppress(NotPermitted, Refused):
@@ -147,9 +155,10 @@ class _Run:
                 reached |= {
                     x["text"] for x in (await session.call(node, "search", **asked))["hits"]
                 }
-            self._report.counts[f"messages that reached {world.org_of(node)}"] += len(reached)
-            unannounced = sorted(reached - self._announced[world.org_of(node)])
-            session.expect("P15", node, "captured messages arrive unannounced", unannounced, [])
+            org = world.org_of(node)
+            self._report.counts[f"texts that reached {org}"] += len(reached)
+            unannounced = sorted(reached - self._announced[org] - self._projects.allowed_for(org))
+            session.expect("P15", node, "private texts arrive unannounced", unannounced, [])
         for copy, id in self._copies.items():
             if not (copy.text in self._maybe_erased or self._is_queued(copy, id)):
                 is_kept = copy.text in await self._texts(FOUNDER, copy.namespace)
