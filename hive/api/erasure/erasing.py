@@ -119,10 +119,13 @@ class Erasure:
                 outcome = "requested"
             self.outcomes |= {delta.id: outcome for delta in deltas}
 
-    async def remove_bytes(self) -> None:
-        """Runs an erasure pass now, instead of within `erase_within_s`."""
+    async def remove_bytes(self, *, is_due: bool = False) -> None:
+        """Runs an erasure pass now, instead of within `erase_within_s`.
+
+        `is_due` says that text outside any delta was removed.
+        """
         await self._call.node.held_review.drop_forgotten()
-        if self._call.node.storage.eraser.pending_count:
+        if is_due or self._call.node.storage.eraser.pending_count:
             with self._recording("the text is forgotten, but still in this node's files"):
                 await self._call.node.storage.eraser.erase()
 

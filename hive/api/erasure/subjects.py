@@ -19,6 +19,7 @@ from hive.api.erasure.cases import record_case, stored_cases
 from hive.api.erasure.certificates import Certificate, CertifiedRequest, outstanding
 from hive.api.erasure.erasing import Erasure, sent_requests
 from hive.api.erasure.pending import as_target
+from hive.api.erasure.projects import erase_unused_projects, project_warnings
 from hive.api.erasure.receipts import (
     Wait,
     collect_receipts,
@@ -209,7 +210,7 @@ async def subject_erase(
     if dry_run:
         erasure.predict_approvals()
     else:
-        await erasure.remove_bytes()
+        await erasure.remove_bytes(is_due=await erase_unused_projects(call.node, wanted, prefix))
 
     def erased(match: Match, entry: SubjectEntry) -> ErasedEntry:
         return {**entry, "outcome": erasure.outcomes[match.id]}
@@ -343,6 +344,7 @@ async def _select(
     selection.groups = [group for group in selection.groups if group[0].id not in excluded]
     call.warnings += former_holder_warnings(call.node.home, call.node.store, call.node.own.org)
     call.warnings += await unerasable_places(call, term, prefix)
+    call.warnings += project_warnings(call.node, term, prefix)
     if call.node.settings.strict_interest:
         call.warnings += filter(None, [notice_for(call, prefix)])
     if prefix and not (selection.groups or call.namespaces(prefix, 1)):

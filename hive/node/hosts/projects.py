@@ -121,6 +121,14 @@ class Projects:
             others = [each for each in self.entries if each.name != entry.name]
             await self._save([*others, entry])
 
+    async def remove(self, is_unwanted: Callable[[Entry], bool]) -> bool:
+        """Returns whether any entry was removed."""
+        async with self._lock:
+            kept = [each for each in self.entries if not is_unwanted(each)]
+            if has_changed := kept != self.entries:
+                await self._save(kept)
+            return has_changed
+
     async def carry_from(self, old: Projects, renamed: Callable[[str], str]) -> None:
         """Takes the table of a home that moves. What it had shared is private after the move."""
         await old._import_released()

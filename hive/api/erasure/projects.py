@@ -1,0 +1,50 @@
+"""Applies a subject request to the node's list of projects, whose names can be a person's.
+
+A host adds a folder's name to the list just by starting there. An erasure removes such an entry.
+It only reports one whose removal could hide memories, restart sharing or turn hive on again.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from hive.memory.erasure.terms import Term
+from hive.node.hosts.project_table import Entry
+from hive.node.node import Node
+from hive.trust.capability import covers_namespace
+
+WARNING_COUNT_MAX: Final = 20
+
+
+def project_warnings(node: Node, term: Term, prefix: str) -> list[str]:
+    found = (each for each in node.projects.entries if _mentions(node, each, term, prefix))
+    kept = [each.name or "a repository" for each in found if _is_needed(node, each)]
+    return [
+        f"the list of projects has the term in the entry of {name}, which stays because that "
+        "project was used, shared or turned off"
+        for name in kept[:WARNING_COUNT_MAX]
+    ]
+
+
+async def erase_unused_projects(node: Node, term: Term, prefix: str) -> bool:
+    """Returns whether any was removed. Its bytes stay until the next erasure pass."""
+    return await node.projects.remove(
+        lambda entry: _mentions(node, entry, term, prefix) and not _is_needed(node, entry)
+    )
+
+
+def _mentions(node: Node, entry: Entry, term: Term, prefix: str) -> bool:
+    names = [each for each in (entry.name, *entry.other_names) if each]
+    shared = [each for each in (entry.bound, *entry.left) if each]
+    places = (*shared, *(f"{node.settings.namespace}/{each}" for each in names))
+    is_below = any(covers_namespace(prefix, each) for each in places)
+    return is_below and any(map(term.is_in, (*names, *shared, entry.founder)))
+
+
+def _is_needed(node: Node, entry: Entry) -> bool:
+    """Any segment of a namespace counts, because agents' personal namespaces can differ."""
+    if entry.origin or entry.changed_ms or entry.is_off:
+        return True
+    queued = (each.write.namespace for each in node.outbox.entries.values())
+    names = {entry.name, *entry.other_names}
+    return any(names.intersection(each.split("/")) for each in (*node.store.namespaces(), *queued))
