@@ -2,12 +2,13 @@
 
 import json
 import shutil
+from contextlib import suppress
 from dataclasses import replace
 
 import pytest
 
 from hive import connect
-from hive.errors import ConfigError, NotPermitted
+from hive.errors import ConfigError, HiveError, NotPermitted
 from hive.federation.requests import GRANT
 from hive.federation.rights import CoOwnership
 from hive.node.hosts.repositories import repository_of
@@ -105,3 +106,48 @@ def test_projects_are_in_backups_and_a_damaged_file_loses_nothing(tmp_path, clon
             client.remember(name, namespace=f"home/{name}")
         found = client.call("context", project=client.call("project", **api)["name"])["memories"]
     assert {each["text"] for each in found} == {"billing", "second"}
+
+
+def test_stopping_cancels_the_invite_to_the_namespace_that_it_returns_to(in_world, clone):
+    api = clone("api", "bell/api")
+
+    @in_world
+    async def scenario(world):
+        # Two people invite each other, and only one of the invites is used.
+        unused = await world.call("bell-1", "project_invite", name="acme", **api)
+        await world.call("acme-1", "project_invite", name="bell", **api)
+        await world.settle()
+        shared = await namespace(world, "acme-1", api)
+        await world.call("bell-1", "project_bind", namespace=shared, **api)
+        private = (await world.call("bell-1", "project_unshare", **api))["namespace"]
+        await world.call("bell-1", "remember", text="zqprivate", namespace=private)
+        with suppress(HiveError):
+            await world.call(
+                "acme-1", "org_approve", name="acme", fingerprint=unused["fingerprint"]
+            )
+        await world.settle()
+        assert not world.files_containing("acme-1", "zqprivate")
+        assert not (await world.call("bell-1", "project_status", **api))["invited"]
+
+
+def test_an_erasure_removes_unused_projects_and_reports_the_others(in_world, clone):
+    unused, used, off = (clone(f"zqanna-{each}") for each in ("unused", "used", "off"))
+
+    async def scenario(world):
+        async def erase(**options):
+            done = await world.call("acme-1", "subject_erase", term="zqanna", **options)
+            return [each for each in done.get("warnings", ()) if "list of projects" in each]
+
+        await namespace(world, "acme-1", unused)
+        place = await namespace(world, "acme-1", used)
+        await world.call("acme-1", "remember", text="make ship", namespace=place)
+        await world.call("acme-1", "project_switch", is_off=True, **off)
+        assert len(await erase(dry_run=True)) == 2
+        assert not await erase(prefix="commons")
+        assert len(world.node("acme-1").projects.entries) == 3
+        await erase()
+        assert not world.files_containing("acme-1", "zqanna-unused")
+        assert await namespace(world, "acme-1", used) == place
+        assert (await world.call("acme-1", "project", **off))["is_off"]
+
+    in_world(scenario, names=("acme-1",))

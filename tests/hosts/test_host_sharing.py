@@ -109,6 +109,8 @@ def test_nothing_is_shared_unasked_and_a_repository_can_be_turned_off(person):
 
     invite = ann.mcp("shop", *words, "--yes").stdout.strip()
     assert "hive mcp share" in ann.type("join", invite).stderr
+    assert "send it to bob" in ann.mcp("shop", "share", invite, fails=True).stderr
+    assert "replaces the earlier invite" in ann.mcp("blog", *words, "--dry-run").stderr
     offered = ann.call("list", prefix=ann.gets("shop", SHIP)["namespace"])["memories"]
     assert [each["text"] for each in offered] == [SHIP]
     assert "for bob is cancelled" in ann.mcp("shop", "share", "--undo").stderr

@@ -36,8 +36,7 @@ def accept(
     status = run.call("project_status")
     if status["federation"] == invite.federation.hex():
         if status["org"] != invite.invitee:
-            hint = f"ask for `hive mcp share {status['org']}`"
-            raise ConfigError(f"this invite is for {invite.invitee}", hint=hint)
+            raise _for_another_person(status, invite)
         warn_ignored("because this home has already joined", "--listen", "--advertise")
         run.bind(invite.namespace, status["founder"] or invite.founder)
         return
@@ -58,6 +57,16 @@ def accept(
     _move(run, invite, listen, advertise, no_wait=no_wait)
     if Home(run.session.home).settings().federation == invite.federation.hex():
         run.bind(invite.namespace, invite.founder, agreed=invite.partners)
+
+
+def _for_another_person(status: Status, invite: ProjectInvite) -> ConfigError:
+    founder = status["founder"] or invite.founder
+    invitee = people([invite.invitee], founder)
+    if status["org"] in invite.partners[:1]:
+        hint = f"you made it: send it to {invitee}, who runs this command in a clone"
+    else:
+        hint = f"ask its sender to run `hive mcp share {people([status['org']], founder)}`"
+    return ConfigError(f"this invite is for {invitee}", hint=hint)
 
 
 def _require_same_repository(run: Sharing, invite: ProjectInvite, namespace: str | None) -> None:

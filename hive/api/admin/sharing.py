@@ -79,6 +79,11 @@ async def project_invite(
     if dry_run or is_member:  # otherwise `org_invite` warns
         call.warnings += exposure_warnings(node, [namespace], name)
     if dry_run:
+        if not is_member and await _has_open_invite(node, name):
+            call.warnings.append(
+                f"This replaces the earlier invite for {name}. To share several projects, wait "
+                f"until {name} has accepted the first."
+            )
         return found
     invited: View = {}
     if not is_member:
@@ -131,16 +136,11 @@ async def project_unshare(call: Call, repository: RepositoryId) -> View:
     if not node.access.is_private(before.personal):
         hint = "set `namespace` in config.toml to a private namespace, and restart the node"
         raise NotPermitted(f"all of {before.personal} is shared", hint=hint)
-    ledger, current = node.identity.org_requests.ledger, entry.bound or before.namespace
-    for name, request in await _open_offers(node, current):
-        await (
-            ledger.vote(Vote(request=request), ledger.org_name)
-            if request
-            else ledger.withdraw(name)
-        )
+    current, own = entry.bound or before.namespace, before._replace(bound="").namespace
+    await _cancel_offers(node, current)
+    await _cancel_offers(node, own)  # an older invite would share the namespace that it returns to
     if _is_own(node, before, current):
         return await _status(call, entry)
-    own = before._replace(bound="").namespace
     if own in entry.left or not _is_own(node, before, own):
         own = node.projects.unused_namespace(before.personal, entry.name)
     return await _bind(call, entry, own)
@@ -232,6 +232,21 @@ async def _open_offers(node: Node, namespace: str) -> list[tuple[str, bytes]]:
         if terms and each.is_open and (is_grant or terms.shared == (namespace,)):
             found.append((terms.name, each.request.id if each.request else b""))
     return found
+
+
+async def _cancel_offers(node: Node, namespace: str) -> None:
+    ledger = node.identity.org_requests.ledger
+    for name, request in await _open_offers(node, namespace):
+        if request:
+            await ledger.vote(Vote(request=request), ledger.org_name)
+        else:
+            await ledger.withdraw(name)
+
+
+async def _has_open_invite(node: Node, name: str) -> bool:
+    entries = await node.identity.org_requests.ledger.entries()
+    unused = (each.invite for each in entries if each.is_open and not each.request)
+    return any(each and each.name == name for each in unused)
 
 
 async def _require_bindable(call: Call, project: Project, namespace: str) -> None:

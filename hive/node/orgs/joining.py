@@ -37,7 +37,7 @@ from hive.wire.clock import HLC_AHEAD_MS_MAX, iso_time
 from hive.wire.ids import FederationId
 
 POLL_INTERVAL_S_MAX: Final = 3.0
-_INVITE_AGAIN: Final = "tell the inviting operator; with a new invite, run `hive join` again"
+_INVITE_AGAIN: Final = "ask the inviting operator for a new invite; only the latest one works"
 
 
 class OrgJoin:
@@ -97,7 +97,7 @@ class OrgJoin:
             raise StateError(
                 f"this machine's clock says {iso_time(now_ms())}, but the inviting node's says "
                 f"{iso_time(answer.at_ms)}",
-                hint="synchronise both clocks (NTP), then run the same `hive join` again",
+                hint="synchronise both clocks (NTP), then run the same command again",
             )
         return answer
 
