@@ -30,7 +30,12 @@ from hive.memory.namespaces import prefixes_of
 from hive.memory.reissue import cited_parents, first_signed_ms, origins_of
 from hive.moving.reissues import Reissues
 from hive.node import clocks, views
-from hive.node.erasure.former_holders import former_holders, is_named_by_org, record_former_holders
+from hive.node.erasure.former_holders import (
+    PARTNER_PREFIX,
+    former_holders,
+    is_named_by_org,
+    record_former_holders,
+)
 from hive.node.pacing import paced_map
 from hive.policy.decisions import ALLOW
 from hive.protocol.ports import PutMeta
@@ -221,6 +226,6 @@ class Erasures:
         names = {each.namespace for each in self._entries.moving()}
         holders = {org for name in names for org in old.access.holders.of(name)} - {old.own.org}
         partners = {x.record.name for x in orgs_of(old.trust) if x.record.inception in holders}
-        others = [f"what was shared with {each}" for each in sorted(partners)]
+        others = [PARTNER_PREFIX + each for each in sorted(partners)]
         earlier = former_holders(old.home, old.store, old.own.org)
         return record_former_holders(self._colleagues, [*others, *earlier])

@@ -4,6 +4,7 @@ from functools import partial
 
 import pytest
 
+from hive.api.erasure.certificates import verify_certificate
 from hive.errors import Conflict, StoreError
 from hive.moving import transfer
 from hive.moving.erasures import Erasures
@@ -159,10 +160,17 @@ def test_an_erasure_names_the_holders_that_have_not_followed(run):
         await move(world)
         erased = await office("subject_erase", term="Anna Schmidt")
         certify = partial(office, "subject_certificate", case=erased["case"])
-        for result in (erased, await certify()):
+        proofs = [await certify(), await office("forget_status", id=erased["entries"][0]["id"])]
+        left_behind = ["acme-2 (former federation)", "bell (former federation)"]
+        for certificate in (each["certificate"] for each in proofs):
+            report = verify_certificate(certificate, None, certificate["issued_at_ms"])
+            assert report["former_members"] == left_behind
+        for result in (erased, *proofs):
             assert "federation: acme-2, what was shared with bell." in result["warnings"][0]
         await follow(world)
-        assert "federation: what was shared with bell." in (await certify())["warnings"][0]
+        later = await certify()
+        assert "federation: what was shared with bell." in later["warnings"][0]
+        assert later["certificate"]["former_members"] == ["bell (former federation)"]
         assert not world.files_containing(LAPTOP, "Anna Schmidt")
 
 

@@ -35,6 +35,7 @@ from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import BodyState
 from hive.memory.proofs.bundle import needed_records
 from hive.node import clocks
+from hive.node.erasure.former_holders import former_holder_labels, former_holder_warnings
 from hive.node.erasure.remains import remains_of, versions_of
 from hive.node.labels import NodeLabels
 from hive.node.views import View
@@ -248,6 +249,8 @@ async def issue_certificate(
     key = node.signers.find(issuer.key.digest) if issuer else None
     if issuer is None or key is None:
         raise StateError("this node has no key to sign a certificate", hint="see `hive doctor`")
+    call.warnings += former_holder_warnings(node.home, node.store, node.own.org)
+    left_behind = former_holder_labels(node.home, node.store, node.own.org)
     contents = _Contents(call)
     entries = await paced_map(lambda id: contents.entry(id, receipts.get(id)), ids)
     entries += map(contents.unsearched_entry, unsearched)
@@ -259,7 +262,7 @@ async def issue_certificate(
         issuer_record=issuer.leaf.hex(),
         is_complete=is_complete(entries),
         from_roster=node.governance.is_enabled,
-        former_members=sorted(contents.former_members),
+        former_members=sorted(contents.former_members | left_behind),
         requests=list(requests),
         nodes=contents.nodes,
         entries=entries,

@@ -299,7 +299,6 @@ async def subject_certificate(call: Call, case: Id, wait_s: Wait = 5) -> Certifi
     store, eraser = call.node.store, call.node.storage.eraser
     cases = await trio.to_thread.run_sync(stored_cases, store)
     found = _find("case", case, cases, lambda each: each.id)
-    call.warnings += former_holder_warnings(call.node.home, call.node.store, call.node.own.org)
     ids, drafts = _ids(found.ids), []
     for action, proposal in found.proposals.items():
         if written := await written_by(store, proposal):  # it was approved before the forget came

@@ -13,6 +13,7 @@ from hive.wire.ids import DeltaId
 
 FORMER_HOLDERS_META: Final = "former-holders"
 NAMED_COUNT_MAX: Final = 10
+PARTNER_PREFIX: Final = "what was shared with "
 
 
 def is_named_by_org(store: StoreReader, org: bytes, target: DeltaId) -> bool:
@@ -36,6 +37,12 @@ def former_holders(home: Home, store: StoreReader, org: bytes) -> list[str]:
         if not is_named_by_org(store, org, Tombstone.MOVED_NODE.of(bytes.fromhex(id)))
     ]
     return [*sorted(waiting), *found["others"]]
+
+
+def former_holder_labels(home: Home, store: StoreReader, org: bytes) -> set[str]:
+    """For a certificate's `former_members`: an auditor gets the file without the warning."""
+    names = former_holders(home, store, org)
+    return {f"{name.removeprefix(PARTNER_PREFIX)} (former federation)" for name in names}
 
 
 def former_holder_warnings(home: Home, store: StoreReader, org: bytes) -> list[str]:
