@@ -54,7 +54,7 @@ def restore(
         with rolled_back(home):
             home.mkdir(mode=0o700, parents=True, exist_ok=True)
             plain = stack.enter_context(plain_backup(session, directory, backup_passphrase_fd))
-            compare = partial(_allow_reimport, marks_file(home))
+            compare = partial(_allow_reimport, marks_file(home), plain)
             contents = stage_backup(
                 home, plain, session.say, allow_damage=allow_damage, compare=compare
             )
@@ -66,7 +66,7 @@ def restore(
     session.emit(data, outline(data))
 
 
-def _allow_reimport(marks_file: Path, newer: LmdbStore | None, fresh: Path) -> None:
+def _allow_reimport(marks_file: Path, backup: Path, newer: LmdbStore | None, fresh: Path) -> None:
     """Lets memories that the backup lacks be imported again, except those that the replaced store
     has forgotten."""
     from hive.store.lmdb.store import LmdbStore
@@ -76,6 +76,8 @@ def _allow_reimport(marks_file: Path, newer: LmdbStore | None, fresh: Path) -> N
     with Marks(marks_file) as marks, LmdbStore(fresh) as restored:
         held = marks.taken if newer is None else marks.taken.intersection(_memories(newer, marks))
         marks.doubt(held.difference(_memories(restored, marks)))
+        if (backed_up := backup / marks_file.name).exists():
+            marks.note_restore(backed_up.read_bytes())
 
 
 def _memories(reader: StoreReader, marks: Marks) -> Iterator[str]:

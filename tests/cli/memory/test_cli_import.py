@@ -254,6 +254,25 @@ def test_after_a_restore_an_import_brings_what_the_backup_lacks(home: Path, tmp_
     assert sorted(entry["text"] for entry in entries) == ["Four.", "One.", "Three.", "Two."]
 
 
+@pytest.mark.integration
+@pytest.mark.parametrize("edit", [["Gate at noon."], ["Gate at nine."], []])
+def test_after_a_restore_an_import_repeats_the_lost_edit(home, tmp_path, edit):
+    def import_note(*paragraphs):
+        (tmp_path / "gate.md").write_text("\n\n".join([*paragraphs, "Pump leaks."]))
+        return asked(home, "import", str(tmp_path / "gate.md"))
+
+    import_note("Gate at nine.")
+    import_note("Gate at ten.")
+    asked(home, "backup", str(tmp_path / "monday"))
+    import_note(*edit)
+    asked(home, "restore", str(tmp_path / "monday"))
+    import_note(*edit)
+    assert sorted(x["text"] for x in asked(home, "list")["memories"]) == [*edit, "Pump leaks."]
+    assert import_note(*edit)["imported"] == 0
+    with Marks(home / "imports" / "taken.marks") as marks:
+        assert not marks.reverted_keys()
+
+
 def forget(home: Path, *texts: str) -> None:
     ids = {entry["text"]: entry["id"] for entry in asked(home, "log")["entries"]}
     asked(home, "forget", *(ids[text] for text in texts))
