@@ -129,11 +129,19 @@ class Copier:
                 )
             is_own = delta.header.writer == self._old.own.inception
             has_colleagues_content |= not is_own and self._is_content(delta)
-        if has_colleagues_content or self._plan.offer.org != self._plan.survey["org"]:
+        # The first node may have lacked all of that content, or a revocation may have cut it off.
+        is_unexplained = has_colleagues_content and not self._has_org_moved_here()
+        if is_unexplained or self._plan.offer.org != self._plan.survey["org"]:
             raise StateError(
                 f"{self._plan.survey['org']} has not moved to {self._plan.into}",
                 hint="move one node first, with `hive init --move` or an organisation's invite",
             )
+
+    def _has_org_moved_here(self) -> bool:
+        """Whether the first node's marker has arrived, and the destination is in use."""
+        new = self._new
+        is_used = any(covers_namespace(self._plan.into, each) for each in new.store.namespaces())
+        return is_used and new.trust.is_ever_revoked(new.own.org, self._old.own.org)
 
     async def require_allowed(self) -> None:
         """Raises a `HiveError` if a rule or limit would stop a re-issue, or hide it from its owner.

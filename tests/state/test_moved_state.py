@@ -200,3 +200,14 @@ def test_a_move_lets_no_captured_message_repeat_or_return(run):
         assert (await office("get", id=id))["text"] == "New"
 
     run(scenario)
+
+
+def test_a_node_can_follow_although_the_first_node_had_none_of_its_memories(run):
+    @run
+    async def _(world, office, laptop):
+        await office("remember", text="lost with the office's disk")
+        await go_offline(world)
+        await world.revert(OFFICE)
+        await move(world)
+        await follow(world)
+        assert await texts(office) == await texts(laptop) == ["lost with the office's disk"]
