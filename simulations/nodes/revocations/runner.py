@@ -60,6 +60,8 @@ class RevocationRunner:
         self._session, self._world = session, session.world
         self._issuers = list(ISSUERS)
         """Those whose organisations have not moved away."""
+        self._restored: set[str] = set()
+        """The issuers that retired their former identity, which cuts off what the backup lacked."""
         self._laptops: list[Laptop] = []
         self._secrets: list[str] = []
 
@@ -135,6 +137,7 @@ class RevocationRunner:
         """The steps that `hive doctor` names after any restore."""
         call = self._session.call
         await call(issuer, "revoke", name=former, reason="retired", wait_s=1)
+        self._restored.add(issuer)
         if issuer == FOUNDER:
             draft = await call(issuer, "governance_draft", action="reset")
             await call(issuer, "governance_apply", charter=draft["charter"])
@@ -155,6 +158,9 @@ class RevocationRunner:
         world, laptops = self._world, self._laptops_of(step)
         for name in (step.node, *(each.name for each in laptops)):
             await world.stop(name)
+            if step.node in self._restored:  # a home with cut-off entries refuses to move
+                drop = {"all": True, "local": True}
+                await world.machines[name].call_stopped("cut_off_drop", None, drop)
         for laptop in (each for each in laptops if each.revoked):
             write = {"text": laptop.queued_text, "namespace": step.org, "queue": True}
             queue = world.machines[laptop.name].call_stopped("remember", AGENT, write)
