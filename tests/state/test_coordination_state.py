@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from hive.errors import Conflict, QuorumNotMet
+from hive.errors import Conflict, NotFound, QuorumNotMet
 from hive.node.config import NodeConfig
 from hive.node.coordination.displaced import DisplacedVersions
 from hive.node.coordination.table import KeyTable
@@ -180,3 +180,19 @@ def test_an_operator_ends_the_claim_of_an_expelled_member_but_not_a_partners(run
         assert (await call("acme-1", "claim", name="bell-1"))["fence"]
         with pytest.raises(Conflict):
             await call("acme-1", "claim_end", name="cora-1")
+
+
+def test_a_popped_version_stays_displaced_after_its_authors_next_value_expires(run):
+    @run
+    async def _(world):
+        place = {"key": "job", "namespace": NAMESPACE}
+        popped = await world.call("acme-1", "remember", text="first", **place)
+        await world.settle()
+        await world.call("bell-1", "forget", **place)
+        await world.call("acme-1", "remember", text="second", ttl_s=2, **place)
+        await world.advance(6)
+        for node in ("acme-1", "bell-1"):
+            with pytest.raises(NotFound):
+                await world.call(node, "get", **place)
+            assert (await world.call(node, "get", id=popped["id"]))["state"] == "superseded"
+            assert not (await world.call(node, "list", prefix=NAMESPACE))["memories"]

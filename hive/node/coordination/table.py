@@ -320,9 +320,15 @@ class KeyTable:
                 x.id != value.id
                 and (x[:2] > last or x.id in earlier or not origins.isdisjoint(x.replaces))
             )
-        if is_own or self._is_per_org or len(self._owners) == 1:
+        if self._is_per_org or len(self._owners) == 1:
             return lambda x: x.id != value.id  # nobody else can have displaced it
+        if is_own:  # the value is erased; a version that a partner removed before stays displaced
+            return lambda x: x.id != value.id and (x.id in earlier or not self._is_removed(x))
         return partial(self._is_after_last_swap, value.entry, earlier, _now_ms())
+
+    def _is_removed(self, version: Version) -> bool:
+        held = self._node.store.delta(version.id)
+        return held is not None and is_removed(self._node.store, held.delta)
 
     def _is_after_last_swap(
         self, entry: Entry, earlier: frozenset[bytes], now_ms: int, version: Version
