@@ -4,8 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from hive.api.erasure.receipts import _holders
-from hive.node.facades.governance import Governance
+from hive.api.erasure.holders import Holders
 from hive.policy.cedar import validate
 from hive.policy.model import PolicyError
 from tests.policy.policy_world import Governed
@@ -23,12 +22,12 @@ def test_rule_names_do_not_depend_on_the_unicode_version():
 def test_erasure_status_lists_an_excluded_region_only_for_what_it_could_have_received():
     world = Governed()
     peer = world.eu.peer
-    governance = Governance(SimpleNamespace(peer=peer))
-    node = SimpleNamespace(access=peer.core.access, own=peer.core.own, governance=governance)
-    call = SimpleNamespace(node=node)
+    core, roster = peer.core, peer.governance.log.roster
+    node = SimpleNamespace(access=core.access, own=core.own, trust=core.trust, roster=roster)
+    call = SimpleNamespace(node=node, now_ms=0)
 
     def listed(id):
-        return {each.name for each in _holders(call, world.eu.store.delta(id).delta.header)}
+        return {x.member.name for x in Holders(call).of(world.eu.store.delta(id).delta.header)}
 
     (before,) = world.write(world.eu, "acme/board").ids
     world.enact("acme/board", 'regions = ["eu-*"]')

@@ -48,6 +48,7 @@ CASES = {
     "valid_at_ms": Case(2 * YEAR_MS, {PLAIN, NEW}, {"valid_at": "1972-01-01"}),
     "include_superseded": Case(True, {PLAIN, SPECIAL, OLD, NEW}, {"include_superseded": True}),
     "hidden": Case(frozenset([id_of(NEW)]), {PLAIN, SPECIAL, OLD}, None),
+    "without_kind": Case("fact", {PLAIN, NEW}, None),
     "corrections.forgotten": Case(frozenset([id_of(NEW)]), {PLAIN, SPECIAL}, None),
     "corrections.replaced": Case(frozenset([id_of(NEW)]), {PLAIN, SPECIAL}, None),
     "corrections.current": Case(frozenset([id_of(OLD)]), {PLAIN, SPECIAL, OLD, NEW}, None),
