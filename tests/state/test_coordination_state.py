@@ -182,17 +182,21 @@ def test_an_operator_ends_the_claim_of_an_expelled_member_but_not_a_partners(run
             await call("acme-1", "claim_end", name="cora-1")
 
 
-def test_a_popped_version_stays_displaced_after_its_authors_next_value_expires(run):
+@pytest.mark.parametrize(
+    ("change", "given"), [("forget", {}), ("remember", {"text": "theirs", "ttl_s": 1})]
+)
+def test_a_version_stays_displaced_after_its_authors_next_value_expires(run, change, given):
     @run
     async def _(world):
         place = {"key": "job", "namespace": NAMESPACE}
-        popped = await world.call("acme-1", "remember", text="first", **place)
+        first = await world.call("acme-1", "remember", text="first", **place)
         await world.settle()
-        await world.call("bell-1", "forget", **place)
+        await world.call("bell-1", change, **given, **place)
+        await world.advance(3)  # the key is now absent, so the next put replaces nothing
         await world.call("acme-1", "remember", text="second", ttl_s=2, **place)
         await world.advance(6)
         for node in ("acme-1", "bell-1"):
             with pytest.raises(NotFound):
                 await world.call(node, "get", **place)
-            assert (await world.call(node, "get", id=popped["id"]))["state"] == "superseded"
+            assert (await world.call(node, "get", id=first["id"]))["state"] == "superseded"
             assert not (await world.call(node, "list", prefix=NAMESPACE))["memories"]

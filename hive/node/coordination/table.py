@@ -313,22 +313,16 @@ class KeyTable:
     ) -> Callable[[Version], bool]:
         """Whether a version of an organisation must count as never written."""
         is_own = value.id is not None and self._org_of(value.id) == org
-        if is_own and value.held:
-            last = value.held.delta.header.hlc, value.held.delta.id
-            origins = {each.id for each in origins_of(value.held.delta.header)}
+        if not (is_own and value.held) and (self._is_per_org or len(self._owners) == 1):
+            return lambda x: x.id != value.id  # nobody else can have displaced it
+        # The header outlives an erasure of the value, so earlier versions stay displaced.
+        if is_own and value.id and (header := self._node.history.header_of(value.id)):
+            last, origins = (header.hlc, value.id), {each.id for each in origins_of(header)}
             return lambda x: (
                 x.id != value.id
                 and (x[:2] > last or x.id in earlier or not origins.isdisjoint(x.replaces))
             )
-        if self._is_per_org or len(self._owners) == 1:
-            return lambda x: x.id != value.id  # nobody else can have displaced it
-        if is_own:  # the value is erased; a version that a partner removed before stays displaced
-            return lambda x: x.id != value.id and (x.id in earlier or not self._is_removed(x))
         return partial(self._is_after_last_swap, value.entry, earlier, _now_ms())
-
-    def _is_removed(self, version: Version) -> bool:
-        held = self._node.store.delta(version.id)
-        return held is not None and is_removed(self._node.store, held.delta)
 
     def _is_after_last_swap(
         self, entry: Entry, earlier: frozenset[bytes], now_ms: int, version: Version
