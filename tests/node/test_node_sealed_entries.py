@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from hive.errors import StateError
 from hive.memory.deltas.delta import parse_delta_untrusted
 from hive.protocol.recovery.branches import BranchFetcher
 
@@ -100,3 +101,17 @@ def test_an_entry_with_a_forged_signature_is_not_kept(in_world, monkeypatch):
         assert sent
         assert await cut_off(world) == []
         assert await texts(world, "acme-1") == ["gate code"]
+
+
+def test_the_hint_of_a_refused_move_works_on_a_stopped_node(in_world):
+    @in_world
+    async def scenario(world):
+        await revoke_while_the_holder_is_away(world, "retired")
+        (entry,) = (await world.call("acme-1", "cut_off_list"))["entries"]
+        await world.stop("acme-1")
+        call = world.machines["acme-1"].call_stopped
+        with pytest.raises(StateError, match="keeps cut-off entries") as caught:
+            await call("move_survey", None, {})
+        assert "`hive cut-off drop --local ID`" in caught.value.hint
+        await call("cut_off_drop", None, {"ids": [entry["id"]], "local": True})
+        assert (await call("move_survey", None, {}))["org"] == "acme"

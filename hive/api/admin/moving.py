@@ -120,7 +120,8 @@ async def require_movable(call: Call) -> None:
     if await restorable(call, "", lambda delta: not restored_as(call, delta), 1):
         raise StateError(
             "this home keeps cut-off entries, which a move would erase",
-            hint="see `hive cut-off list`, then `hive cut-off restore` or `hive cut-off drop` them",
+            hint="see `hive cut-off list`, then keep each with `hive cut-off restore ID` or "
+            "discard it with `hive cut-off drop --local ID`",
         )
 
 
