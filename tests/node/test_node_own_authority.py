@@ -245,6 +245,19 @@ def test_a_policy_is_not_activated_while_its_only_owner_is_away(run):
         assert await texts(world, "bell-2") == {"note"}
 
 
+def test_a_policy_stops_waiting_for_a_node_that_is_retired(run):
+    @run
+    async def scenario(world):
+        await world.stop("bell-2")
+        await set_policy(world, KEEP)
+        await world.advance(10)
+        policies = world.node("acme-1").access.policies
+        assert len(policies.of("bell").epochs) == 2
+        await world.call("bell-1", "revoke", name="bell-2", reason="retired", wait_s=1)
+        await world.advance(10)
+        assert len(policies.of("bell").epochs) == 1
+
+
 def test_a_node_with_a_strict_interest_queries_its_own_organisation(run):
     @run
     async def scenario(world):

@@ -114,16 +114,19 @@ class Activation:
     def _is_sole_owner_away(self, action: Action, check: Validation) -> bool:
         """Whether the only owner's nodes have expired on the roster before its issuer confirmed.
 
-        Expiry does not fence them, because they go on writing to private namespaces (P19).
+        Expiry does not fence them, because they go on writing to private namespaces (P19). A
+        removed node's unexpired record does not show that the others are present. This holds
+        whenever release 0.5's check does, so a newer voter accepts no additional activation.
         """
         owners = [each.party.org for each in action.proposal.orgs if each.is_owner]
         if len(owners) != 1 or owners[0] in departures(check.trust):
             return False
-        return not any(
-            each.not_after_ms >= check.at_ms or (each.may_issue and each.node in action.confirmed)
-            for each in self._log.members.nodes.values()
-            if each.org == owners[0]
-        )
+        listed = [each for each in self._log.roster.agreed() if each.member.org == owners[0]]
+        if any(each.member.may_issue and each.member.node in action.confirmed for each in listed):
+            return False
+        remaining = [each for each in listed if not each.is_removed]
+        # Removing the owner's last node must not start a wait.
+        return all(each.member.not_after_ms < check.at_ms for each in remaining or listed)
 
     def awaited(self, action: Action, check: Validation) -> list[Member]:
         """The nodes that may write under the policy and have neither confirmed nor been fenced."""
