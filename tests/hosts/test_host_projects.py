@@ -150,3 +150,19 @@ def test_claims_are_taken_listed_and_released_in_the_lean_profile(served):
     assert claim(name="task-1", action="renew", fence=str(fence))["fence"] == fence
     assert claim(name="task-1", action="release", fence=fence, ttl_s=5) == {"released": "task-1"}
     assert claim(name="task-1", agent="rival")["fence"] > fence
+
+
+@pytest.mark.parametrize("config", ['[remote "origin"]\nurl = https://example.org/new/audit', ""])
+def test_a_repository_stays_off_when_its_origin_changes(served, tmp_path, config):
+    def is_off(folder, operation="project", **given):
+        found = repository_of(str(folder))._asdict()
+        return served.operator.call(operation, repository=found, **given)["is_off"]
+
+    folder = repository(tmp_path / "audit", url := f"https://example.org/old/{tmp_path.name}")
+    assert is_off(folder, "project_switch", is_off=True)
+    (folder / ".git/config").write_text(config)
+    assert is_off(folder)
+    assert not is_off(repository(tmp_path / "other/audit", "https://example.org/other/audit"))
+    assert not is_off(folder, "project_switch", is_off=False)
+    assert not is_off(folder)
+    assert is_off(repository(tmp_path / "second", url))

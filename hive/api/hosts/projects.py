@@ -58,7 +58,8 @@ async def project(call: Call, repository: RepositoryId | None = None) -> Project
 async def project_switch(call: Call, repository: RepositoryId, is_off: bool) -> ProjectView:
     """Turn installed hosts' tools, hooks and capture off or on for a repository, on this node."""
     entry = await open_entry(call, repository)
-    await call.node.projects.put(entry._replace(is_off=is_off))
+    clone = Repository(**repository).clone
+    await call.node.projects.put(entry.turned_off(clone) if is_off else entry.turned_on())
     return project_view(call, entry.name)
 
 

@@ -21,6 +21,7 @@ RELEASED_FILE: Final = "mcp/projects.json"
 """Where release 0.5 kept its projects."""
 _SUFFIX_LENGTH: Final = 8
 _STEM_LENGTH_MAX: Final = 48
+_OFF_CLONE_COUNT_MAX: Final = 64
 
 
 class Entry(NamedTuple):
@@ -43,6 +44,8 @@ class Entry(NamedTuple):
     is_off: bool = False
     uncopied: tuple[str, ...] = ()
     """Former namespaces whose memories `hive mcp share` has yet to copy."""
+    off_clones: tuple[str, ...] = ()
+    """The clones that were seen while it was off. They stay off if their origin changes."""
 
     @classmethod
     def from_untrusted(cls, row: Any) -> Entry:
@@ -57,7 +60,8 @@ class Entry(NamedTuple):
                 raise ValueError(f"{name} has the wrong type")
         entry = cls(**given)
         optional = filter(None, (entry.name, entry.bound, entry.founder))
-        for each in (*optional, *entry.other_names, *entry.left, *entry.uncopied):
+        listed = (*entry.other_names, *entry.left, *entry.uncopied, *entry.off_clones)
+        for each in (*optional, *listed):
             if not (isinstance(each, str) and is_namespace(each)):
                 raise ValueError("a name is invalid")
         return entry
@@ -68,7 +72,7 @@ class Entry(NamedTuple):
     @property
     def announced(self) -> Entry:
         """Without what concerns only this machine."""
-        return self._without_folder()._replace(is_off=False, uncopied=())
+        return self._without_folder()._replace(is_off=False, uncopied=(), off_clones=())
 
     def _without_folder(self) -> Entry:
         return self._replace(path="", inode="", history="", lost_folder="")
@@ -86,6 +90,16 @@ class Entry(NamedTuple):
         return self._replace(
             path=repository.path, inode=repository.inode, history=repository.history, lost_folder=""
         )
+
+    def turned_off(self, clone: str) -> Entry:
+        clones = tuple(dict.fromkeys((*self.off_clones, clone)))
+        return self._replace(is_off=True, off_clones=clones[-_OFF_CLONE_COUNT_MAX:])
+
+    def turned_on(self) -> Entry:
+        return self._replace(is_off=False, off_clones=())
+
+    def without_clone(self, clone: str) -> Entry:
+        return self._replace(off_clones=tuple(each for each in self.off_clones if each != clone))
 
     def is_for(self, repository: Repository, is_private: Callable[[Entry], bool]) -> bool:
         """A path alone identifies only a private project, because a folder can be reused."""
@@ -114,6 +128,7 @@ def merged(entries: Sequence[Entry]) -> Entry:
     return best._replace(
         other_names=tuple(sorted(names - {"", best.name})),
         is_off=any(each.is_off for each in entries),
+        off_clones=tuple(dict.fromkeys(clone for each in entries for clone in each.off_clones)),
     )
 
 

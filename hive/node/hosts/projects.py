@@ -109,10 +109,13 @@ class Projects:
             if repository.origin:  # another node may have used the derived name
                 other_names = sorted({*entry.other_names, derived} - {entry.name})
                 entry = entry._replace(other_names=tuple(other_names))
+            if entry.is_off or any(repository.clone in each.off_clones for each in self.entries):
+                entry = entry.turned_off(repository.clone)
             is_default = entry == Entry(derived, repository.origin)
-            has_room = found or len(self.entries) < AUTOMATIC_COUNT_MAX
+            has_room = found or entry.is_off or len(self.entries) < AUTOMATIC_COUNT_MAX
             if own != [entry] and has_room and not is_default:
-                await self._save([*(each for each in self.entries if each not in own), entry])
+                others = (x.without_clone(repository.clone) for x in self.entries if x not in own)
+                await self._save([*others, entry])
             return entry
 
     async def put(self, entry: Entry) -> None:

@@ -41,6 +41,11 @@ class Repository(NamedTuple):
     history: str = ""
     """Of the first entry of its reflog, which survives a copy."""
 
+    @property
+    def clone(self) -> str:
+        """Identifies this clone on this machine, whatever its origin is."""
+        return self.inode or self.path
+
 
 def repository_of(folder: str) -> Repository | None:
     """None outside a repository. Raises `ConfigError` if the folder does not exist."""
