@@ -52,9 +52,15 @@ def capture(session: Session, agent: str, folder: str, transcript: Path) -> None
         if not os.path.exists(earlier.transcript):
             session.say(f"warning: {earlier.transcript} was deleted before it could be captured")
             clear_failure(session.home, earlier)
-            continue
-        with suppress(HiveError):  # it is recorded again
-            _attempt(session, earlier)
+        elif not os.path.isdir(earlier.folder):  # its project is unknown, and may be turned off
+            session.say(
+                f"warning: {earlier.transcript} is not captured, because {earlier.folder} was "
+                "deleted; `hive import` can still read it"
+            )
+            clear_failure(session.home, earlier)
+        else:
+            with suppress(HiveError):  # it is recorded again
+                _attempt(session, earlier)
 
 
 def send(session: Session, agent: str, project: str, items: list[dict[str, Any]]) -> str:

@@ -207,3 +207,18 @@ def test_doctor_reports_a_failed_capture_until_a_later_one_repeats_it(project, t
     project.ask("agent", "issue", "late")
     assert (capture("gamma"), reported()) == (0, "")
     assert project.client.search("alpha")["hits"]
+
+
+def test_a_failed_capture_is_given_up_with_a_warning_if_its_folder_is_gone(project, tmp_path):
+    def capture(name, folder):
+        path = saved(tmp_path / f"{name}.jsonl", claude(name))
+        return project.type("mcp", "hook", f"--project={folder}", f"--transcript={path}")
+
+    def is_reported():
+        return any(x["code"] == "capture_failed" for x in project.client.call("doctor")["findings"])
+
+    assert capture("orphan", tmp_path / "deleted").exit_code
+    assert is_reported()
+    assert "orphan.jsonl is not captured" in capture("next", project.folder).stderr
+    assert not is_reported()
+    assert not project.client.search("orphan")["hits"]
