@@ -11,6 +11,7 @@ from hive import connect
 from hive.errors import ConfigError, HiveError, NotPermitted
 from hive.federation.requests import GRANT
 from hive.federation.rights import CoOwnership
+from hive.node.hosts.capture_failures import LOG_FILE, Capture, failures, record_failure
 from hive.node.hosts.repositories import repository_of
 from tests.cli.shell import Laptop
 from tests.hosts.repositories import repository
@@ -149,5 +150,24 @@ def test_an_erasure_removes_unused_projects_and_reports_the_others(in_world, clo
         assert not world.files_containing("acme-1", "zqanna-unused")
         assert await namespace(world, "acme-1", used) == place
         assert (await world.call("acme-1", "project", **off))["is_off"]
+
+    in_world(scenario, names=("acme-1",))
+
+
+def test_an_erasure_removes_paths_from_the_errors_of_captures(in_world):
+    named, other = (Capture("me", f"/src/{x}", f"/talks/{len(x)}.jsonl") for x in ("zqzoë", "shop"))
+
+    async def scenario(world):
+        home = world.node("acme-1").home.path
+        for each in (named, other):
+            record_failure(home, each, "no node runs")
+        (home / LOG_FILE).write_bytes(f"error: {named.folder}\n".encode() + b"other \xff\n")
+        await world.call("acme-1", "subject_erase", term="zqzoë", prefix="commons")
+        planned = await world.call("acme-1", "subject_erase", term="zqzoë", dry_run=True)
+        assert any("failed captures" in each for each in planned["warnings"])
+        assert set(failures(home)) == {named, other}
+        await world.call("acme-1", "subject_erase", term="zqzoë")
+        assert list(failures(home)) == [other]
+        assert (home / LOG_FILE).read_bytes() == b"other \xff\n"
 
     in_world(scenario, names=("acme-1",))

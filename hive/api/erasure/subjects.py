@@ -15,6 +15,7 @@ from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import SubjectEntry, Warned
 from hive.api.calls.schema import Range
 from hive.api.calls.strict_interest import notice_for
+from hive.api.erasure.captures import erase_capture_errors
 from hive.api.erasure.cases import record_case, stored_cases
 from hive.api.erasure.certificates import Certificate, CertifiedRequest, outstanding
 from hive.api.erasure.erasing import Erasure, sent_requests
@@ -207,6 +208,7 @@ async def subject_erase(
             await erasure.forget(reason or f"subject request {case.hex()[:12]}")
             if answering and erasure.having("forgotten", "awaiting_approval"):
                 await _accept(call, answering, reason)
+    call.warnings += await erase_capture_errors(call.node, wanted, prefix, dry_run=dry_run)
     if dry_run:
         erasure.predict_approvals()
     else:

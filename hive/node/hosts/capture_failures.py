@@ -8,10 +8,12 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 FOLDER: Final = "mcp/failed-captures"
+LOG_FILE: Final = "mcp/capture.log"
 COUNT_MAX: Final = 256
 
 
@@ -45,6 +47,26 @@ def failures(home: Path) -> dict[Capture, str]:
             continue
         found[Capture(agent, folder, transcript)] = reason
     return found
+
+
+def failures_matching(home: Path, matches: Callable[[str], bool]) -> list[Capture]:
+    """Those with a match in a path or in the reason."""
+    return [
+        each
+        for each, reason in failures(home).items()
+        if any(map(matches, (each.folder, each.transcript, reason)))
+    ]
+
+
+def erase_matching(home: Path, matches: Callable[[str], bool]) -> None:
+    """Removes the matching failures and lines of the log. Raises `OSError`."""
+    for each in failures_matching(home, matches):
+        clear_failure(home, each)
+    log = home / LOG_FILE
+    lines = log.read_bytes().splitlines(keepends=True) if log.exists() else []
+    kept = [each for each in lines if not matches(each.decode(errors="replace"))]
+    if kept != lines:
+        log.write_bytes(b"".join(kept))  # in place, because a running capture has it open
 
 
 def findings(home: Path) -> list[dict[str, Any]]:
