@@ -49,7 +49,7 @@ class MoveOptions:
     is_confirmed: bool
     is_up: bool
     is_quiet: bool = False
-    """Prints no result, because the move is one step of another command."""
+    """Prints a shorter plan and no result, because the move is one step of another command."""
 
 
 def move_home(session: Session, invite: str, options: MoveOptions, join: Join) -> None:
@@ -113,7 +113,7 @@ def _move(
     switch.require_continuing(offer.federation, into)
     plan = Plan(offer, survey, into, agent)
     region = survey["region"] if keeps_residency(plan) and switch.old.settings().residency else ""
-    session.say(_described(plan, switch, network))
+    session.say(_described(plan, switch, network, is_brief=options.is_quiet))
     session.warn(survey)
     if options.is_dry_run:
         session.emit({"dry_run": True, **_report(plan, switch)}, "Nothing was changed.")
@@ -216,10 +216,14 @@ def _report(plan: Plan, switch: Switch) -> dict[str, Any]:
     }
 
 
-def _described(plan: Plan, switch: Switch, network: NodeConfig) -> str:
-    settings, org, survey = switch.old.settings(), plan.offer.org, plan.survey
-    aliases = plan.aliases(settings.namespace)
-    lines = [
+def _destination(plan: Plan, aliases: dict[str, str], *, is_brief: bool) -> list[str]:
+    org, survey = plan.offer.org, plan.survey
+    if is_brief and plan.offer.is_new_org:
+        return [
+            f"Joining moves this home: your memories go below {plan.into}, which only your own "
+            "machines hold. The move cannot be undone."
+        ]
+    return [
         f"This home moves into {plan.into}, earlier versions included. Entries: "
         f"{sum(survey['namespaces'].values()):,}; namespaces: {len(survey['namespaces']):,}.",
         *(f"  {old} becomes {new}; agents can keep the old name" for old, new in aliases.items()),
@@ -231,6 +235,13 @@ def _described(plan: Plan, switch: Switch, network: NodeConfig) -> str:
         "agents can change or forget them, and its policies can share them.",
         "The move cannot be undone. To keep a memory out, forget it first.",
     ]
+
+
+def _described(plan: Plan, switch: Switch, network: NodeConfig, *, is_brief: bool) -> str:
+    """Even a brief description names all that is lost."""
+    settings, org, survey = switch.old.settings(), plan.offer.org, plan.survey
+    aliases = plan.aliases(settings.namespace)
+    lines = _destination(plan, aliases, is_brief=is_brief)
     if plan.is_following:
         lines.append(f"This node follows {org}: it adds only the entries that are missing there.")
         lines.append("Agents that were revoked meanwhile stay out, with their tokens and writes.")
@@ -251,7 +262,8 @@ def _described(plan: Plan, switch: Switch, network: NodeConfig) -> str:
             f"Your `{COMMONS}` becomes the private {plan.namespace(COMMONS)}. Afterwards, "
             f"`{COMMONS}` is the federation's, which other organisations read."
         )
-    if real := [x for x in plan.offer.shared if x.partition("/")[0] in aliases.keys() - {COMMONS}]:
+    real = [x for x in plan.offer.shared if x.partition("/")[0] in aliases.keys() - {COMMONS}]
+    if real and not is_brief:
         lines.append(f"These names will mean the shared namespaces, not yours: {_some(real)}.")
     if left := [each["name"] for each in survey["agents"] if each["name"] not in plan.agents]:
         lines.append(
@@ -271,7 +283,8 @@ def _described(plan: Plan, switch: Switch, network: NodeConfig) -> str:
             "This node is not the issuer's, and may have missed revocations. Move that one first, "
             f"or check that none of these agents was revoked: {_some(list(plan.agents))}."
         )
-    if dropped := dropped_settings(settings, network, plan):
+    announced = ("listen", "udp_port", "tls_port") if is_brief else ()  # as the new address
+    if dropped := [x for x in dropped_settings(settings, network, plan) if x not in announced]:
         lines.append(f"These settings are dropped: {', '.join(dropped)}.")
     if settings.retention:
         lines.append("Retention rules apply only on this node.")

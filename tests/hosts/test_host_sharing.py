@@ -39,7 +39,10 @@ def test_two_people_share_two_projects_and_stop(person, monkeypatch):
     invite = ann.invite("shop", "bob", "--as", "ann")
     refused = bob.mcp("diary", "share", invite.stdout, "--yes", fails=True)
     assert "another origin" in refused.stderr
-    assert "shop is shared with ann" in bob.join("shop", invite, ann).stdout
+    joined = bob.join("shop", invite, ann)
+    assert "shop is shared with ann" in joined.stdout
+    assert "cannot be undone" in joined.stderr
+    assert not any(each in joined.stderr for each in ("tls_port", "Who can read"))
 
     assert bob.gets("shop", SHIP).items() >= {"person": "ann", "author": "codex"}.items()
     copied = ann.gets("shop", REDIS)
