@@ -77,7 +77,7 @@ def _title(record: type[Record]) -> str:
 
 def _type(shape: Shape, names: dict[int, str]) -> str:
     match shape:
-        case Integer(lowest, highest) if highest == INTEGER_MAX:
+        case Integer(lowest, highest) if lowest >= 0 and highest == INTEGER_MAX:
             return f"uint from {lowest}" if lowest else "uint"
         case Integer(lowest, highest):
             return f"int {lowest:d}..{highest:d}"

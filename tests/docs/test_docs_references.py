@@ -31,6 +31,12 @@ def test_generated_pages_are_current():
     assert table == expected_table, "run: python docs/generate.py"
 
 
+def test_a_layout_with_negative_values_is_signed():
+    page = PAGES[ROOT / "docs/reference/verification.md"]
+    assert f"[int {-(2**63)}.." in page
+    assert "uint from -" not in page
+
+
 def unknown_words(arguments):
     """The subcommands and long options in a `hive` command line that do not exist."""
     command, words = main, re.sub(r"\"[^\"]*\"|'[^']*'", "TEXT", arguments).split()
