@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from importlib import import_module
+from itertools import product
 from pathlib import Path
 from typing import Any, Final
 
@@ -11,7 +13,7 @@ import click
 
 from hive.errors import ConfigError
 
-from ..common.flags import typed_flags
+from ..common.flags import typed_flags, warn
 from ..common.session import Session
 
 SEED_END: Final = 1 << 64
@@ -50,6 +52,16 @@ def at_most(session: Session, flag: str, value: int, limit_flag: str, limit: int
     return min(value, limit)
 
 
+def warn_of_ignored_settings(scenario: str, grid: Sequence[tuple[str, tuple[str, ...]]]) -> None:
+    parser, keys = module("sweeps.scenario"), [key for key, _ in grid]
+    base, cells = parser.load(scenario), product(*(values for _, values in grid))
+    chosen = [parser.with_settings(base, dict(zip(keys, cell, strict=True))) for cell in cells]
+    try:
+        parser.require_effect(keys, chosen)
+    except ConfigError as error:
+        warn(f"{error}; {error.hint}")
+
+
 seed_option: Final = click.option(
     "--seed",
     type=click.IntRange(0, SEED_END - 1),
@@ -72,4 +84,16 @@ rows_option: Final = click.option(
     type=click.Path(path_type=Path, dir_okay=False),
     metavar="FILE",
     help="Append the run as a line of JSON, for `report`.",
+)
+set_option: Final = click.option(
+    "--set",
+    "settings",
+    multiple=True,
+    metavar="KEY=VALUE[,VALUE…]",
+    help="Override a scenario setting, such as loss=0.01 or faults.crash=1.",
+)
+require_coverage_option: Final = click.option(
+    "--require-coverage",
+    is_flag=True,
+    help="Also exit 1 if something that the scenario is meant to exercise was never exercised.",
 )

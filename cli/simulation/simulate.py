@@ -3,23 +3,20 @@
 from __future__ import annotations
 
 import shlex
-import textwrap
-from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
-from itertools import product
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 import click
 
 from hive.errors import ConfigError
 
 from ..common.command import command, group
-from ..common.flags import warn, warn_ignored
 from ..common.output import FAILED, table
 from ..common.progress import bar
 from ..common.session import Session
 from .failures import shrink_finding, shrink_option, shrink_to, text_of
+from .guarantees import FINDINGS_SHOWN, guarantees_text, missed_text, unshown_text
 from .kernels import kernel
 from .options import (
     at_most,
@@ -27,28 +24,16 @@ from .options import (
     expect_case,
     expect_rows,
     module,
+    require_coverage_option,
     rows_option,
     seed_option,
+    set_option,
+    warn_of_ignored_settings,
     workers_option,
 )
-from .reports import compare, grid_of, measure, range_of, report
+from .reports import compare, grid_of, measure, report
 from .scenarios import scenarios, template
-
-FINDINGS_SHOWN: Final = 10
-
-
-_SET: Final = click.option(
-    "--set",
-    "settings",
-    multiple=True,
-    metavar="KEY=VALUE[,VALUE…]",
-    help="Override a scenario setting, such as loss=0.01 or faults.crash=1.",
-)
-_REQUIRE_COVERAGE: Final = click.option(
-    "--require-coverage",
-    is_flag=True,
-    help="Also exit 1 if something that the scenario is meant to exercise was never exercised.",
-)
+from .sweep import sweep
 
 
 @group("simulate", example="hive simulate run two-orgs --seed 7")
@@ -62,7 +47,7 @@ def simulate() -> None:
 @command("run", example="hive simulate run two-orgs --seed 7", has_home=False)
 @click.argument("scenario")
 @seed_option
-@_SET
+@set_option
 @click.option(
     "--case",
     "case_file",
@@ -71,7 +56,7 @@ def simulate() -> None:
     help="Save the case and its faults for `replay` and `shrink`.",
 )
 @shrink_option
-@_REQUIRE_COVERAGE
+@require_coverage_option
 def run(
     session: Session,
     scenario: str,
@@ -88,7 +73,7 @@ def run(
     parser, trials = module("sweeps.scenario"), module("sweeps.trial")
     single = {key: values[0] for key, values in grid_of(settings, is_single=True)}
     chosen = parser.with_settings(parser.load(scenario), single)
-    _warn_of_ignored_settings(scenario, [(key, (value,)) for key, value in single.items()])
+    warn_of_ignored_settings(scenario, [(key, (value,)) for key, value in single.items()])
     case = trials.case_of(chosen, seed)
     if case_file is not None:
         expect_case(case_file)
@@ -137,97 +122,6 @@ def shrink(session: Session, case_file: Path, to_file: Path | None, seconds: int
     smallest = shrink_to(target, _read(case_file), seconds)
     session.emit(smallest, text_of(smallest))
     if not smallest["is_whole"]:
-        click.get_current_context().exit(FAILED)
-
-
-@command("sweep", example="hive simulate sweep two-orgs --seeds 0:100", has_home=False)
-@click.argument("scenario")
-@click.option(
-    "--seeds",
-    default="0:20",
-    show_default=True,
-    metavar="A:B",
-    help="Seed range, from A up to but excluding B.",
-)
-@_SET
-@click.option(
-    "--engine",
-    type=click.Choice(["pool", "dask"]),
-    default="pool",
-    show_default=True,
-    help="Run in local processes or on Dask (needs the `[dask]` extra).",
-)
-@click.option(
-    "--scheduler",
-    default="",
-    metavar="ADDRESS",
-    help="A Dask scheduler whose workers have hive installed, such as tcp://host:8786.  [default: "
-    "start a local one]",
-)
-@workers_option
-@click.option(
-    "--rows",
-    type=click.Path(path_type=Path, dir_okay=False),
-    metavar="FILE",
-    help="Append one JSON line per run; a restarted sweep resumes from this file.",
-)
-@click.option(
-    "--twice-every",
-    type=click.IntRange(min=0),
-    default=20,
-    show_default=True,
-    help="Run every Nth seed twice and compare the histories; 0 disables this.",
-)
-@shrink_option
-@_REQUIRE_COVERAGE
-def sweep(
-    session: Session,
-    scenario: str,
-    seeds: str,
-    settings: tuple[str, ...],
-    engine: str,
-    scheduler: str,
-    workers: int,
-    rows: Path | None,
-    twice_every: int,
-    shrink_s: int,
-    require_coverage: bool,
-) -> None:
-    """Run many seeds of a SCENARIO over a grid of settings and summarise the results.
-
-    It prints one line for each combination of `--set` values. Completed runs are kept if you
-    interrupt it. The exit code is 1 if a guarantee was violated or a worker died.
-    """
-    if scheduler and engine == "dask":
-        warn_ignored("with --scheduler: the sweep uses all of its workers", "--workers")
-    sweeps, grid = module("sweeps.sweep"), grid_of(settings)
-    _warn_of_ignored_settings(scenario, grid)
-    config = sweeps.SweepConfig(
-        **range_of(seeds), grid=grid, worker_count=workers, twice_every=twice_every
-    )
-    tasks = sweeps.tasks_of(scenario, config)
-    pool = sweeps.engine_of(engine, workers, scheduler)
-    running = sweeps.Sweep(tasks, rows)
-    is_whole = True
-    with bar(f"{scenario} on {engine}", len(running.waiting)) as advance:
-        try:
-            running.run(pool, on_row=lambda _: advance(1))
-        except KeyboardInterrupt:
-            is_whole = False
-    summary = running.summary
-    missed = summary.unexercised(tasks[0].scenario) if is_whole else []
-    lines = [
-        sweeps.replay_line(row["source"], row["seed"], row["settings"]) for row in summary.findings
-    ]
-    data = {**summary.to_plain(), "is_whole": is_whole, "replay": lines, "never_exercised": missed}
-    data["require_coverage"] = require_coverage
-    broken = running.broken_case() if is_whole else None
-    data["smallest"] = None if broken is None else shrink_finding(broken, shrink_s)
-    text = [*_sweep_text(summary, data), *_missed_text(missed, require_coverage)]
-    if rows is not None and rows.suffix == ".jsonl" and rows.parent != Path():
-        text.append(f"next: hive simulate report {shlex.quote(str(rows.parent))}")
-    session.emit(data, "\n".join(text))
-    if summary.findings or (missed and require_coverage) or not is_whole:
         click.get_current_context().exit(FAILED)
 
 
@@ -332,70 +226,6 @@ def fleet(
         click.get_current_context().exit(FAILED)
 
 
-def _guarantees_text(checked: Mapping[str, int], violations: Iterable[str]) -> list[str]:
-    """A table of the guarantees that were checked, then the names of the others."""
-    described, violated = module("peers.invariants.guarantees").PROMISES, Counter(violations)
-    rows = [
-        (name, f"{checked[name]:,}", violated[name], text)
-        for name, text in described.items()
-        if checked[name] or violated[name]
-    ]
-    lines = [table([("id", "checks", "violations", "guarantee"), *rows])]
-    if others := [name for name in described if not checked[name] and not violated[name]]:
-        lines.append(f"not checked: {', '.join(others)}")
-    return lines
-
-
-def _sweep_text(summary: Any, data: dict[str, Any]) -> list[str]:
-    findings, groups = data["findings"], list(summary.by_setting.values())
-    violations = [each["promise"] for row in findings for each in row.get("violations", ())]
-    head = [*groups[0].settings, *module("sweeps.by_setting").COLUMNS]
-    seed_count = sum(len(group.seeds) for group in groups)
-    text = [
-        *_guarantees_text(summary.checked, violations),
-        *module("nodes.features").pairs_report(summary.sometimes),
-        "",
-        table([head, *([*group.settings.values(), *group.cells()] for group in groups)]),
-        "",
-        f"{sum(len(group.failed) for group in groups)} of {seed_count} runs failed; "
-        f"{data['rows'] - seed_count} repeated to check determinism; "
-        f"fault classes injected: {data['fault_classes']}",
-    ]
-    for name, bands in data["shapes"].items():
-        counts = (f"{count} with {sizes}" for sizes, count in bands.items())
-        text.append(f"runs by {name}: {', '.join(counts)}")
-    if not data["is_whole"]:
-        text.append("interrupted: completed runs are kept")
-    for finding, line in list(zip(findings, data["replay"], strict=True))[:FINDINGS_SHOWN]:
-        if "died" in finding:
-            text.append(f"worker died: {finding['cause']}")
-        else:
-            first = finding["violations"][0]
-            text.append(
-                f"{first['promise']} violated: " + f"{first['node']} {first['text']}".strip()
-            )
-        text.append(f"  {line}")
-    text += _unshown_text(findings)
-    if data["smallest"]:
-        text.append(text_of(data["smallest"]))
-    return text
-
-
-def _unshown_text(found: Sequence[object]) -> list[str]:
-    more_count = len(found) - FINDINGS_SHOWN
-    return [f"and {more_count} more (use --json to list them)"] if more_count > 0 else []
-
-
-def _missed_text(missed: Sequence[str], require_coverage: bool) -> list[str]:
-    if not missed:
-        return []
-    verdict = "this fails --require-coverage" if require_coverage else "not a failure"
-    return [
-        f"expected by the scenario but never exercised ({verdict}; try more seeds):",
-        textwrap.fill(", ".join(missed), 100, initial_indent="  ", subsequent_indent="  "),
-    ]
-
-
 def _judge(
     session: Session,
     case: Any,
@@ -414,7 +244,7 @@ def _judge(
     standing = {name: trials.standing(name, outcome.checked[name]) for name in promises.PROMISES}
     data = {**outcome.to_plain(), "promises": standing, "never_exercised": missed}
     data["require_coverage"] = require_coverage
-    text = _guarantees_text(outcome.checked, (each.promise for each in outcome.violations))
+    text = guarantees_text(outcome.checked, (each.promise for each in outcome.violations))
     text += module("nodes.features").pairs_report(outcome.sometimes)
     if outcome.years:
         growth = module("peers.years.growth")
@@ -424,8 +254,8 @@ def _judge(
     text.append(f"history {outcome.digest}")
     for each in outcome.violations[:FINDINGS_SHOWN]:
         text.append(f"{each.promise} violated at {each.at_us / 1e6:.3f} s {each.node}: {each.text}")
-    text += _unshown_text(outcome.violations)
-    text += _missed_text(missed, require_coverage)
+    text += unshown_text(outcome.violations)
+    text += missed_text(missed, require_coverage)
     if outcome.violations:
         text.append(f"replay: {line}")
         data |= {"replay": line, "smallest": shrink_finding(case, shrink_s)}
@@ -458,13 +288,3 @@ for _each in (
     kernel,
 ):
     simulate.add_command(_each)
-
-
-def _warn_of_ignored_settings(scenario: str, grid: Sequence[tuple[str, tuple[str, ...]]]) -> None:
-    parser, keys = module("sweeps.scenario"), [key for key, _ in grid]
-    base, cells = parser.load(scenario), product(*(values for _, values in grid))
-    chosen = [parser.with_settings(base, dict(zip(keys, cell, strict=True))) for cell in cells]
-    try:
-        parser.require_effect(keys, chosen)
-    except ConfigError as error:
-        warn(f"{error}; {error.hint}")

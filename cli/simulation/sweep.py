@@ -1,0 +1,151 @@
+"""`hive simulate sweep`."""
+
+from __future__ import annotations
+
+import shlex
+from pathlib import Path
+from typing import Any
+
+import click
+
+from ..common.command import command
+from ..common.flags import warn_ignored
+from ..common.output import FAILED, table
+from ..common.progress import bar
+from ..common.session import Session
+from .failures import shrink_finding, shrink_option, text_of
+from .guarantees import FINDINGS_SHOWN, guarantees_text, missed_text, unshown_text
+from .options import (
+    module,
+    require_coverage_option,
+    set_option,
+    warn_of_ignored_settings,
+    workers_option,
+)
+from .reports import grid_of, range_of
+
+
+@command("sweep", example="hive simulate sweep two-orgs --seeds 0:100", has_home=False)
+@click.argument("scenario")
+@click.option(
+    "--seeds",
+    default="0:20",
+    show_default=True,
+    metavar="A:B",
+    help="Seed range, from A up to but excluding B.",
+)
+@set_option
+@click.option(
+    "--engine",
+    type=click.Choice(["pool", "dask"]),
+    default="pool",
+    show_default=True,
+    help="Run in local processes or on Dask (needs the `[dask]` extra).",
+)
+@click.option(
+    "--scheduler",
+    default="",
+    metavar="ADDRESS",
+    help="A Dask scheduler whose workers have hive installed, such as tcp://host:8786.  [default: "
+    "start a local one]",
+)
+@workers_option
+@click.option(
+    "--rows",
+    type=click.Path(path_type=Path, dir_okay=False),
+    metavar="FILE",
+    help="Append one JSON line per run; a restarted sweep resumes from this file.",
+)
+@click.option(
+    "--twice-every",
+    type=click.IntRange(min=0),
+    default=20,
+    show_default=True,
+    help="Run every Nth seed twice and compare the histories; 0 disables this.",
+)
+@shrink_option
+@require_coverage_option
+def sweep(
+    session: Session,
+    scenario: str,
+    seeds: str,
+    settings: tuple[str, ...],
+    engine: str,
+    scheduler: str,
+    workers: int,
+    rows: Path | None,
+    twice_every: int,
+    shrink_s: int,
+    require_coverage: bool,
+) -> None:
+    """Run many seeds of a SCENARIO over a grid of settings and summarise the results.
+
+    It prints one line for each combination of `--set` values. Completed runs are kept if you
+    interrupt it. The exit code is 1 if a guarantee was violated or a worker died.
+    """
+    if scheduler and engine == "dask":
+        warn_ignored("with --scheduler: the sweep uses all of its workers", "--workers")
+    sweeps, grid = module("sweeps.sweep"), grid_of(settings)
+    warn_of_ignored_settings(scenario, grid)
+    config = sweeps.SweepConfig(
+        **range_of(seeds), grid=grid, worker_count=workers, twice_every=twice_every
+    )
+    tasks = sweeps.tasks_of(scenario, config)
+    pool = sweeps.engine_of(engine, workers, scheduler)
+    running = sweeps.Sweep(tasks, rows)
+    is_whole = True
+    with bar(f"{scenario} on {engine}", len(running.waiting)) as advance:
+        try:
+            running.run(pool, on_row=lambda _: advance(1))
+        except KeyboardInterrupt:
+            is_whole = False
+    summary = running.summary
+    missed = summary.unexercised(tasks[0].scenario) if is_whole else []
+    lines = [
+        sweeps.replay_line(row["source"], row["seed"], row["settings"]) for row in summary.findings
+    ]
+    data = {**summary.to_plain(), "is_whole": is_whole, "replay": lines, "never_exercised": missed}
+    data["require_coverage"] = require_coverage
+    broken = running.broken_case() if is_whole else None
+    data["smallest"] = None if broken is None else shrink_finding(broken, shrink_s)
+    text = [*_sweep_text(summary, data), *missed_text(missed, require_coverage)]
+    if rows is not None and rows.suffix == ".jsonl" and rows.parent != Path():
+        text.append(f"next: hive simulate report {shlex.quote(str(rows.parent))}")
+    session.emit(data, "\n".join(text))
+    if summary.findings or (missed and require_coverage) or not is_whole:
+        click.get_current_context().exit(FAILED)
+
+
+def _sweep_text(summary: Any, data: dict[str, Any]) -> list[str]:
+    findings, groups = data["findings"], list(summary.by_setting.values())
+    violations = [each["promise"] for row in findings for each in row.get("violations", ())]
+    head = [*groups[0].settings, *module("sweeps.by_setting").COLUMNS]
+    seed_count = sum(len(group.seeds) for group in groups)
+    text = [
+        *guarantees_text(summary.checked, violations),
+        *module("nodes.features").pairs_report(summary.sometimes),
+        "",
+        table([head, *([*group.settings.values(), *group.cells()] for group in groups)]),
+        "",
+        f"{sum(len(group.failed) for group in groups)} of {seed_count} runs failed; "
+        f"{data['rows'] - seed_count} repeated to check determinism; "
+        f"fault classes injected: {data['fault_classes']}",
+    ]
+    for name, bands in data["shapes"].items():
+        counts = (f"{count} with {sizes}" for sizes, count in bands.items())
+        text.append(f"runs by {name}: {', '.join(counts)}")
+    if not data["is_whole"]:
+        text.append("interrupted: completed runs are kept")
+    for finding, line in list(zip(findings, data["replay"], strict=True))[:FINDINGS_SHOWN]:
+        if "died" in finding:
+            text.append(f"worker died: {finding['cause']}")
+        else:
+            first = finding["violations"][0]
+            text.append(
+                f"{first['promise']} violated: " + f"{first['node']} {first['text']}".strip()
+            )
+        text.append(f"  {line}")
+    text += unshown_text(findings)
+    if data["smallest"]:
+        text.append(text_of(data["smallest"]))
+    return text
