@@ -57,7 +57,8 @@ def test_random_messages_cover_every_type_and_fit_their_shapes() -> None:
     }
     known |= {each.LABEL: each for cls in Component.__subclasses__() for each in cls.frames}
     nonsense = RandomMessages(damage(), b"")
-    made = [decoded(nonsense.datagram()[1]) for _ in range(2_000)]
+    made = [decoded(nonsense.datagram()[1]) for _ in range(500)]
+    made += [decoded(nonsense.frame()) for _ in range(2_000)]
     labelled = [each for each in made if isinstance(each[0], str)]
     for each in labelled:
         known[each[0]].BODY_SHAPE.check(each)
