@@ -29,7 +29,6 @@ from hive.memory.queries.filters import RecallFilter
 from hive.memory.reissue import origins_of
 from hive.node import clocks, views
 from hive.node.coordination.displaced import DisplacedVersions, Displacement, displacements
-from hive.node.coordination.lost_tables import clear_false_outcomes
 from hive.node.coordination.requests import Coordinating
 from hive.node.coordination.table import KeyTable
 from hive.node.pacing import paced_map
@@ -281,7 +280,6 @@ class KeyOrder(StoreFollower):
             emptied_ms = node.governance.orderer_lease(order.prefix).emptied_ms
             if emptied_ms > state.saved.emptied_ms and not state.period:
                 self._prefixes[order] = self._loaded(order, Commits(emptied_ms))
-                clear_false_outcomes(node, order.prefix)
                 self._publish()
         return list(self._prefixes.values())
 

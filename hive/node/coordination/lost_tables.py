@@ -26,8 +26,14 @@ def was_lost_recently(node: Coordinating, prefix: str) -> bool:
     return emptied_ms > clocks.read().wall_us // 1_000 - REPORTED_MS
 
 
-def clear_false_outcomes(node: Coordinating, prefix: str) -> None:
-    """Release 0.5 served a damaged table as an empty one, and saved that its values had ended."""
-    if is_damaged(node, prefix):
-        entries = (x for page in stored_pages(node.store, prefix).values() for x in unpack(page))
-        node.key_outcomes.update(prefix, {each.value: Outcome.NONE for each in entries})
+def clear_false_outcomes(node: Coordinating) -> None:
+    """Release 0.5 served a damaged table as an empty one, and saved that its values had ended.
+
+    Call it before the node is online, where a new orderer replaces the damaged pages.
+    """
+    policies = node.access.policies
+    for prefix in policies.prefixes:
+        if policies.of(prefix).coordination and is_damaged(node, prefix):
+            pages = stored_pages(node.store, prefix).values()
+            values = (entry.value for page in pages for entry in unpack(page))
+            node.key_outcomes.update(prefix, dict.fromkeys(values, Outcome.NONE))
