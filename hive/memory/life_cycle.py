@@ -539,13 +539,18 @@ class Provisional(NamedTuple):
     is_refused: bool = False
 
 
+def may_follow_ended(overwrites_until_ms: int) -> bool:
+    """Whether a delayed write applies although its base has ended: a put does, an update not."""
+    return bool(overwrites_until_ms)
+
+
 def is_overtaken(current: Version | None, base: Version | None, overwrites_until_ms: int) -> bool:
     """Whether a delayed write that builds on `base` would undo a change that it did not know."""
     if current:
         is_expected = base is not None and base.id == current.id
         return not is_expected and current.signed_ms > overwrites_until_ms
     if base and base.is_forgotten:
-        return not overwrites_until_ms
+        return not may_follow_ended(overwrites_until_ms)
     return base is not None and base.replaced_hlc >> 16 > overwrites_until_ms
 
 

@@ -13,6 +13,7 @@ from hive.api.admin.own_entries import OwnEntries
 from hive.memory.deltas.authoring import OnConflict
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.life_cycle import may_follow_ended
 from hive.memory.moved import moved_draft
 from hive.memory.reissue import first_signed_ms
 from hive.moving.reissues import Reissues
@@ -59,7 +60,7 @@ def _delayed(reissues: Reissues, entries: OwnEntries, queued: Queued) -> Delayed
     """The sender cannot see that a version has ended if that version was never reissued."""
     write, base = queued.write, queued.base and reissues.old.outbox.real_id(queued.base)
     has_ended = base in entries.missed.ended or base in entries.ended
-    is_conflict = has_ended and queued.content and not write.overwrites_until_ms
+    is_conflict = has_ended and queued.content and not may_follow_ended(write.overwrites_until_ms)
     refusal = write.refusal or (EXPIRED_CONFLICT if is_conflict else "")
     return Delayed(
         queued.held.delta, write.batch, write.on_conflict, write.overwrites_until_ms, refusal
