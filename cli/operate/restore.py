@@ -45,7 +45,7 @@ def restore(
     Importing the same files again adds what the backup lacks, except for forgotten memories.
     """
     from hive.node.inventory.files import restore_missing_files
-    from hive.node.restoring import stage_backup, swap_in_staged
+    from hive.node.storage.restoring import stage_backup, swap_in_staged
 
     home = session.home
     if session.is_node_running():
@@ -84,7 +84,7 @@ def _memories(reader: StoreReader, marks: Marks) -> Iterator[str]:
     """Yields the import history's mark (content digest) for each memory in a store."""
     from hive.importers.model import destination
     from hive.importers.writing import marks_of_body
-    from hive.node.views import body_of, log_of
+    from hive.node.presentation.views import body_of, log_of
 
     for head in (head for name in reader.namespaces() for head in reader.heads(name)):
         where = marks.name_of(destination(head.namespace, head.author.hex()))

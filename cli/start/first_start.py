@@ -13,7 +13,7 @@ from hive.errors import ConfigError, HiveError, TransportError
 from hive.federation.invites import OrgInvite, parse_invite
 from hive.node.home import Home
 from hive.node.identity.provisioning import federation_of, given_settings, is_complete, provisioning
-from hive.node.waiting import Failures, delays_s
+from hive.node.runtime.waiting import Failures, delays_s
 from hive.transport.addresses import format_address, is_numeric, parse_seed
 from hive.trust.capability import ISSUE_AGENT
 

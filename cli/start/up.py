@@ -102,9 +102,9 @@ def run(
     import trio
 
     from hive.custody.device import lacks_secret
-    from hive.node import systemd
     from hive.node.home import Home
-    from hive.node.log_files import LogFiles
+    from hive.node.monitoring import systemd
+    from hive.node.monitoring.log_files import LogFiles
     from hive.node.node import up as node_up
     from hive.server.control import serve
     from hive.server.dashboard import server as dashboard

@@ -7,9 +7,10 @@ from typing import Final
 
 from hive.errors import ConfigError, StateError
 from hive.federation.governance_files import CharterFile, roots_of
-from hive.node import clocks, signing
-from hive.node.labels import full_label
+from hive.node import clocks
+from hive.node.identity import signing
 from hive.node.node import Node
+from hive.node.presentation.labels import full_label
 from hive.protocol.consensus.charter import (
     ENABLE,
     UPGRADE_ACTION,

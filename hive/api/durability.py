@@ -42,7 +42,7 @@ from hive.memory.deltas.delta import ACTION_OF, Header, Kind
 from hive.memory.deltas.log import Head, Held, State
 from hive.memory.proofs.storage_receipts import DurabilityProof
 from hive.node.monitoring.writes import describe_holders
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.protocol.commands import Declined
 from hive.protocol.durability.commands import AwaitDurable, Durable, NotDurable
 from hive.protocol.refusals import DURABILITY_NOT_MET, Refusal

@@ -24,7 +24,7 @@ from hive.memory.proofs.bundle import (
     write_bundle,
 )
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.protocol.ports import StoreReader, binding_forgets
 from hive.wire.ids import DeltaId
 

@@ -14,8 +14,8 @@ from hive.errors import ConfigError, Conflict, NotFound
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life
 from hive.memory.reissue import former_ids
-from hive.node import views
 from hive.node.coordination.requests import is_coordinated
+from hive.node.presentation import views
 from hive.wire.ids import DeltaId
 
 

@@ -39,7 +39,7 @@ from hive.node.credentials.task_scope import TaskScope
 from hive.node.credentials.task_tokens import TASK_TOKEN_PREFIX
 from hive.node.network import first_catch_up
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.protocol import refusals
 from hive.store.lmdb import read_only
 from hive.wire.ids import Inception

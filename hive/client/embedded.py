@@ -17,7 +17,7 @@ from hive.client.requests import AS_OPERATOR, Credentials, with_plain_times
 from hive.custody.passphrase import Passphrase
 from hive.node.config import NodeConfig
 from hive.node.home import Home
-from hive.node.logs import Log
+from hive.node.monitoring.logs import Log
 from hive.node.node import running
 
 

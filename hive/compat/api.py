@@ -15,7 +15,7 @@ from hive.errors import ConfigError
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import Body, content_of
 from hive.memory.deltas.log import Held
-from hive.node.views import Expiries
+from hive.node.presentation.views import Expiries
 from hive.protocol.ports import StoreReader
 from hive.wire.ids import Digest
 

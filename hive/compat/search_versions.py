@@ -1,4 +1,4 @@
-"""The search indexes' own lists of versions. The node uses `hive.node.lives` instead."""
+"""The search indexes' own lists of versions. The node uses `hive.node.memories.lives` instead."""
 
 from __future__ import annotations
 

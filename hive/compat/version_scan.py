@@ -1,4 +1,4 @@
-"""Finds the versions of a memory in the store. The node uses `hive.node.lives` instead."""
+"""Finds the versions of a memory in the store. The node uses `hive.node.memories.lives` instead."""
 
 from __future__ import annotations
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hive.memory.deltas.bodies import Content, content_of
 from hive.memory.deltas.log import Held
-from hive.node.views import View, body_of, body_view, memory_view
+from hive.node.presentation.views import View, body_of, body_view, memory_view
 from hive.protocol.core import Core
 
 

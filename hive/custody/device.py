@@ -386,7 +386,8 @@ def generate(uri: str, label: str, directory: Path | None = None) -> DeviceKey:
 INTERCEPT: Final[ContextVar[Callable[[DeviceSigner, bytes], bytes] | None]] = ContextVar(
     "intercept", default=None
 )
-"""Replaces blocking signatures in code that runs on an event loop; see `hive.node.signing`."""
+"""Replaces blocking signatures in code that runs on an event loop.
+See `hive.node.identity.signing`."""
 
 
 @dataclass(frozen=True, slots=True)

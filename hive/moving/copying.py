@@ -30,10 +30,11 @@ from hive.moving.erasures import Erasures
 from hive.moving.outbox import Delayed, carry_outbox
 from hive.moving.plan import Plan
 from hive.moving.reissues import Reissues
-from hive.node import clocks, views
-from hive.node.admission import require_admissible
+from hive.node import clocks
+from hive.node.memories.admission import require_admissible
 from hive.node.monitoring.writes import write_refusal
 from hive.node.node import Node
+from hive.node.presentation import views
 from hive.policy.decisions import ALLOW
 from hive.protocol import refusals
 from hive.trust.capability import covers_namespace

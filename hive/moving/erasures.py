@@ -29,14 +29,15 @@ from hive.memory.moved import FORGOTTEN_BEFORE_MOVE, Tombstone
 from hive.memory.namespaces import prefixes_of
 from hive.memory.reissue import cited_parents, first_signed_ms, origins_of
 from hive.moving.reissues import Reissues
-from hive.node import clocks, views
+from hive.node import clocks
 from hive.node.erasure.former_holders import (
     PARTNER_PREFIX,
     former_holders,
     is_named_by_org,
     record_former_holders,
 )
-from hive.node.pacing import paced_map
+from hive.node.presentation import views
+from hive.node.runtime.pacing import paced_map
 from hive.policy.decisions import ALLOW
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import covers_namespace

@@ -17,8 +17,8 @@ from hive.memory.life_cycle import may_follow_ended
 from hive.memory.moved import moved_draft
 from hive.memory.reissue import first_signed_ms
 from hive.moving.reissues import Reissues
-from hive.node import views
 from hive.node.outbox.sender import EXPIRED_CONFLICT
+from hive.node.presentation import views
 from hive.protocol.policy.queued_writes import Queued, QueuedWrite
 from hive.wire.ids import DeltaId
 

@@ -11,7 +11,7 @@ from hive.federation.invites import ORG, WRITER, OrgInvite, read_token
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace
 from hive.node.identity.agent_table import CLIENT
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.trust.capability import (
     ACTIONS,
     ALL_ACTIONS,

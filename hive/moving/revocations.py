@@ -22,7 +22,7 @@ from hive.errors import StateError
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.moving.plan import Plan
-from hive.node import signing
+from hive.node.identity import signing
 from hive.node.node import Node
 from hive.node.workloads.enrolment import moved_workload
 from hive.trust.envelope import Signed, page_envelopes, sign_record

@@ -30,14 +30,15 @@ from hive.moving.plan import Plan, shared_error
 from hive.moving.revocations import CarriedRevocations, carry_revocations, wait_for_revocations
 from hive.moving.settings import moved_settings
 from hive.moving.switch import Switch
-from hive.node import config, views
+from hive.node import config
 from hive.node.config import NodeConfig
 from hive.node.home import ORIGINALS, Home
 from hive.node.identity.records import compact
 from hive.node.inventory.items import Move
 from hive.node.inventory.stored import meta_that_is
-from hive.node.logs import Log
+from hive.node.monitoring.logs import Log
 from hive.node.node import Node, running
+from hive.node.presentation import views
 from hive.trust.capability import covers_namespace
 from hive.trust.revocation import COMPROMISED
 

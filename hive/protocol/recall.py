@@ -1,7 +1,8 @@
 """The rules of a local recall: what an agent may read, and which candidates are returned.
 
-Reads do not pass through `Peer.handle`. The node (`hive.node.recall`) and the simulator call these
-functions around their own search index. The only command that a recall causes is `Subscribe`.
+Reads do not pass through `Peer.handle`. The node (`hive.node.memories.recall`) and the simulator
+call these functions around their own search index. The only command that a recall causes is
+`Subscribe`.
 """
 
 from __future__ import annotations

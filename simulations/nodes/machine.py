@@ -13,7 +13,7 @@ import trio
 from hive.api.service import Api
 from hive.errors import HiveError, TransportError
 from hive.node import clocks, config
-from hive.node.logs import Log
+from hive.node.monitoring.logs import Log
 from hive.node.network.sockets import SOCKETS
 from hive.node.node import Node, running
 from hive.wire.clock import Now, WallUs

@@ -16,7 +16,7 @@ from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.expiry import expires_at_ms, replaced_by
 from hive.memory.deltas.log import State
 from hive.memory.reissue import first_signed_ms, origins_of
-from hive.node.views import body_of
+from hive.node.presentation.views import body_of
 from hive.protocol import ports
 from hive.protocol.policy.queued_writes import load_queued
 from hive.protocol.policy.retirement import tombstones

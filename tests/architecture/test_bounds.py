@@ -14,7 +14,7 @@ from hive.api.calls.schema import Range
 from hive.api.registry import operations
 from hive.api.service import validate
 from hive.errors import ConfigError, DeltaTooLarge
-from hive.node.views import View
+from hive.node.presentation.views import View
 
 TEXT = "a" * (bounds.STRING_LENGTH_MAX + 1)
 MARKS = "a" + "\u0301" * 200 + "\u0316" * 200

@@ -16,7 +16,7 @@ from hive.api.calls.operation import DECLARED, Operation
 from hive.errors import ConfigError, HiveError
 from hive.memory.deltas.bodies import Content
 from hive.memory.deltas.expiry import expires_at_ms
-from hive.node.views import View, text_of
+from hive.node.presentation.views import View, text_of
 from hive.protocol.commands import Author
 from hive.trust.capability import RECALL
 from tests.node.api.guarded import BASE, NAMES, NODE, forbid, set_policy

@@ -18,9 +18,10 @@ from hive.custody.signer import CustodyUnavailable
 from hive.errors import NotPermitted, Refused, StateError
 from hive.federation.ceremony import read_ceremony, sign_ceremony, write_proposal
 from hive.federation.file import read_federation
-from hive.node import clocks, signing
+from hive.node import clocks
 from hive.node.first_node import open_founder
 from hive.node.home import Home, initialise
+from hive.node.identity import signing
 from hive.node.issuer.enrolment import join
 from hive.node.monitoring.prometheus import exposition
 from simulations.benchmarks.fixtures.softhsm import PIN, URI

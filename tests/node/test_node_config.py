@@ -11,7 +11,7 @@ import pytest
 from hive.errors import ConfigError
 from hive.node import config
 from hive.node.config import NodeConfig
-from hive.node.presets import peer_config
+from hive.node.network.presets import peer_config
 from hive.protocol.refusals import REASONS
 from hive.store import errors
 

@@ -15,11 +15,12 @@ from hive.errors import StateError, StoreError, TransportError
 from hive.federation.file import holds_root
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.log import Head, Held
-from hive.node import clocks, views
+from hive.node import clocks
 from hive.node.identity.restore import take_new_identity
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.monitoring.writes import logs_ahead
 from hive.node.node import Node
+from hive.node.presentation import views
 from hive.protocol.commands import Done
 from hive.protocol.recovery.clock_check import ConfirmClock
 from hive.wire.clock import Hlc, is_too_far_ahead

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from hive.api.admin import revocations
 from hive.errors import ConfigError
 from hive.node.issuer.head_collector import WAIT_S
-from hive.node.labels import full_label
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.labels import full_label
+from hive.node.presentation.views import View
 from hive.trust.identity.clones import Source, descends
 from hive.trust.records import AgentRecord, NodeRecord
 

@@ -16,7 +16,7 @@ from hive.api.memories.reading import Count, recollection, taxonomy
 from hive.errors import StateError
 from hive.node.monitoring import status
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.protocol import commands
 from hive.protocol.refusals import REASONS
 from hive.trust.records import DAY_MS

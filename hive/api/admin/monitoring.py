@@ -9,7 +9,6 @@ import trio
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.node.hosts import capture_failures
-from hive.node.metrics import ARRIVAL_COUNT_MAX
 from hive.node.monitoring import (
     coordination,
     fleet,
@@ -23,9 +22,10 @@ from hive.node.monitoring import (
 )
 from hive.node.monitoring import status as reports
 from hive.node.monitoring.embedder import embedder_advice, embedder_findings
+from hive.node.monitoring.metrics import ARRIVAL_COUNT_MAX
 from hive.node.monitoring.writes import await_first_lease
+from hive.node.presentation.views import View
 from hive.node.runtime.maintenance.replication_lag import replication_status
-from hive.node.views import View
 from hive.protocol.durability.commands import MeasureLag
 
 FIRST_STATEMENT_LOOKS: Final = 50

@@ -23,13 +23,13 @@ from hive.memory.deltas.delta import ACTION_OF, Delta, Kind
 from hive.memory.moved import original_body
 from hive.memory.proofs.bundle import parse_bundle_untrusted, write_bundle
 from hive.memory.reissue import origins_of
-from hive.node import views
 from hive.node.home import ROOT
 from hive.node.identity.agent_table import AgentFilter
 from hive.node.inventory.stored import lost_in_move
 from hive.node.monitoring.recovery import unconfirmed_members
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation import views
+from hive.node.presentation.views import View
 from hive.protocol.state.confirmation import CONFIRM_HINT
 from hive.trust.links import keys_of
 from hive.trust.offline_recall import RECALL_DAYS, recall_days

@@ -14,7 +14,7 @@ from hive.api.calls.queueing import state_of
 from hive.api.calls.schema import Range
 from hive.errors import NotFound, StateError
 from hive.memory.deltas.delta import Kind
-from hive.node import views
+from hive.node.presentation import views
 from hive.protocol.policy.queued_writes import Queued
 
 Ids = Annotated[Sequence[Id], Range(1, ITEM_COUNT_MAX)]

@@ -18,12 +18,12 @@ from hive.memory.deltas.expiry import has_expired
 from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import with_provisional
 from hive.memory.namespaces import prefixes_of
-from hive.node import views
 from hive.node.coordination.outcomes import is_removed
 from hive.node.coordination.requests import is_coordinated
 from hive.node.coordination.table import key_of
 from hive.node.node import Node
 from hive.node.outbox.families import Families
+from hive.node.presentation import views
 from hive.protocol.policy.queued_writes import Queued
 from hive.protocol.ports import is_dropped
 from hive.wire.ids import DeltaId, RecordId

@@ -14,7 +14,7 @@ from hive.api.governance import decide
 from hive.errors import ConfigError, StateError
 from hive.memory.deltas.log import State
 from hive.node.monitoring.postgres import status
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.protocol.commands import Import, Imported
 from hive.protocol.consensus.service import RestoreLog
 from hive.protocol.ports import PutMeta, StoreReader, is_dropped

@@ -12,7 +12,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.errors import ConfigError
 from hive.node.node import Node
-from hive.node.views import View, is_damaged
+from hive.node.presentation.views import View, is_damaged
 from hive.protocol.commands import Import
 from hive.protocol.persistence.damage import Damage
 from hive.store.backups.backup import blaming_backup, opened_backup

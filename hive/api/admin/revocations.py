@@ -22,12 +22,9 @@ from hive.federation.file import (
 )
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.log import Head
-from hive.node import clocks, signing
-from hive.node.issuer.head_collector import WAIT_S
-from hive.node.issuer.standby import STANDBY_META
-from hive.node.labels import NodeLabels
-from hive.node.node import Node
-from hive.node.seals import (
+from hive.node import clocks
+from hive.node.identity import signing
+from hive.node.identity.seals import (
     NOT_COLLECTED,
     all_heads,
     heads_signed_by,
@@ -35,7 +32,11 @@ from hive.node.seals import (
     seal_of,
     sized,
 )
-from hive.node.views import View
+from hive.node.issuer.head_collector import WAIT_S
+from hive.node.issuer.standby import STANDBY_META
+from hive.node.node import Node
+from hive.node.presentation.labels import NodeLabels
+from hive.node.presentation.views import View
 from hive.protocol.seals.head_collection import CollectedHeads
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signed, page_envelopes, sign_record

@@ -25,12 +25,13 @@ from hive.custody.location import is_device
 from hive.errors import ConfigError
 from hive.federation.file import lineage
 from hive.federation.renewal import revoked_issuers
-from hive.node import clocks, signing
+from hive.node import clocks
 from hive.node.home import ISSUER, NODE
+from hive.node.identity import signing
 from hive.node.identity.agent_table import NEVER_MS, AgentFilter
 from hive.node.issuer.head_collector import WAIT_S
 from hive.node.issuer.standby import STANDBY_META
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.protocol.ports import PutMeta
 from hive.trust.crypto.keys import ED25519, P256, SEED_BYTES, PublicKey
 from hive.trust.envelope import parse_untrusted

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from hive.memory.deltas.audit import Read, ReadsBody
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import Head
-from hive.node import views
+from hive.node.presentation import views
 from hive.protocol.ports import StoreReader, all_cut_offs
 
 PAGE_COUNT_MAX: Final = 256

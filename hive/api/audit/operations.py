@@ -34,8 +34,8 @@ from hive.memory.proofs.bundle import (
     write_bundle,
 )
 from hive.memory.reissue import first_signed_ms, origins_of
-from hive.node import signing
 from hive.node.home import NODE
+from hive.node.identity import signing
 from hive.policy.table import overlaps
 from hive.protocol.ports import StoreReader
 from hive.trust.capability import covers_namespace

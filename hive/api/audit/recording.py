@@ -38,7 +38,7 @@ from hive.graph.view import View
 from hive.memory.deltas.audit import Read
 from hive.memory.namespaces import is_namespace
 from hive.node import clocks
-from hive.node.admission import is_denial
+from hive.node.memories.admission import is_denial
 from hive.node.node import Node
 from hive.protocol import refusals
 from hive.protocol.audit import RecordReads

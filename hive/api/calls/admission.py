@@ -1,4 +1,4 @@
-"""The checks of a call that `hive.node.admission` leaves out, because a queued write skips them.
+"""The checks of a call that a queued write skips. `hive.node.memories.admission` has the others.
 
 Ingress does not know whether enough holders exist, and it never sees a retry that finds its write
 already stored.

@@ -15,7 +15,8 @@ from hive.api.calls.times import time_of
 from hive.errors import ConfigError, NotFound
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.memory.queries.where import compile_where
-from hive.node import clocks, views
+from hive.node import clocks
+from hive.node.presentation import views
 from hive.search.dates import named_period
 from hive.trust.records import OrgRecord
 from hive.wire.ids import Inception

@@ -13,7 +13,7 @@ from hive.memory.deltas.bodies import Content
 from hive.memory.deltas.expiry import without_marker
 from hive.memory.deltas.log import Held, State
 from hive.memory.reissue import cited_parents, first_signed_ms, origins_of
-from hive.node.views import Expiries, as_of_now, content_in
+from hive.node.presentation.views import Expiries, as_of_now, content_in
 from hive.protocol.ports import StoreReader
 from hive.wire.ids import Digest
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from hive.api.calls.call import Call
 from hive.errors import NotFound
-from hive.node.views import View
+from hive.node.presentation.views import View
 
 _OWN_READS: Final = ("recall", "search", "list", "get")
 

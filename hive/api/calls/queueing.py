@@ -11,7 +11,7 @@ from hive.errors import ConfigError, QuorumNotMet, Refused
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.delta import PARENT_COUNT_MAX, Kind
 from hive.memory.durability import LOCAL
-from hive.node.admission import error_of
+from hive.node.memories.admission import error_of
 from hive.node.node import Node
 from hive.node.outbox.sender import OFFLINE_REFUSALS, named_by
 from hive.policy.regions import admits

@@ -22,11 +22,11 @@ from hive.memory.deltas.bodies import TARGET_COUNT_MAX, Content
 from hive.memory.deltas.delta import ACTION_OF, Kind
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
-from hive.node import views
 from hive.node.coordination.outcomes import removal_record
 from hive.node.coordination.requests import Ordering, is_coordinated
 from hive.node.coordination.table import KeyTable
 from hive.node.monitoring.writes import with_nodes
+from hive.node.presentation import views
 from hive.policy.decisions import ALLOW, DENY
 from hive.protocol.commands import Author, Declined, Subscribe
 from hive.protocol.coordination.messages import Verb

@@ -30,10 +30,10 @@ from hive.memory.deltas.authoring import Unsigned, drafts_of, recompose
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import BATCH_COUNT_MAX, Delta, Kind, parse_delta_untrusted
 from hive.memory.reissue import cited_parents, origins_of
-from hive.node import views
 from hive.node.credentials.preparation import Preparation
 from hive.node.issuer.client import not_granted_error
 from hive.node.issuer.messages import RENEW_AGENT, RenewalLetter
+from hive.node.presentation import views
 from hive.policy.model import CLIENT_CUSTODY
 from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.trust.envelope import Signed

@@ -18,7 +18,7 @@ from hive.memory.deltas.delta import Delta, Header
 from hive.memory.deltas.log import Held, State
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.reissue import origins_of
-from hive.node import views
+from hive.node.presentation import views
 from hive.protocol.persistence.cut_off import predecessors
 from hive.protocol.ports import CutOff, Position
 from hive.trust.capability import covers_namespace

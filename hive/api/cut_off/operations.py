@@ -32,8 +32,8 @@ from hive.api.durability import recent_writes
 from hive.errors import ConfigError, NotFound, NotPermitted, Refused
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.reissue import drop_target, origins_of
-from hive.node import views
-from hive.node.views import View
+from hive.node.presentation import views
+from hive.node.presentation.views import View
 from hive.protocol.persistence.cut_off import drop_notes
 from hive.protocol.ports import CutOff, DropCutOff, Position, Write
 from hive.wire.ids import RecordId

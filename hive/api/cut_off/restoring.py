@@ -41,9 +41,10 @@ from hive.memory.deltas.expiry import markers_of
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.version_hints import with_hints
 from hive.memory.reissue import first_signed_ms, origins_of, references, reissue_draft
-from hive.node import clocks, views
+from hive.node import clocks
 from hive.node.coordination.outcomes import REMOVAL_REASON
 from hive.node.coordination.requests import is_coordinated
+from hive.node.presentation import views
 from hive.policy.actions import WRITE_COUNT_MAX
 from hive.protocol.ports import CutOff
 from hive.protocol.refusals import APPROVAL_REQUIRED

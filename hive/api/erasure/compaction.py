@@ -18,7 +18,7 @@ from hive.api.erasure.receipts import (
 )
 from hive.errors import CustodyUnavailable, StateError
 from hive.memory.deltas.log import State
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.protocol.erasure.receipts import erasable
 
 

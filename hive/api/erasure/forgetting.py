@@ -63,10 +63,11 @@ from hive.memory.deltas.log import Held
 from hive.memory.parts import item_key
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.scopes import id_of
-from hive.node import clocks, views
+from hive.node import clocks
 from hive.node.erasure.split_items import Item, item_of
-from hive.node.memory_reader import MemoryReader
+from hive.node.memories.memory_reader import MemoryReader
 from hive.node.outbox.sender import OFFLINE_REFUSALS
+from hive.node.presentation import views
 from hive.policy.actions import Action
 from hive.policy.decisions import ALLOW
 from hive.protocol.policy.queued_writes import Queued

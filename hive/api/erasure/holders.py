@@ -17,7 +17,7 @@ from hive.api.governance import read_index
 from hive.errors import HiveError
 from hive.memory.deltas.delta import Header
 from hive.memory.reissue import first_signed_ms
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.policy.regions import admits
 from hive.protocol.consensus.members import EXPIRED_KEPT_MS, Member
 from hive.protocol.consensus.roster import NO_RECORD, RosterEntry, Tenure

@@ -9,7 +9,7 @@ from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.erasure.terms import Term
 from hive.memory.parts import PART_SUFFIX, PARTS_FIELD, item_key, position_of
-from hive.node import views
+from hive.node.presentation import views
 
 _ESCAPED_LENGTH_MAX: Final = 32
 """How many characters one character of the term may take in a text with nested escapes."""

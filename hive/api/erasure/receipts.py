@@ -37,8 +37,8 @@ from hive.memory.proofs.bundle import needed_records
 from hive.node import clocks
 from hive.node.erasure.former_holders import former_holder_labels, former_holder_warnings
 from hive.node.erasure.remains import remains_of, versions_of
-from hive.node.labels import NodeLabels
-from hive.node.views import View
+from hive.node.presentation.labels import NodeLabels
+from hive.node.presentation.views import View
 from hive.protocol.consensus.members import Member
 from hive.protocol.consensus.roster import RosterEntry
 from hive.protocol.erasure.receipts import NOT_A_HOLDER, AskHolder, HolderAnswer, erasable

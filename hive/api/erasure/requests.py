@@ -44,7 +44,8 @@ from hive.memory.erasure.subject_requests import (
 )
 from hive.memory.erasure.terms import Term
 from hive.memory.namespaces import COMMONS, is_namespace
-from hive.node import clocks, views
+from hive.node import clocks
+from hive.node.presentation import views
 from hive.policy.decisions import ALLOW
 from hive.protocol.erasure.receipts import erasable
 from hive.store.lmdb.store import LmdbStore

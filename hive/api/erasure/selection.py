@@ -1,9 +1,9 @@
 """The one selector behind `subject_find`, `subject_export` and `subject_erase`.
 
 It reads the stored bodies and not an index, so it also finds earlier versions, unindexed and
-expired memories, and the copies outside the logs (`hive.node.text_places`). Like a forget, it then
-takes every version of each memory and every part of a split item. It also takes the scope that the
-term names, and pending writes.
+expired memories, and the copies outside the logs (`hive.node.inventory.text_places`). Like a
+forget, it then takes every version of each memory and every part of a split item. It also takes the
+scope that the term names, and pending writes.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ from hive.memory.deltas.bodies import EntityBody, LinkBody, LinkBodyV2
 from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind
 from hive.memory.deltas.log import Held, State
 from hive.memory.erasure.terms import Term, text_in
-from hive.node import views
 from hive.node.approvals.pending_writes import written_by
 from hive.node.erasure.split_items import is_part, item_of
+from hive.node.presentation import views
 from hive.policy.actions import Action
 from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.erasure.body_scan import scan_bodies

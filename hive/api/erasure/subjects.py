@@ -49,9 +49,9 @@ from hive.errors import ConfigError, HiveError, NotFound, StateError
 from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.erasure.terms import Term
-from hive.node import views
 from hive.node.approvals.pending_writes import written_by
 from hive.node.erasure.former_holders import former_holder_warnings
+from hive.node.presentation import views
 from hive.protocol.erasure.receipts import erasable
 from hive.protocol.policy.held_outcomes import HeldOutcome
 from hive.protocol.policy.held_writes import forget_of

@@ -30,7 +30,7 @@ from hive.memory.deltas.bodies import InvalidateBody, searchable_text
 from hive.memory.deltas.log import Held
 from hive.memory.proofs.bundle import DELTA_COUNT_MAX, PART_BYTES_MAX
 from hive.memory.proofs.lineage import write_lineage
-from hive.node import views
+from hive.node.presentation import views
 from hive.protocol.ports import StoreReader, all_cut_offs
 from hive.trust.capability import RECALL
 from hive.wire.ids import DeltaId, Inception

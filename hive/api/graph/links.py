@@ -30,7 +30,8 @@ from hive.memory.deltas.authority import has_authority
 from hive.memory.deltas.bodies import InvalidateBody, LinkBody, LinkBodyV2, content_of
 from hive.memory.deltas.delta import SALT_BYTES, Kind
 from hive.memory.deltas.log import Held
-from hive.node import clocks, views
+from hive.node import clocks
+from hive.node.presentation import views
 from hive.trust.capability import INVALIDATE, LINK
 
 

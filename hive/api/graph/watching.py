@@ -38,7 +38,7 @@ from hive.memory.deltas.bodies import (
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import Held, State
 from hive.memory.reissue import cited_parents
-from hive.node import views
+from hive.node.presentation import views
 from hive.protocol.ports import binding_forgets
 from hive.protocol.reach.kinds import RecallQuestion, pack_time
 from hive.search.backend import Query

@@ -14,7 +14,7 @@ from hive.api.memories.versions import live_memory
 from hive.memory.deltas.log import State
 from hive.memory.queries.filters import RecallFilter
 from hive.node.coordination.requests import is_coordinated
-from hive.node.views import View, content_in
+from hive.node.presentation.views import View, content_in
 from hive.wire.ids import DeltaId
 
 

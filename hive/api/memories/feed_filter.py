@@ -19,7 +19,7 @@ from hive.memory.deltas.log import Held
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.queries.where import flatten
-from hive.node import views
+from hive.node.presentation import views
 from hive.wire.ids import digest
 
 

@@ -13,7 +13,7 @@ import trio
 
 from hive.api.memories.selection import Rank, Remote, next_page
 from hive.memory.conversations import MESSAGE_KIND
-from hive.node.views import content_in
+from hive.node.presentation.views import content_in
 from hive.protocol.commands import Hit, Recall, Recalled
 from hive.search import relevance
 

@@ -25,8 +25,8 @@ from hive.memory.deltas.bodies import ForgetBody, LinkBody, LinkBodyV2, searchab
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.metadata import parse_metadata
-from hive.node import views
-from hive.node.row_epochs import NO_EPOCH
+from hive.node.presentation import views
+from hive.node.storage.row_epochs import NO_EPOCH
 from hive.protocol.ports import Row
 from hive.trust.capability import RECALL, covers_namespace
 

@@ -13,8 +13,8 @@ from hive.memory.deltas.bodies import Content
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.parts import listed_parts
-from hive.node import views
 from hive.node.erasure.split_items import is_part, item_of
+from hive.node.presentation import views
 from hive.wire.ids import DeltaId
 
 

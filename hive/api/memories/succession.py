@@ -17,7 +17,7 @@ from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.version_hints import hints_in, with_hints
 from hive.memory.life_cycle import Life
-from hive.node import views
+from hive.node.presentation import views
 from hive.protocol.erasure.deadlines import VERSION_COUNT_MAX
 from hive.wire.ids import DeltaId
 

@@ -20,9 +20,9 @@ from hive.api.governance import propose, read_index
 from hive.api.policy.changes import Changes, changes, exposed_conversations
 from hive.errors import NotFound, NotPermitted, QuorumNotMet, StateError
 from hive.memory.deltas.bodies import ForgetBody
-from hive.node import views
 from hive.node.approvals.pending_writes import written_by
-from hive.node.labels import NodeLabels
+from hive.node.presentation import views
+from hive.node.presentation.labels import NodeLabels
 from hive.policy.actions import COMMENT_BYTES_MAX, VOTE, WITHDRAW, Action, approver_of
 from hive.policy.model import ACTION_NAMES
 from hive.policy.table import overlaps

@@ -15,7 +15,7 @@ from hive.api.calls.results import HolderReport, PrefixReport, ReachReport
 from hive.api.calls.schema import Range
 from hive.errors import ConfigError, MalformedFrame
 from hive.memory.deltas.delta import Delta
-from hive.node.labels import NodeLabels
+from hive.node.presentation.labels import NodeLabels
 from hive.protocol.events import Evaluate
 from hive.protocol.reach.asker import Gather, Gathered
 from hive.protocol.reach.holder import Findings

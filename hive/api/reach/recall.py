@@ -14,7 +14,7 @@ from hive.api.reach.gathering import Gathering
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import Version, keeps_text_of, version_of, without_displaced
-from hive.node import views
+from hive.node.presentation import views
 from hive.protocol.commands import Recall, Recalled
 from hive.protocol.reach.kinds import WhereQuestion
 from hive.protocol.recall import select_hits

@@ -34,7 +34,7 @@ from hive.memory.parts import item_key
 from hive.memory.reissue import origins_of
 from hive.memory.scopes import segment_of
 from hive.node import clocks
-from hive.node.views import body_of, content_in
+from hive.node.presentation.views import body_of, content_in
 
 CLOCK_SKEW_MS_MAX: Final = 300_000
 """How far a timestamp, or a time derived from `now` or `ttl_s`, may be from the client's clock."""

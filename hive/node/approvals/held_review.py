@@ -59,8 +59,8 @@ from hive.node.facades.approvals import Approvals
 from hive.node.facades.history import History
 from hive.node.facades.retention import Retention
 from hive.node.identity.agents import Agents
-from hive.node.logs import Log
-from hive.node.waiting import Failures, delays_s
+from hive.node.monitoring.logs import Log
+from hive.node.runtime.waiting import Failures, delays_s
 from hive.policy.actions import Proposal, WriteRef
 from hive.protocol import refusals
 from hive.protocol.commands import Declined

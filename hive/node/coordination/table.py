@@ -27,9 +27,10 @@ from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import Version, key_digest, uncommitted_among
 from hive.memory.parts import is_adapter_namespace
 from hive.memory.reissue import first_signed_ms, origins_of
-from hive.node import clocks, views
+from hive.node import clocks
 from hive.node.coordination.outcomes import Outcome, is_removed
 from hive.node.coordination.requests import Coordinating, Ordering
+from hive.node.presentation import views
 from hive.policy.table import Period
 from hive.protocol.coordination.messages import ANY_REVISION, TTL_MS_MAX, Change, Status, Verb
 from hive.protocol.coordination.orderer import ENDED_KEPT_MS, LOCK_US

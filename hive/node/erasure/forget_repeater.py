@@ -11,11 +11,11 @@ from hive.errors import HiveError
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Kind
 from hive.memory.reissue import reissue_draft
-from hive.node import signing
 from hive.node.config import NodeConfig
 from hive.node.facades.all import Facades
+from hive.node.identity import signing
 from hive.node.identity.agents import Agents
-from hive.node.logs import Log
+from hive.node.monitoring.logs import Log
 from hive.node.runtime.driver import Driver
 from hive.protocol.commands import Author, Authored
 from hive.protocol.ports import CutOff, all_cut_offs

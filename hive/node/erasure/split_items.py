@@ -18,8 +18,8 @@ from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import Held, State
 from hive.memory.parts import PART_SUFFIX, item_key, parts_prefix
 from hive.memory.queries.filters import RecallFilter
-from hive.node import views
-from hive.node.lives import Lives
+from hive.node.memories.lives import Lives
+from hive.node.presentation import views
 from hive.node.runtime.followers.indexer import Indexer
 from hive.protocol.ports import all_cut_offs
 from hive.store.lmdb.store import LmdbStore

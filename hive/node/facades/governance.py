@@ -11,7 +11,7 @@ from hive.errors import StateError
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.facades.driving import Driving
-from hive.node.labels import listed_names
+from hive.node.presentation.labels import listed_names
 from hive.protocol.consensus.archive import next_page
 from hive.protocol.consensus.entries import Certified, Voter
 from hive.protocol.consensus.finality import Past

@@ -1,4 +1,7 @@
-"""Deltas as users see them, with their provenance. `hive.node.views` defines the keys."""
+"""Deltas as users see them, with their provenance.
+
+`hive.node.presentation.views` defines the keys.
+"""
 
 from __future__ import annotations
 
@@ -8,9 +11,9 @@ from hive.memory.deltas.log import Held
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.deltas.receipt import stored_receipt
 from hive.memory.proofs.fork import ForkProof
-from hive.node import views
-from hive.node.memory_cache import DecodedMemory
-from hive.node.views import View
+from hive.node.memories.memory_cache import DecodedMemory
+from hive.node.presentation import views
+from hive.node.presentation.views import View
 from hive.protocol.core import Core
 
 

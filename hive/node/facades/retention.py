@@ -7,7 +7,8 @@ from collections.abc import Callable
 from hive.memory.deltas.delta import Header
 from hive.memory.deltas.expiry import has_expired
 from hive.memory.deltas.log import Held
-from hive.node import clocks, views
+from hive.node import clocks
+from hive.node.presentation import views
 from hive.protocol.erasure.deadlines import may_expire
 from hive.protocol.peer import Peer
 from hive.protocol.recall import is_recallable

@@ -17,7 +17,7 @@ from typing import Final
 
 from hive.memory.conversations import MESSAGE_KIND
 from hive.memory.deltas.bodies import Content
-from hive.node.views import PAGE_COUNT, content_in
+from hive.node.presentation.views import PAGE_COUNT, content_in
 from hive.protocol.ports import PutMeta, StoreReader
 from hive.wire.ids import DeltaId
 

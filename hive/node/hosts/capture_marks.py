@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from hive.memory.conversations import is_conversations
-from hive.node.views import content_in, log_of
+from hive.node.presentation.views import content_in, log_of
 from hive.protocol.ports import PutMeta, StoreReader
 
 DESTINATIONS_META: Final = "captured-marks"

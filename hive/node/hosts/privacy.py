@@ -12,7 +12,7 @@ from typing import cast
 from hive.errors import NotPermitted
 from hive.memory.conversations import is_conversations
 from hive.memory.projects import CONVERSATIONS
-from hive.node.admission import Admitting
+from hive.node.memories.admission import Admitting
 from hive.policy.table import overlaps
 from hive.trust.capability import RECALL, covers_namespace
 from hive.trust.records import NodeRecord

@@ -22,8 +22,6 @@ from hive.errors import HiveError, StateError
 from hive.memory.deltas.delta import Header
 from hive.memory.deltas.log import State
 from hive.memory.projects import ANNOUNCEMENTS, CONVERSATIONS
-from hive.node import views
-from hive.node.committing import commit_in_order
 from hive.node.config import NodeConfig
 from hive.node.home import ORG, Home
 from hive.node.hosts.project_table import (
@@ -37,7 +35,9 @@ from hive.node.hosts.project_table import (
 )
 from hive.node.hosts.repositories import Repository
 from hive.node.identity.agents import Agents
-from hive.node.logs import Log
+from hive.node.monitoring.logs import Log
+from hive.node.presentation import views
+from hive.node.runtime.committing import commit_in_order
 from hive.protocol.core import OwnNode
 from hive.protocol.ports import PutMeta, noted
 from hive.protocol.state.access_policy import AccessPolicy

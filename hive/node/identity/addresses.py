@@ -25,7 +25,7 @@ from hive.custody.signer import Signer
 from hive.lazy_dataclass import dataclass
 from hive.node.config import NodeConfig
 from hive.node.identity.records import peer_record
-from hive.node.logs import Log
+from hive.node.monitoring.logs import Log
 from hive.node.network.peer_cache import RESOLVE_TIMEOUT_S
 from hive.node.network.sockets import SOCKETS, BoundCarrier
 from hive.protocol.commands import Announce, Answer, Command

@@ -21,8 +21,9 @@ from typing import Final, Protocol
 
 from hive.custody.file import FileKeyring
 from hive.errors import HiveError, NotPermitted
-from hive.node import clocks, signing
+from hive.node import clocks
 from hive.node.facades.network import Network
+from hive.node.identity import signing
 from hive.node.identity.records import (
     datagram_renewed,
 )

@@ -16,10 +16,11 @@ from functools import partial
 from hive.custody.file import FileKeyring
 from hive.custody.signer import CustodyUnavailable
 from hive.errors import StateError
-from hive.node import clocks, signing
+from hive.node import clocks
 from hive.node.home import AGENT_PREFIX, SESSION_PREFIX, make_pair
-from hive.node.logs import Log
-from hive.node.signers import Signers
+from hive.node.identity import signing
+from hive.node.identity.signers import Signers
+from hive.node.monitoring.logs import Log
 from hive.protocol.attestation.record_sync import RecordSync
 from hive.protocol.core import Core
 from hive.trust.crypto.keys import SEED_BYTES

@@ -64,4 +64,4 @@ class Item(NamedTuple):
     namespaces: tuple[str, ...] = ()
     """Namespaces in which the node itself writes."""
     place: str = ""
-    """For an item with text: the class in `hive.node.text_places` that erases or reports it."""
+    """For an item with text: the class in `text_places` that erases or reports it."""

@@ -8,10 +8,10 @@ from typing import Final
 import trio
 
 from hive.errors import StateError
-from hive.node.labels import NodeLabels
 from hive.node.network.peer_cache import PeerCache
+from hive.node.presentation.labels import NodeLabels
+from hive.node.presentation.views import View
 from hive.node.runtime.driver import Driver
-from hive.node.views import View
 from hive.protocol.consensus.members import Member
 from hive.protocol.seals.head_collection import CollectedHeads, CollectHeads
 from hive.trust.records import (

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from hive.node.labels import full_label, listed_names
 from hive.node.monitoring.lost_voters import is_replaced
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.labels import full_label, listed_names
+from hive.node.presentation.views import View
 from hive.trust.identity.clones import clones_in, sources_of
 from hive.trust.records import RevocationRecord
 from hive.trust.revocation import ROTATED

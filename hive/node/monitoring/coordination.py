@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hive.node.coordination.lost_tables import is_damaged, was_lost_recently
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.protocol.coordination.replica import SOLO
 
 

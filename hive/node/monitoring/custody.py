@@ -11,7 +11,7 @@ from hive.custody.location import Location
 from hive.custody.signer import WrongPin
 from hive.federation.file import current_issuers
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.views import View
 
 TOKEN_NOTICE_S: Final = 7 * 86_400
 

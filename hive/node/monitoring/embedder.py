@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.protocol.ports import Row
 from hive.search.embedders.errors import ModelUnavailable
 from hive.search.entries import entry_of

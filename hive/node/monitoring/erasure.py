@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.views import View
 
 
 def status(node: Node) -> View:

@@ -12,10 +12,10 @@ from typing import Final, NamedTuple
 
 from hive.federation.file import newest, orgs_of
 from hive.node import clocks
-from hive.node.labels import NodeLabels, listed_names
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.labels import NodeLabels, listed_names
+from hive.node.presentation.views import View
 from hive.protocol.consensus.entries import Voter
 from hive.protocol.consensus.roster import RosterEntry
 from hive.protocol.membership.place import Place

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from hive.federation.file import holds_root
-from hive.node.labels import full_label, listed_names
 from hive.node.node import Node
+from hive.node.presentation.labels import full_label, listed_names
 from hive.protocol.consensus.entries import Voter
 from hive.trust.identity.clones import clones_in, sources_of
 from hive.trust.records import NodeRecord

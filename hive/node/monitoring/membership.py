@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.protocol import refusals
 from hive.trust.identity.departures import Departure
 from hive.wire.clock import iso_time

@@ -9,7 +9,7 @@ from hive.federation.renewal import WARNING_MS
 from hive.node import clocks
 from hive.node.monitoring import renewals
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.trust.records import DAY_MS, IssuerRecord
 
 WAY_OUT: Final = (

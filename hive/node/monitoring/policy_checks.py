@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.policy import dead_rules
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hive.errors import ConfigError
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.store.postgres.progress import is_attached
 
 

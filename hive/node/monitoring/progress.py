@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from typing import Final
 
 from hive.node import clocks
-from hive.node.labels import NodeLabels, listed_names
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.labels import NodeLabels, listed_names
+from hive.node.presentation.views import View
 from hive.protocol.state.stalls import Work
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId, peer_id

@@ -7,9 +7,9 @@ import shlex
 from hive.federation.file import current_orgs, holds_root
 from hive.memory.deltas.delta import Kind
 from hive.node import clocks
-from hive.node.labels import NodeLabels, listed_names
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.labels import NodeLabels, listed_names
+from hive.node.presentation.views import View
 from hive.protocol.ports import all_cut_offs
 from hive.trust.identity.clones import sources_of
 from hive.trust.records import NodeRecord

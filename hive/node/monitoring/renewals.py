@@ -9,7 +9,7 @@ from hive.federation.unattended import holders_of
 from hive.node.home import ISSUER, ORG
 from hive.node.issuer.schedule import scheduled_until_ms
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.trust.records import DAY_MS, IssuerRecord, OrgRecord, RootRecord
 from hive.wire.clock import iso_time
 

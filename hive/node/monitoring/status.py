@@ -10,7 +10,6 @@ from hive.errors import StoreError
 from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, ending, revoked_issuers
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.node import clocks
-from hive.node.labels import NodeLabels
 from hive.node.monitoring import (
     clones,
     custody,
@@ -29,7 +28,8 @@ from hive.node.monitoring import (
 from hive.node.monitoring.embedder import embedder_status
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.labels import NodeLabels
+from hive.node.presentation.views import View
 from hive.protocol import refusals
 from hive.protocol.authoring import log_ahead
 from hive.protocol.persistence.damage import damaged_records

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from hive.node.labels import NodeLabels
 from hive.node.node import Node
-from hive.node.views import View
+from hive.node.presentation.labels import NodeLabels
+from hive.node.presentation.views import View
 from hive.protocol.membership.hierarchy import Hierarchy
 from hive.protocol.membership.messages import Standing
 from hive.protocol.membership.place import Level, Place

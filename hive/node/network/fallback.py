@@ -24,7 +24,7 @@ import trio
 
 from hive.errors import TransportError
 from hive.node import clocks
-from hive.node.logs import Log
+from hive.node.monitoring.logs import Log
 from hive.node.network.datagrams import Datagrams
 from hive.node.network.reachability import isolation, source_for
 from hive.protocol import events as ev

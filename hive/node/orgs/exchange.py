@@ -20,7 +20,7 @@ from hive.lazy_dataclass import dataclass
 from hive.node.facades.all import Facades
 from hive.node.issuer.client import exchange
 from hive.node.issuer.messages import EnrolmentReply
-from hive.node.logs import Log
+from hive.node.monitoring.logs import Log
 from hive.node.orgs.addresses import MemberAddresses
 from hive.node.orgs.ledger import RequestLedger, now_ms
 from hive.node.orgs.messages import (

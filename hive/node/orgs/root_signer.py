@@ -24,8 +24,9 @@ from hive.federation.cards import ROOT_KEY, make_card
 from hive.federation.file import Founded
 from hive.federation.requests import ROOT, Request, Tally, Vote
 from hive.federation.unattended import holders_of, require_plain_renewal
-from hive.node import clocks, signing
-from hive.node.committing import commit_in_order
+from hive.node import clocks
+from hive.node.identity import signing
+from hive.node.runtime.committing import commit_in_order
 from hive.protocol.ports import PutMeta
 from hive.protocol.state.confirmation import Confirmation
 from hive.store.lmdb.store import LmdbStore

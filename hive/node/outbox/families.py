@@ -15,7 +15,7 @@ from hive.memory.deltas.bodies import InvalidateBody
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.version_hints import FIRST_BYTES
 from hive.memory.life_cycle import Invalidation, Life, Provisional, Version, with_provisional
-from hive.node.lives import Lives
+from hive.node.memories.lives import Lives
 from hive.protocol.policy.queued_writes import Queued
 from hive.trust.capability import covers_namespace
 from hive.wire.clock import HLC_MAX

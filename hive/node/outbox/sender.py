@@ -29,13 +29,13 @@ from hive.memory.life_cycle import Version, is_overtaken
 from hive.memory.moved import with_new_ends
 from hive.memory.reissue import first_signed_ms, reissue_draft
 from hive.node import clocks
-from hive.node.admission import Admitting, require_admissible
 from hive.node.approvals.held_review import Reviewing
 from hive.node.approvals.pending_writes import request_approval
 from hive.node.erasure.remains import remains_of, versions_of
 from hive.node.facades.network import Network
 from hive.node.hosts.capture_history import is_captured
 from hive.node.hosts.privacy import require_private
+from hive.node.memories.admission import Admitting, require_admissible
 from hive.node.outbox.queue import FORGOTTEN_CONFLICT, Outbox
 from hive.protocol import refusals
 from hive.protocol.commands import Author, Declined

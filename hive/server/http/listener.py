@@ -28,7 +28,7 @@ from hive.api.service import Api
 from hive.errors import ConfigError, TransportError
 from hive.node import clocks
 from hive.node.config import NodeConfig
-from hive.node.logs import Log
+from hive.node.monitoring.logs import Log
 from hive.node.node import Node
 from hive.server.control import BACKLOG_COUNT, DESCRIPTOR_SHARE, LAST_ANSWERS_S
 from hive.server.http.app import open_app

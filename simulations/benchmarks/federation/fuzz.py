@@ -34,7 +34,7 @@ from hive.client.client import Client, connect
 from hive.errors import HiveError
 from hive.node import clocks, config
 from hive.node.home import Home
-from hive.node.logs import Log
+from hive.node.monitoring.logs import Log
 from hive.node.node import Node, running
 from hive.protocol import events as ev
 from hive.transport.datagrams.events import Outgoing, Transmit

@@ -9,7 +9,7 @@ import pytest
 from hive.client.client import connect
 from hive.errors import ConfigError, TransportError
 from hive.node.home import initialise
-from hive.node.views import content_digest
+from hive.node.presentation.views import content_digest
 
 
 def test_a_single_id_in_place_of_a_list_gets_a_clear_error(tmp_path: Path) -> None:

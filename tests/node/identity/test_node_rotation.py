@@ -15,8 +15,9 @@ from node_world import Living, address, federation, found, living, run, settled,
 
 from hive.api.admin import identities
 from hive.errors import NotPermitted, Refused, StateError, TransportError
-from hive.node import clocks, seals
+from hive.node import clocks
 from hive.node.home import Home, initialise
+from hive.node.identity import seals
 from hive.node.identity.rotation import member
 from hive.node.issuer.cosigning import LATE_MS_MAX, countersigned, end_of
 from hive.node.issuer.enrolment import join

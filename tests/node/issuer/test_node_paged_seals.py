@@ -13,9 +13,9 @@ from hive.federation.ceremony import combine_ceremony, sign_ceremony
 from hive.federation.file import read_revocation
 from hive.federation.seal_files import without_pages
 from hive.memory.proofs.bundle import verify_bundle
-from hive.node import seals, signing
 from hive.node.first_node import open_founder
 from hive.node.home import Home, initialise
+from hive.node.identity import seals, signing
 from hive.node.issuer.enrolment import join
 from hive.trust.records import PagedRevocation, RevocationRecord
 from hive.wire.version import NEW_FORMATS

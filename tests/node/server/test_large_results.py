@@ -14,7 +14,7 @@ from hive.api.admin import data
 from hive.api.calls import pacing
 from hive.api.memories import reading
 from hive.graph import queries
-from hive.node import views
+from hive.node.presentation import views
 from hive.server.mcp import fitting
 from hive.store.lmdb.store import LmdbStore
 
@@ -44,7 +44,7 @@ def work(ids, monkeypatch):
 
         return wrapper
 
-    monkeypatch.setattr("hive.node.pacing.SLICE_S", 0)
+    monkeypatch.setattr("hive.node.runtime.pacing.SLICE_S", 0)
     monkeypatch.setattr(pacing, "TEXT_SLICE", 12 * SIZE)
     monkeypatch.setattr("hive.node.runtime.driver.YIELD_AFTER_US", 0)
     encode = counted(pacing.encode_json, lambda text: len(text) // SIZE)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hive.node import clocks
 from hive.node.facades.diagnostics import holders, policy
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.protocol.peer import Peer
 
 

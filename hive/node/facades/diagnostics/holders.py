@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from hive.node.facades.history import foreign_data
-from hive.node.views import View
+from hive.node.presentation.views import View
 from hive.protocol.erasure.legacy_forgets import LegacyForgets
 from hive.protocol.peer import Peer
 from hive.wire.version import EXTENSIONS, OWN_AUTHORITY

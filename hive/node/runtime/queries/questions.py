@@ -24,11 +24,11 @@ from hive.graph.partial import statements
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import State
 from hive.node import clocks
+from hive.node.presentation.views import is_damaged
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.runtime.followers.vectoriser import Vectoriser
 from hive.node.runtime.queries.aggregator import Aggregator
-from hive.node.views import is_damaged
 from hive.protocol.aggregates.holder import Compute
 from hive.protocol.events import Evaluate
 from hive.protocol.reach.holder import Evaluated, Findings

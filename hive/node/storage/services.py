@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from hive.node.embedding import Embedding
     from hive.node.erasure.eraser import Eraser
-    from hive.node.recall import Recaller
-    from hive.node.row_epochs import RowEpochs
+    from hive.node.memories.embedding import Embedding
+    from hive.node.memories.recall import Recaller
     from hive.node.runtime.followers.vectoriser import Vectoriser
     from hive.node.runtime.maintenance.postgres_follower import PostgresFollower
     from hive.node.runtime.maintenance.scrubber import Scrubber
     from hive.node.runtime.queries.questions import Questions
+    from hive.node.storage.row_epochs import RowEpochs
 
 
 class StorageServices:

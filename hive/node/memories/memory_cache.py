@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from hive.memory.deltas.bodies import Body, Content, content_of
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.receipt import parse_receipt_untrusted
-from hive.node import views
+from hive.node.presentation import views
 
 BYTES_MAX: Final = 12 * 2**20
 ENTRY_BYTES: Final = 2_500

@@ -23,9 +23,9 @@ from hive.node import clocks
 from hive.node.erasure.split_items import Item, Memories, pieces_of
 from hive.node.facades.rendering import Renderer
 from hive.node.facades.retention import Retention
-from hive.node.pacing import paced_map
-from hive.node.storage import StorageServices
-from hive.node.views import View
+from hive.node.presentation.views import View
+from hive.node.runtime.pacing import paced_map
+from hive.node.storage.services import StorageServices
 from hive.protocol.commands import Recall, Recalled
 from hive.protocol.core import OwnNode
 from hive.protocol.policy.queued_writes import Queued

@@ -27,7 +27,7 @@ from hive.node.inventory.stored import meta_that_is
 from hive.node.outbox.families import Families
 from hive.node.outbox.queue import Outbox
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
-from hive.node.storage import StorageServices
+from hive.node.storage.services import StorageServices
 from hive.protocol.erasure.receipts import Progress, erasable
 from hive.protocol.policy.queued_writes import outbox_as_in
 from hive.protocol.policy.retirement import PURGED, tombstones

@@ -27,7 +27,7 @@ from hive.memory.deltas.tasks import task_of
 from hive.memory.proofs.fork import ForkProof
 from hive.memory.reissue import cited_parents, origins_of
 from hive.node import clocks
-from hive.node.labels import NodeLabels
+from hive.node.presentation.labels import NodeLabels
 from hive.protocol.core import Core
 from hive.protocol.membership.place import Place
 from hive.protocol.ports import StoreReader, binding_forgets, is_dropped

@@ -23,12 +23,12 @@ from hive.node.network.fallback import FallbackDatagrams
 from hive.node.network.first_catch_up import FirstCatchUp
 from hive.node.network.links import Links, free_port_like
 from hive.node.network.peer_cache import OrgPeers, PeerCache
+from hive.node.network.presets import datagram_config, link_config, stream_config
 from hive.node.network.sockets import SOCKETS, BoundCarrier
 from hive.node.network.trust_lookup import TrustLookup
-from hive.node.presets import datagram_config, link_config, stream_config
 from hive.node.runtime.maintenance.replication_lag import sample_lag
-from hive.node.storage import StorageServices
-from hive.node.waiting import Failures
+from hive.node.runtime.waiting import Failures
+from hive.node.storage.services import StorageServices
 from hive.node.workloads.messages import WorkloadRequest
 from hive.node.workloads.service import Workloads
 from hive.protocol.commands import Join, Leave

@@ -1,0 +1,1 @@
+"""Checks a memory before it is written, and reads and recalls stored ones."""

@@ -1,0 +1,1 @@
+"""Turns deltas, records and identities into the values that users see."""
