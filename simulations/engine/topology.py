@@ -19,6 +19,19 @@ MATRIX_SITES_MAX: Final = 4_096
 REGIONS: Final = ("eu", "us", "ap")
 ONE_WAY_US: Final = ((0, 42_000, 110_000), (42_000, 0, 85_000), (110_000, 85_000, 0))
 """One-way latencies between the three regions: half of typical public-cloud round trips."""
+ON_ONE_CONTINENT_US: Final = 10_000
+
+
+def default_one_way_us(region_count: int) -> tuple[tuple[int, ...], ...]:
+    """Latencies between regions that lie on the three continents of `ONE_WAY_US` in turn."""
+    regions, count = range(region_count), len(ONE_WAY_US)
+    return tuple(
+        tuple(
+            0 if a == b else ONE_WAY_US[a % count][b % count] or ON_ONE_CONTINENT_US
+            for b in regions
+        )
+        for a in regions
+    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from typing import Final
 
 _NAME: Final = re.compile(r'^\s*"((?:[^"\\]|\\.)*)":')
 
 
 def line_of(text: str, section: str, *keys: str) -> int:
-    """The line of the first of `keys` in a section ("" for none), else of the section, else 0."""
+    """The line of the first of `keys` in a section ("" for none), else of the section, else 0.
+
+    The second table of the TOML array `[[events]]` is the section `events.2`.
+    """
     is_json = text.lstrip().startswith("{")
     return (_in_json if is_json else _in_toml)(text, section, keys)
 
 
 def _in_toml(text: str, section: str, keys: tuple[str, ...]) -> int:
     here, found = "", 0
+    counts: Counter[str] = Counter()
     dotted = tuple(f"{section}.{key}" for key in keys)
     for number, line in enumerate(text.splitlines(), 1):
         bare = line.split("#")[0].strip()
@@ -23,6 +28,10 @@ def _in_toml(text: str, section: str, keys: tuple[str, ...]) -> int:
         if bare.startswith("["):
             here = bare.strip("[]").strip().strip("\"'")
             is_named = here == section if section else here in keys
+            if bare.startswith("[["):
+                counts[here] += 1
+                here = f"{here}.{counts[here]}"
+                is_named |= here == section
             found = found or (number if is_named else 0)
         elif name in (keys if here == section else () if here else dotted):
             return number

@@ -6,7 +6,7 @@ import hashlib
 import json
 import tomllib
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, field, fields, replace
+from dataclasses import asdict, dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -14,11 +14,13 @@ from hive.errors import ConfigError
 from hive.memory.namespaces import is_namespace
 from hive.trust.records import KEY_COUNT_MAX
 
+from ..engine.protocol_settings import ProtocolSettings
 from ..engine.randomness import MILLION
-from ..engine.topology import ONE_WAY_US, REGIONS, matrix_of_round_trips
+from ..engine.topology import REGIONS, matrix_of_round_trips
 from ..nodes.features import FAULTS, OTHER_FAULTS, ClientSettings
 from ..nodes.script import EXITS, NODES, REVOCATION_VERBS
 from ..peers.faults.byzantine import LIES
+from ..peers.faults.planned import EVENT_FAULTS, PlannedEvent
 from ..peers.faults.swarm import DRAWS
 from ..peers.governance.policies import RACE_PHASE_S_MIN
 from ..peers.governance.settings import GOVERNANCE_SITUATIONS, GovernanceSettings
@@ -37,6 +39,9 @@ from .revocations import REVOCATION_SITUATIONS
 
 SCENARIOS: Final = Path(__file__).parents[1] / "scenarios"
 NODE_COUNT_MAX: Final = 1_000
+"""The most nodes at the level `peers`."""
+FLEET_NODE_COUNT_MAX: Final = 1_000_000
+LEVELS: Final = ("peers", "fleet")
 SKEW_MAX: Final = 3
 NETWORKS: Final = ("lan", "internet")
 UNDRAWN: Final = (
@@ -66,6 +71,7 @@ OCCURRENCES: Final = (
     *YEAR_SITUATIONS,
     *(name for name in (*FAULTS, *EXITS, *OTHER_FAULTS) if name not in SITUATIONS),
     *REVOCATION_VERBS,
+    *(name for name in EVENT_FAULTS if name not in SITUATIONS),
 )
 """The names that `occurs` accepts."""
 
@@ -74,12 +80,15 @@ OCCURRENCES: Final = (
 class WorldConfig:
     """The `[world]` section of a scenario: the nodes and their network."""
 
+    level: str = "peers"
+    """The simulator that runs the scenario, unless `[clients]` asks for whole nodes."""
     nodes: int = 5
     """The number of nodes. Each organisation's first node is its issuer. Runs are slow above 60."""
     orgs: tuple[str, ...] = ("acme", "bell")
     """The names of the organisations, which are assigned to the nodes in turn."""
+    org_sizes: tuple[int, ...] = ()
+    """The number of nodes of each organisation. If empty, `org_skew` decides."""
     regions: tuple[str, ...] = REGIONS
-    """Names of at most three regions."""
     clusters: int = 3
     zones: int = 3
     """The total number of clusters, assigned to the regions in turn, and the zones per cluster."""
@@ -102,9 +111,14 @@ class WorldConfig:
     """The share of seeds on the current formats. With voters, `pruned_percent` decides instead."""
 
     def __post_init__(self) -> None:
-        if not 1 <= len(self.orgs) <= self.nodes <= NODE_COUNT_MAX:
+        if self.level not in LEVELS:
+            hint = "whole nodes run only scenarios with [clients]"
+            raise ConfigError(f"level must be {' or '.join(LEVELS)}", hint=hint)
+        if self.org_sizes:
+            self._check_org_sizes()
+        if not 1 <= len(self.orgs) <= self.nodes <= FLEET_NODE_COUNT_MAX:
             raise ConfigError(
-                f"nodes must be between the number of orgs and {NODE_COUNT_MAX}",
+                f"nodes must be between the number of orgs and {FLEET_NODE_COUNT_MAX}",
                 hint="each org's issuer needs its own node",
             )
         for name in ("orgs", "regions"):
@@ -114,11 +128,13 @@ class WorldConfig:
             if "/" in org or org == COMMONS or not is_namespace(org):
                 hint = "the name is also a namespace: use lower-case letters, digits and dashes"
                 raise ConfigError(f"orgs: {org!r} is not a valid organisation name", hint=hint)
-        if not 1 <= len(self.regions) <= min(self.clusters, len(ONE_WAY_US)) or self.zones < 1:
+        if not 1 <= len(self.regions) <= self.clusters:
             raise ConfigError(
-                f"regions must be 1 to {len(ONE_WAY_US)} and no more than clusters",
+                "regions must be at least 1 and no more than clusters",
                 hint="every region needs a cluster",
             )
+        if self.zones < 1:
+            raise ConfigError("zones must be at least 1", hint="every node needs a zone")
         if self.cells < 1:
             raise ConfigError("cells must be at least 1", hint="every node needs a cell")
         if self.network not in NETWORKS:
@@ -131,6 +147,18 @@ class WorldConfig:
         _require_between(self, "cluster_skew", 0, SKEW_MAX)
         _require_between(self, "root_holders", 1, KEY_COUNT_MAX)
         _require_between(self, "upgraded_percent", 0, 100)
+
+    def _check_org_sizes(self) -> None:
+        sizes = self.org_sizes
+        if len(sizes) != len(self.orgs):
+            raise ConfigError(f"org_sizes has {len(sizes)} sizes for {len(self.orgs)} orgs")
+        if min(sizes) < 1:
+            raise ConfigError("org_sizes must each be at least 1", hint="an issuer needs a node")
+        if sum(sizes) != self.nodes:
+            said = f"org_sizes add up to {sum(sizes)}, but nodes is {self.nodes}"
+            raise ConfigError(said, hint="remove the key nodes")
+        if self.org_skew:
+            raise ConfigError("org_skew cannot be combined with org_sizes")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -213,6 +241,8 @@ class Scenario:
     phases: PhaseConfig = field(default_factory=PhaseConfig)
     users: UserConfig = field(default_factory=UserConfig)
     faults: tuple[tuple[str, float], ...] = ()
+    events: tuple[PlannedEvent, ...] = ()
+    protocol: ProtocolSettings = field(default_factory=ProtocolSettings)
     liars: LiarConfig = field(default_factory=LiarConfig)
     governance: GovernanceSettings = field(default_factory=GovernanceSettings)
     durability: DurabilitySettings = field(default_factory=DurabilitySettings)
@@ -246,6 +276,7 @@ _SECTIONS: Final[dict[str, type]] = {
     "shape": ShapeConfig,
     "phases": PhaseConfig,
     "users": UserConfig,
+    "protocol": ProtocolSettings,
     "liars": LiarConfig,
     "governance": GovernanceSettings,
     "durability": DurabilitySettings,
@@ -254,7 +285,7 @@ _SECTIONS: Final[dict[str, type]] = {
     "years": YearSettings,
     "clients": ClientSettings,
 }
-_OTHERS: Final = ("about", "exercises", "occurs", "faults", "residency")
+_OTHERS: Final = ("about", "exercises", "occurs", "faults", "events", "residency")
 _SWITCHES: Final = {
     "shape": "nodes_max",
     "governance": "voters",
@@ -264,7 +295,7 @@ _SWITCHES: Final = {
     "clients": "length",
 }
 """For each table, the key that enables it. While that key is 0, the others have no effect."""
-_NOT_DRAWN: Final = ("regions", "zones", "loss", "upgraded_percent")
+_NOT_DRAWN: Final = ("level", "regions", "zones", "loss", "upgraded_percent")
 """The keys of `[world]` that also apply to a drawn shape."""
 _KINDS: Final = {
     bool: "true or false",
@@ -309,8 +340,10 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
     file = _File(name, text)
     file.refuse_unknown(data, {*_SECTIONS, *_OTHERS}, "")
     parts = {
-        section: _build_section(file, cls, data, section) for section, cls in _SECTIONS.items()
+        section: _build_section(file, cls, file.table(data, section), section)
+        for section, cls in _SECTIONS.items()
     }
+    events = _events(file, data, parts["world"], parts["phases"])
     about, faults = data.get("about", ""), _fault_probabilities(file, data)
     exercises = _names(file, data, "exercises", PROMISES)
     occurs = _names(file, data, "occurs", OCCURRENCES)
@@ -322,14 +355,10 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
     if parts["governance"].races and parts["phases"].inject_s < RACE_PHASE_S_MIN:
         said = f"a policy race needs inject_s of at least {RACE_PHASE_S_MIN}"
         raise file.wrong(said, "phases", "inject_s")
-    if parts["years"].count and (problem := _years_problem(parts, faults, residency)):
+    if parts["years"].count and (problem := _years_problem(parts, faults, events, residency)):
         raise file.wrong(problem, "years", "count")
-    if parts["shape"].nodes_max and (problem := _shape_problem(parts, residency)):
+    if parts["shape"].nodes_max and (problem := _shape_problem(parts, events, residency)):
         raise file.wrong(problem, "shape", "nodes_max")
-    if parts["clients"].length and (faults or residency or not _suits_clients(parts)):
-        said = "clients run on a fixed federation, and cannot be combined with other settings"
-        hint = "start from `hive simulate template life-cycle`, and change only [clients]"
-        raise file.wrong(said, "clients", "length", hint=hint)
     if not isinstance(about, str):
         raise file.wrong("about must be a string", "", "about")
     try:
@@ -337,6 +366,7 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
             name=name,
             about=about,
             faults=faults,
+            events=events,
             exercises=exercises,
             occurs=occurs,
             residency=residency,
@@ -344,16 +374,68 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
         )
     except ConfigError as error:
         raise file.wrong(str(error), "liars", "count", hint=error.hint) from None
-    return _with_matrix(file, scenario, folder)
+    scenario = _with_matrix(file, scenario, folder)
+    if scenario.clients.length:
+        _check_whole_nodes(file, scenario)
+    return scenario
 
 
-def _suits_clients(parts: Mapping[str, Any]) -> bool:
+def changed_settings(scenario: Scenario, base: Scenario | None = None) -> list[str]:
+    """The settings that differ from `base` or the defaults, so that a level can refuse them.
+
+    Examples: `governance.voters`, `faults.crash`, `events.outage`, `residency.commons/eu`.
+    """
+    usual = tables_of(base or Scenario(name=""))
+    found = [
+        f"{section}.{key}"
+        for section, values in tables_of(scenario).items()
+        for key, value in values.items()
+        if value != usual[section][key]
+    ]
+    found += ["world.matrix"] if scenario.matrix_text else []
+    found += [f"faults.{name}" for name, share in scenario.faults if share]
+    found += dict.fromkeys(f"events.{event.fault}" for event in scenario.events)
+    return found + [f"residency.{prefix}" for prefix, _ in scenario.residency]
+
+
+def _check_whole_nodes(file: _File, scenario: Scenario) -> None:
     orgs = tuple(dict.fromkeys(name.partition("-")[0] for name in NODES))
-    fixed = {"world": WorldConfig(nodes=len(NODES), orgs=orgs), "clients": parts["clients"]}
-    return parts == {name: cls() for name, cls in _SECTIONS.items()} | fixed
+    world = WorldConfig(nodes=len(NODES), orgs=orgs)
+    fixed = Scenario(name="", world=world, clients=scenario.clients)
+    if refused := changed_settings(scenario, fixed):
+        said = f"clients run on a fixed federation: whole nodes cannot model {', '.join(refused)}"
+        hint = "start from `hive simulate template life-cycle`, and change only [clients]"
+        raise file.wrong(said, "clients", "length", hint=hint)
 
 
-def _shape_problem(parts: Mapping[str, Any], residency: object) -> str:
+def _events(
+    file: _File, data: Mapping[str, Any], world: WorldConfig, phases: PhaseConfig
+) -> tuple[PlannedEvent, ...]:
+    given = data.get("events", [])
+    if not isinstance(given, list) or not all(isinstance(each, dict) for each in given):
+        hint = "start each event with [[events]]"
+        raise file.wrong("events must be a list of tables", "", "events", hint=hint)
+    events = []
+    for number, table in enumerate(given, 1):
+        section = f"events.{number}"
+        event: PlannedEvent = _build_section(file, PlannedEvent, table, section)
+        for key, known in (("region", world.regions), ("org", world.orgs)):
+            if (name := getattr(event, key)) and name not in known:
+                hint = f"one of: {', '.join(known)}"
+                raise file.wrong(f"unknown {key} {name!r}", section, key, hint=hint)
+        if (end_s := event.at_s + max(1, event.for_s)) > phases.inject_s:
+            said = f"the {event.fault} does not end within the {phases.inject_s} s of inject_s"
+            hint = f"set phases.inject_s to at least {end_s}"
+            raise file.wrong(said, section, "at_s", "for_s", hint=hint)
+        events.append(event)
+    return tuple(events)
+
+
+def _shape_problem(
+    parts: Mapping[str, Any], events: Iterable[PlannedEvent], residency: object
+) -> str:
+    if parts["world"].org_sizes or any(event.region or event.org for event in events):
+        return "a drawn shape cannot be combined with org_sizes, or an event's region or org"
     governance = parts["governance"]
     if parts["shape"].nodes_min < max(governance.voters, parts["liars"].count + 1):
         return "nodes_min must be at least the number of voters, and above that of liars"
@@ -457,39 +539,49 @@ def _with_matrix(file: _File, scenario: Scenario, folder: Path) -> Scenario:
     return replace(scenario, matrix_text=table)
 
 
-def _build_section(file: _File, cls: type, data: Mapping[str, Any], section: str) -> Any:
+def _build_section(file: _File, cls: type, given: dict[str, Any], section: str) -> Any:
     """Builds one section. Its class's error messages must start with the invalid key."""
-    given = file.table(data, section)
     names = {_USERS.get(key, key): key for key in given} if section == "users" else {}
     given = {_USERS.get(key, key) if names else key: value for key, value in given.items()}
     defaults = {each.name: each.default for each in fields(cls)}
     file.refuse_unknown(given, set(defaults), section)
     for key, value in given.items():
         given[key] = _converted(file, section, names.get(key, key), value, type(defaults[key]))
+    implied = _implied_by(given) if section == "world" else {}
     try:
-        return cls(**given)
+        return cls(**(implied | given))
     except ConfigError as error:
         said = str(error)
         wrong = next((key for key in given if said.startswith(_USER_KEYS.get(key, key))), "")
         raise file.wrong(said, section, names.get(wrong, wrong), hint=error.hint) from None
 
 
+def _implied_by(world: Mapping[str, Any]) -> dict[str, Any]:
+    """The defaults of `[world]` that follow from its other keys."""
+    implied: dict[str, Any] = {"clusters": max(len(REGIONS), len(world.get("regions", ())))}
+    if sizes := world.get("org_sizes"):
+        implied["nodes"] = sum(sizes)
+        implied["orgs"] = tuple(f"org-{number + 1}" for number in range(len(sizes)))
+    return implied
+
+
 def _converted(file: _File, section: str, key: str, value: Any, wanted: type) -> Any:
     """Converts a value to its field's type, or raises `ConfigError`."""
-    is_listed = isinstance(value, list | tuple) and all(isinstance(each, str) for each in value)
+    item = int if key == "org_sizes" else str
+    is_listed = isinstance(value, list | tuple) and all(type(each) is item for each in value)
     if wanted is tuple and is_listed:
         return tuple(value)
     if wanted is float and isinstance(value, int | float) and not isinstance(value, bool):
         return float(value)
     if wanted is not type(value):
-        kind = _KINDS[wanted]
+        kind = "a list of integers" if item is int else _KINDS[wanted]
         hint = f"found {value!r}; `hive simulate template` shows an example of each key"
         raise file.wrong(f"{key} must be {kind}", section, key, hint=hint)
     return value
 
 
 def with_settings(scenario: Scenario, settings: Mapping[str, str]) -> Scenario:
-    """The scenario with single values replaced: `loss`, `world.nodes` or `faults.crash`.
+    """The scenario with single values replaced: `loss`, `faults.crash` or `events.1.for_s`.
 
     A relative matrix path starts at the current directory. ConfigError: an unknown key or an
     invalid value.
@@ -497,12 +589,35 @@ def with_settings(scenario: Scenario, settings: Mapping[str, str]) -> Scenario:
     data = to_plain(scenario) | tables_of(scenario)
     for key, value in settings.items():
         section, leaf = _place_of(key)
-        data[section][leaf] = _value(value)
+        _table_at(data, section)[leaf] = _value(value)
+    if ("world", "org_sizes") not in map(_place_of, settings):
+        data["world"]["org_sizes"] = _scaled(scenario.world.org_sizes, data["world"]["nodes"])
     changed = of_plain(data, scenario.name, Path())
     if changed.matrix_text or not scenario.matrix_text:
         return changed
     matrix_of_round_trips(scenario.matrix_text, changed.world.clusters, b"")
     return replace(changed, matrix_text=scenario.matrix_text)
+
+
+def _table_at(data: dict[str, Any], section: str) -> dict[str, Any]:
+    events = {f"events.{number}": each for number, each in enumerate(data.get("events", ()), 1)}
+    tables: dict[str, dict[str, Any]] = data | events
+    if section not in tables:
+        hint = f"it has {len(events)}, numbered from 1"
+        raise ConfigError(f"{section}: the scenario has no such event", hint=hint)
+    return tables[section]
+
+
+def _scaled(sizes: tuple[int, ...], total: object) -> list[int]:
+    """Sizes of at least 1 that add up to `total`, in about the same proportions."""
+    if not sizes or not isinstance(total, int) or total < len(sizes):
+        return []
+    scaled = [max(1, size * total // sum(sizes)) for size in sizes]
+    while sum(scaled) > total:
+        scaled[scaled.index(max(scaled))] -= 1
+    while sum(scaled) < total:
+        scaled[min(range(len(sizes)), key=lambda org: scaled[org] / sizes[org])] += 1
+    return scaled
 
 
 def require_effect(keys: Iterable[str], scenarios: Collection[Scenario]) -> None:
@@ -517,6 +632,9 @@ def require_effect(keys: Iterable[str], scenarios: Collection[Scenario]) -> None
         if is_drawn and all(each.shape.nodes_max for each in scenarios):
             said = f"world.{leaf} has no effect while each seed draws its shape"
             raise ConfigError(said, hint="set the limits under [shape], or shape.nodes_max=0")
+        if place == ("users", "writes") and all(each.users.write_rate for each in scenarios):
+            said = "users.writes has no effect while users.write_rate is above 0"
+            raise ConfigError(said, hint="set users.write_rate instead")
         switch = _SWITCHES.get(section, leaf)
         if leaf != switch and not any(tables_of(each)[section][switch] for each in scenarios):
             raise ConfigError(
@@ -535,7 +653,7 @@ def _place_of(key: str) -> tuple[str, str]:
     """The table of a setting, and its key as `tables_of` spells it."""
     section, _, leaf = key.rpartition(".")
     leaf = _USER_KEYS.get(leaf, leaf)
-    if section in (*_SECTIONS, "faults", "residency"):
+    if section in (*_SECTIONS, "faults", "residency") or section.startswith("events."):
         return section, leaf
     if not section:
         for name, values in tables_of(Scenario(name="")).items():
@@ -595,6 +713,10 @@ def to_plain(scenario: Scenario) -> dict[str, Any]:
         del data["years"]
     if not scenario.clients.length:
         del data["clients"]
+    if scenario.protocol == ProtocolSettings():
+        del data["protocol"]
+    if scenario.events:
+        data["events"] = [asdict(event) for event in scenario.events]
     data["faults"] = dict(scenario.faults)
     data["about"] = scenario.about
     data["exercises"] = list(scenario.exercises)

@@ -113,7 +113,16 @@ def with_small_dht(config: PeerConfig) -> PeerConfig:
 
 def org_numbers(world: WorldConfig, key: bytes) -> list[int]:
     """The index of each node's organisation, which is also the number of its issuer's node."""
+    if sizes := world.org_sizes:
+        turns = sorted((turn, org) for org, size in enumerate(sizes) for turn in range(size))
+        return [org for _, org in turns]
     return _assign(world.nodes, len(world.orgs), world.org_skew, Stream(key, "organisations"))
+
+
+def first_nodes(world: WorldConfig, count: int) -> WorldConfig:
+    """The world with only its first `count` nodes, each in the same organisation as before."""
+    sizes = Counter(org_numbers(world, b"")[:count] if world.org_sizes else ())
+    return replace(world, nodes=count, org_sizes=tuple(sizes.values()))
 
 
 def places(world: WorldConfig, key: bytes, topology: Topology) -> list[Place]:

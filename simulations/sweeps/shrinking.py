@@ -18,6 +18,7 @@ from hive.wire.clock import SECOND_US
 from ..nodes.script import without
 from ..peers.faults.catalogue import Fault, NetworkFault
 from ..peers.world.case_fields import nodes_of
+from .shapes import first_nodes
 from .trial import Case, Outcome, run
 
 T = TypeVar("T")
@@ -195,7 +196,7 @@ def _with_peers(case: Case, count: int) -> Case:
         case,
         scenario=replace(
             scenario,
-            world=replace(scenario.world, nodes=count),
+            world=first_nodes(scenario.world, count),
             liars=replace(scenario.liars, count=liars),
         ),
         faults=tuple(fault for each in case.faults if (fault := _among(each, count)) is not None),
@@ -222,7 +223,7 @@ def _until(case: Case, inject_s: int, converge_s: int | None = None) -> Case:
     shorter = replace(phases, inject_s=inject_s, converge_s=converge_s or phases.converge_s)
     return replace(
         case,
-        scenario=replace(case.scenario, phases=shorter),
+        scenario=replace(case.scenario, phases=shorter, events=()),  # `faults` has the events
         faults=tuple(
             replace(fault, for_us=min(fault.for_us, end_us - fault.at_us))
             for fault in case.faults

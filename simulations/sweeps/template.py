@@ -9,10 +9,12 @@ import json
 import re
 import textwrap
 from collections.abc import Iterable
+from dataclasses import asdict
 from typing import Any, Final
 
 from ..nodes.features import FEATURES, STEP_COUNT_MAX
 from ..peers.faults.byzantine import ASKED_FOR, LIES
+from ..peers.faults.planned import EVENT_FAULTS, PlannedEvent
 from ..peers.faults.swarm import DRAWS
 from ..peers.governance.policies import RACE_PHASE_S_MIN, RACES
 from ..peers.invariants.guarantees import PROMISES
@@ -42,9 +44,13 @@ COMMENTS: Final[dict[str, str]] = {
     "occurs": "Faults and situations that a sweep should see; --require-coverage applies here too. "
     "Any name under [faults], or: " + _listed(name for name in OCCURRENCES if name not in DRAWS),
     "world": "The nodes and the network between them.",
-    "world.nodes": f"Number of nodes, at most {NODE_COUNT_MAX:,}. Runs are slow above 60.",
+    "world.level": 'The simulator: "peers", or "fleet" for more nodes in less detail. A level '
+    "refuses the settings that it cannot model.",
+    "world.nodes": f"Number of nodes, at most {NODE_COUNT_MAX:,} as peers.",
     "world.orgs": "Organisations, assigned to nodes in turn. Each one's first node is its issuer.",
-    "world.regions": "One to three region names.",
+    "world.org_sizes": "Nodes of each organisation, such as [3, 2]. You can then omit nodes and "
+    "orgs. --set nodes=N scales the sizes.",
+    "world.regions": "Region names.",
     "world.clusters": "Clusters in total; at least one per region.",
     "world.zones": "Zones per cluster.",
     "world.cells": "Cells per cluster.",
@@ -78,6 +84,10 @@ COMMENTS: Final[dict[str, str]] = {
     "H1 and H2 are checked.",
     "users": "User operations, as totals for the run.",
     "users.writes": "Write commands.",
+    "users.write_rate": "Write commands per second in the whole federation, at random times and "
+    "nodes. Above 0, it replaces writes.",
+    "users.shared_percent": "The share of writes that go to all organisations. The others are "
+    "private.",
     "users.batch_count_max": "Most memories in one write.",
     "users.forgets": "Commands that forget one of the agent's own memories.",
     "users.recalls": "Local recalls.",
@@ -86,6 +96,25 @@ COMMENTS: Final[dict[str, str]] = {
     "faults": "The probability, from 0 to 1, that a seed includes each fault. Uncomment a line to "
     "set it.",
     "faults.all": f"Applies to every fault that is not set below, except {_listed(UNDRAWN)}.",
+    "events": "Faults that every seed has, at a time or at a rate. Repeat the table for each one. "
+    "--set events.1.for_s=60 changes the first.",
+    "events.fault": f"One of: {_listed(EVENT_FAULTS)}.",
+    "events.region": "Only the nodes of this region.",
+    "events.org": "Only the nodes of this organisation.",
+    "events.share": "Only this fraction of those nodes, drawn by the seed. 0 turns the event off.",
+    "events.at_s": "The start, in seconds after the warm phase.",
+    "events.for_s": "The duration; 0 is the rest of inject_s. For a replacement, the time until "
+    "the new node starts.",
+    "events.per_hour": "If above 0, the fault hits one node at a time from at_s on, and this "
+    "fraction of the nodes in an hour.",
+    "events.loss": 'For "loss": the fraction of packets from or to the nodes that are lost.',
+    "events.delay_ms": 'For "delay": the time added to each packet from or to the nodes.',
+    "protocol": "Changes to the preset that world.network selects. 0 keeps its value.",
+    "protocol.fanout": "Gossip neighbours of a node in its cell, and among super-peers; 6 in the "
+    "presets. A cell of up to 9 nodes is always a full mesh.",
+    "protocol.graft_wait_ms": "Time from hearing of a write to requesting it, outside a mesh.",
+    "protocol.probe_interval_ms": "Time between the probes that detect failed nodes.",
+    "protocol.reconcile_interval_s": "Time between the comparisons that find missed writes.",
     "liars": "Byzantine nodes.",
     "liars.count": "Number of Byzantine nodes. Issuers are always honest.",
     "liars.kinds": "Attacks, of which each Byzantine node draws up to three. Empty means: "
@@ -170,7 +199,20 @@ def template(scenario: Scenario = STARTER) -> str:
     lines += _heading("residency")
     bounds = [_assignment(prefix, regions) for prefix, regions in scenario.residency]
     lines += bounds or [f"# {_assignment('commons/local', scenario.world.regions[:1])}"]
+    lines += ["", *_comment(COMMENTS["events"])]
+    for event in scenario.events:
+        lines += _event(event)
+    if not scenario.events:
+        example = PlannedEvent(fault="outage", region=scenario.world.regions[0], for_s=10)
+        lines += [f"# {line}" for line in _event(example)]
     return "\n".join(lines) + "\n"
+
+
+def _event(event: PlannedEvent) -> list[str]:
+    lines = ["[[events]]"]
+    for key, value in asdict(event).items():
+        lines += [*_comment(COMMENTS[f"events.{key}"]), _assignment(key, value)]
+    return lines
 
 
 def _heading(table: str) -> list[str]:

@@ -25,9 +25,10 @@ from hive.wire.ids import Inception
 from hive.wire.randomness import Stream
 
 from ..engine.link_faults import Loss
+from ..engine.measurements import FaultSpan, Measurements
 from ..engine.randomness import MILLION
 from ..engine.scheduler import Journal
-from ..engine.topology import Topology, TopologyConfig, matrix_of_round_trips
+from ..engine.topology import Topology, TopologyConfig, default_one_way_us, matrix_of_round_trips
 from ..fleet.shards import young_only
 from ..nodes.captures.generator import draw_capture_script
 from ..nodes.coordination.faults import draw_fault_script
@@ -38,6 +39,7 @@ from ..nodes.script import Step, parse_script
 from ..peers.faults import catalogue as fault_data
 from ..peers.faults.byzantine import ASKED_FOR, LIES, wrap
 from ..peers.faults.catalogue import Absent, Fault, start_again
+from ..peers.faults.planned import planned_faults
 from ..peers.faults.swarm import FaultScope, draw_faults
 from ..peers.governance.charters import upgrade
 from ..peers.governance.policies import race_faults, race_of
@@ -97,6 +99,14 @@ class Case:
     """The user actions, under the name that case files give them."""
     script: tuple[Step, ...] = ()
     """In a scenario with `[clients]`, this replaces the faults and user actions."""
+
+    def fault_spans(self) -> list[FaultSpan]:
+        """When each fault is active, counted from the start of the inject phase."""
+        start_us = self.scenario.phases.warm_s * SECOND_US
+        return [
+            FaultSpan(max(0, fault.at_us - start_us), max(0, fault.ends_us - start_us), fault.name)
+            for fault in self.faults
+        ]
 
     def to_json(self) -> str:
         """The case as the text of a JSON file."""
@@ -215,13 +225,14 @@ def case_of(scenario: Scenario, seed: int) -> Case:
         return Case(scenario=scenario, seed=seed, faults=(), deeds=(), script=script)
     first = phases.warm_s * SECOND_US
     last = first + phases.inject_s * SECOND_US
-    topology, issuers = _topology(scenario, seed), org_numbers(world, key)
+    topology, issuers = topology_of(scenario, seed), org_numbers(world, key)
     for place in places(world, key, topology):
         topology.add(place)
     scope = FaultScope(topology, world.nodes, first, last, tuple(issuers))
     races = scenario.governance.races
     planted = race_faults(race_of(key, races), world.nodes, last) if races else []
     planted += region_loss(scenario.agents, scope, seed)
+    planted += planned_faults(key, scenario.events, scope, world.orgs)
     return Case(
         scenario=scenario,
         seed=seed,
@@ -264,6 +275,9 @@ class Outcome:
     """The costs of a node at the end of each year, if the scenario has `[years]`."""
     shape: dict[str, int] = field(default_factory=dict)
     """The numbers of nodes, organisations and so on. Empty for whole nodes."""
+    level: str = "peers"
+    """`peers`, `fleet` or `whole nodes`."""
+    measurements: Measurements | None = None
 
     @property
     def is_good(self) -> bool:
@@ -289,6 +303,8 @@ class Outcome:
             "cpu_s": round(self.cpu_s, 4),
             "traffic": self.traffic,
             "shape": self.shape,
+            "level": self.level,
+            **({"measurements": self.measurements.to_plain()} if self.measurements else {}),
             **({"years": list(self.years)} if self.years else {}),
         }
 
@@ -536,13 +552,15 @@ class Trial:
         )
 
 
-def _topology(scenario: Scenario, seed: int) -> Topology:
+def topology_of(scenario: Scenario, seed: int) -> Topology:
+    """The scenario's regions, clusters and latencies, without any nodes."""
     world = scenario.world
     config = TopologyConfig(
         regions=world.regions,
         cluster_count=world.clusters,
         zone_count=world.zones,
         cell_count=world.cells,
+        one_way_us=default_one_way_us(len(world.regions)),
     )
     matrix = None
     if scenario.matrix_text:
@@ -559,10 +577,10 @@ def _build(case: Case, make: PeerFactory, journal: Journal | None) -> World:
         node_quota=max(NODE_QUOTA, max(map(orgs.count, orgs)) + SPARE_IDENTITY_COUNT),
         holder_count=settings.root_holders,
     )
-    topology = _topology(scenario, case.seed)
+    topology = topology_of(scenario, case.seed)
     node = NodeConfig(network=settings.network)
     law = law_of(dict(scenario.residency))
-    config = scenario.collection.applied_to(peer_config(node))
+    config = scenario.collection.applied_to(scenario.protocol.applied_to(peer_config(node)))
     config = with_small_dht(config) if settings.small_dht else config
     world = World(
         federation,
@@ -642,4 +660,5 @@ def _run_whole_nodes(case: Case) -> Outcome:
         converged_us=report.converged_us,
         cpu_s=time.process_time() - began,
         traffic={},
+        level="whole nodes",
     )

@@ -19,6 +19,7 @@ from tests.simulations.tiny_world import simulate
 
 def accepted_keys(table: str) -> set[str]:
     """The keys that the parser offers when it meets an unknown one."""
+    table = "[events]" if table == "events" else table
     with pytest.raises(ConfigError, match="unknown key") as refused:
         parse(f"[{table}]\nunknown = 1" if table else "unknown = 1", "test")
     return set(refused.value.hint.removeprefix("valid keys: ").split(", "))
@@ -37,8 +38,11 @@ def test_scenarios_lists_every_built_in_scenario() -> None:
 
 def test_the_template_has_every_key_that_the_parser_accepts() -> None:
     uncommented = re.sub(r'(?m)^# (?=("[^"]+"|\w+) = (0\.5|\[.*\])$)', "", template())
+    events = uncommented[uncommented.index("# [[events]]") :]
+    uncommented = uncommented.replace(events, re.sub("(?m)^# ", "", events))
     assert parse(uncommented, "test").residency
     data = tomllib.loads(uncommented)
+    (data["events"],) = data["events"]
     assert set(data) == accepted_keys("")
     tables = [name for name in data if isinstance(data[name], dict) and name != "residency"]
     for table in tables:

@@ -76,6 +76,11 @@ class Links:
         at = node.identity.endpoint
         self._by_address[at.host, at.port] = node.number
 
+    def remove(self, node: Node) -> None:
+        """Drops all later datagrams to the node's address."""
+        at = node.identity.endpoint
+        del self._by_address[at.host, at.port]
+
     def begin(self, node: Node, own: OwnIdentity, seed: bytes) -> None:
         """Creates the datagram transport of a node that starts. It knows no peers yet."""
         stream = Stream(seed, "datagrams", own.peer_id)

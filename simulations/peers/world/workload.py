@@ -5,6 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
+from fractions import Fraction
 from typing import Any, Final
 
 from hive.errors import ConfigError
@@ -12,6 +13,7 @@ from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import ForgetBody, MemoryBody
 from hive.memory.deltas.delta import Kind
 from hive.protocol.commands import AdmitRecords, Author, Authored, Recall
+from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
 from hive.wire.randomness import Stream
 
@@ -21,6 +23,7 @@ from .nodes import Node
 from .simulation import World
 
 SALT_BYTES: Final = 32
+WRITE_RATE_MAX: Final = 100_000
 WORDS: Final = ("aurora", "basalt", "cedar", "delta", "ember", "fjord", "glacier", "harbour")
 
 
@@ -134,6 +137,10 @@ class UserConfig:
 
     write_count: int = 20
     """Write commands, each with up to `batch_count_max` texts."""
+    write_rate: float = 0.0
+    """Write commands per second in the whole federation. Above 0, it replaces `write_count`."""
+    shared_percent: int = 50
+    """The share of writes that go to the commons. The others stay within their organisation."""
     batch_count_max: int = 4
     """The most texts in one command."""
     forget_count: int = 3
@@ -152,6 +159,15 @@ class UserConfig:
                 )
         if self.batch_count_max < 1:
             raise ConfigError("batch_count_max must be at least 1")
+        if not 0 <= self.write_rate <= WRITE_RATE_MAX:
+            hint = "this is the number of writes per second in the whole federation"
+            raise ConfigError(f"write_rate must be between 0 and {WRITE_RATE_MAX}", hint=hint)
+        if not 0 <= self.shared_percent <= 100:
+            raise ConfigError("shared_percent must be between 0 and 100")
+
+    def writes_in(self, span_us: int) -> int:
+        """The number of write commands in an inject phase of this length."""
+        return round(self.write_rate * span_us / SECOND_US) if self.write_rate else self.write_count
 
 
 def draw_user_actions(
@@ -171,6 +187,7 @@ def draw_user_actions(
     """
     stream = Stream(seed, "users")
     first_us, last_us = span
+    shared = Fraction(config.shared_percent, 100)
 
     def when() -> int:
         return first_us + stream.below(last_us - first_us)
@@ -181,9 +198,9 @@ def draw_user_actions(
             node=stream.below(node_count),
             number=number,
             count=1 + stream.below(config.batch_count_max),
-            is_common=stream.below(2) == 0,
+            is_common=stream.below(shared.denominator) < shared.numerator,
         )
-        for number in range(config.write_count)
+        for number in range(config.writes_in(last_us - first_us))
     ]
     for number in range(config.forget_count):
         is_common = stream.below(2) == 0

@@ -1,0 +1,146 @@
+"""What a run measured, in the same form at every level of simulation.
+
+A figure that was not measured is None here, and absent from the JSON and the text. Times count from
+the start of the inject phase, as they do in a scenario's events.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from hive.wire.clock import MILLISECOND_US, SECOND_US
+
+from .runs.statistics import number, percentile
+
+INTERVAL_COUNT_MAX: Final = 60
+NODE_DOWN: Final = "node_down"
+"""The reason for a write whose node was not running, or stopped before it answered."""
+
+_PER_NODE: Final = {
+    "bytes_per_node": "bytes sent",
+    "signatures_made_per_node": "signatures made",
+    "signatures_verified_per_node": "signatures verified",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class WriteResult:
+    """What became of one write command, which a user sent at `at_us`."""
+
+    at_us: int
+    refusal: str = ""
+    """The reason; empty if the write was accepted."""
+    delivery_us: int | None = None
+    """The time until the last holder that kept running had stored it. None if there was none."""
+    is_undelivered: bool = False
+    """Whether some holder still lacked the accepted write at the end of the run."""
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class FaultSpan:
+    """When a fault was active."""
+
+    from_us: int
+    until_us: int
+    name: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Measurements:
+    """The raw figures of one run."""
+
+    duration_us: int
+    """The length of the inject phase."""
+    writes: Sequence[WriteResult] | None = None
+    faults: Sequence[FaultSpan] = ()
+    converged_us: int | None = None
+    """The time from the end of the inject phase until the nodes agreed."""
+    bytes_per_node: Mapping[str, int] | None = None
+    """By node name, what it sent during `duration_us`. The signatures cover the same time."""
+    signatures_made_per_node: Mapping[str, int] | None = None
+    signatures_verified_per_node: Mapping[str, int] | None = None
+
+    def to_plain(self) -> dict[str, Any]:
+        """The summary for JSON."""
+        data: dict[str, Any] = {"duration_s": self.duration_us / SECOND_US}
+        if self.writes is not None:
+            data |= _summary_of_writes(self.writes)
+        if self.converged_us is not None:
+            data["converged_s"] = self.converged_us / SECOND_US
+        for key in _PER_NODE:
+            if self.duration_us and (counts := getattr(self, key)):
+                data[key] = _rates(counts, data["duration_s"])
+        return data | {"timeline": self._timeline()}
+
+    def _timeline(self) -> dict[str, Any]:
+        """The faults, and the writes by the interval in which they were sent."""
+        step_s = max(1, -(-self.duration_us // (INTERVAL_COUNT_MAX * SECOND_US)))
+        intervals: dict[int, list[WriteResult]] = {}
+        for write in self.writes or ():
+            intervals.setdefault(write.at_us // (step_s * SECOND_US), []).append(write)
+        return {
+            "step_s": step_s,
+            "faults": [
+                {
+                    "name": span.name,
+                    "from_s": span.from_us / SECOND_US,
+                    "until_s": span.until_us / SECOND_US,
+                }
+                for span in sorted(set(self.faults))
+            ],
+            "intervals": [
+                {"at_s": index * step_s, **_summary_of_writes(writes)}
+                for index, writes in sorted(intervals.items())
+            ],
+        }
+
+
+def _summary_of_writes(writes: Sequence[WriteResult]) -> dict[str, Any]:
+    reasons = Counter(write.refusal for write in writes if write.refusal)
+    data: dict[str, Any] = {
+        "writes": {
+            "attempted": len(writes),
+            "accepted": len(writes) - reasons.total(),
+            "refused": reasons.total(),
+            "refused_by_reason": dict(reasons.most_common()),
+        }
+    }
+    times = [write.delivery_us for write in writes if write.delivery_us is not None]
+    never_count = sum(write.is_undelivered for write in writes)
+    if times or never_count:
+        data["delivery"] = {"timed": len(times), "never_delivered": never_count}
+    if times:
+        for key, hundredths in (("p50_ms", 50), ("p99_ms", 99), ("max_ms", 100)):
+            data["delivery"][key] = percentile(times, hundredths) / MILLISECOND_US
+    return data
+
+
+def _rates(counts: Mapping[str, int], seconds: float) -> dict[str, Any]:
+    busiest = max(counts, key=counts.__getitem__)
+    return {
+        "mean_per_s": sum(counts.values()) / len(counts) / seconds,
+        "max_per_s": counts[busiest] / seconds,
+        "busiest": busiest,
+    }
+
+
+def text_rows(data: Mapping[str, Any]) -> Iterable[tuple[str, str]]:
+    """A label and a text for each figure in the result of `Measurements.to_plain`."""
+    if writes := data.get("writes"):
+        yield "writes", f"{writes['accepted']:,} of {writes['attempted']:,} accepted"
+        if reasons := writes["refused_by_reason"]:
+            yield "refused", ", ".join(f"{count:,} {name}" for name, count in reasons.items())
+    if delivery := data.get("delivery"):
+        if delivery["timed"]:
+            times = f"p50 {number(delivery['p50_ms'])} ms, p99 {number(delivery['p99_ms'])} ms"
+            yield "delivery to all holders", f"{times} (writes timed: {delivery['timed']:,})"
+        yield "never delivered", f"{delivery['never_delivered']:,}"
+    if "converged_s" in data:
+        yield "time to converge", f"{number(data['converged_s'])} s"
+    for key, label in _PER_NODE.items():
+        if rates := data.get(key):
+            busiest = f"busiest: {rates['busiest']} with {number(rates['max_per_s'])}/s"
+            yield label, f"{number(rates['mean_per_s'])}/s per node; {busiest}"
