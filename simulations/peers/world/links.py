@@ -115,6 +115,9 @@ class Links:
             if isinstance(effect, ev.AdmitContact):
                 self._admit(node, effect.peer)
             return True
+        return self._perform_on_stream(node, effect)
+
+    def _perform_on_stream(self, node: Node, effect: ev.Effect) -> bool:
         match effect:
             case ev.SendFrame():
                 self._send_frame(node, effect)

@@ -173,13 +173,7 @@ class World:
             own.peer, key, node.records[0], node.records[1:], node.boot, node.versions
         )
         signed = peer_record(own, org.key(node.identity.name), node.identity.endpoint)
-        ports = PeerPorts(
-            reader=node.store,
-            custody=node.custody,
-            epochs=OneEpoch(),
-            law=self.law,
-            durability=ReplicatedDurability(),
-        )
+        ports = self._ports(node)
         seed = self.seed + node.boot.to_bytes(4, "big")
         self.links.begin(node, shown, seed)
         peer = self._make(self._config, self.federation.id, own, signed, ports, seed=seed)
@@ -201,6 +195,15 @@ class World:
         self.put(0, node.number, node.number, LocalEvent(node.boot, Ticked()))
         if bootstrap:
             self.ask(node, Join(tuple((at.host, at.port) for at in bootstrap)))
+
+    def _ports(self, node: Node) -> PeerPorts:
+        return PeerPorts(
+            reader=node.store,
+            custody=node.custody,
+            epochs=OneEpoch(),
+            law=self.law,
+            durability=ReplicatedDurability(),
+        )
 
     def stop(self, node: Node, survivors: int = 0) -> int:
         """Crashes a node, and returns the number of lost batches.
