@@ -249,6 +249,8 @@ def _judge(
     if outcome.years:
         growth = module("peers.years.growth")
         text += ["", table(growth.table_of(outcome.years)), growth.verdict(outcome.years)]
+    if figures := list(module("engine.measurements").text_rows(data.get("measurements", {}))):
+        text += ["", table(figures)]
     text += ["", f"{outcome.event_count} events, {outcome.virtual_us / 1e6:.0f} virtual seconds, "]
     text[-1] += f"{outcome.cpu_s:.2f} CPU s; faults: {', '.join(outcome.faults) or 'none'}"
     text.append(f"history {outcome.digest}")

@@ -36,7 +36,9 @@ class WriteResult:
     delivery_us: int | None = None
     """The time until the last holder that kept running had stored it. None if there was none."""
     is_undelivered: bool = False
-    """Whether some holder still lacked the accepted write at the end of the run."""
+    """Whether some holder had not received the accepted write by the end of the run."""
+    is_first: bool = False
+    """Whether its author had not yet written to the namespace."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -68,6 +70,9 @@ class Measurements:
         data: dict[str, Any] = {"duration_s": self.duration_us / SECOND_US}
         if self.writes is not None:
             data |= _summary_of_writes(self.writes)
+            for key, is_first in (("first", True), ("later", False)):
+                if part := _delivery([each for each in self.writes if each.is_first == is_first]):
+                    data["delivery"][key] = part
         if self.converged_us is not None:
             data["converged_s"] = self.converged_us / SECOND_US
         for key in _PER_NODE:
@@ -108,14 +113,20 @@ def _summary_of_writes(writes: Sequence[WriteResult]) -> dict[str, Any]:
             "refused_by_reason": dict(reasons.most_common()),
         }
     }
+    if delivery := _delivery(writes):
+        data["delivery"] = delivery
+    return data
+
+
+def _delivery(writes: Sequence[WriteResult]) -> dict[str, Any]:
+    """Empty if no write had to reach another node."""
     times = [write.delivery_us for write in writes if write.delivery_us is not None]
     never_count = sum(write.is_undelivered for write in writes)
-    if times or never_count:
-        data["delivery"] = {"timed": len(times), "never_delivered": never_count}
+    data: dict[str, Any] = {"timed": len(times), "never_delivered": never_count}
     if times:
         for key, hundredths in (("p50_ms", 50), ("p99_ms", 99), ("max_ms", 100)):
-            data["delivery"][key] = percentile(times, hundredths) / MILLISECOND_US
-    return data
+            data[key] = percentile(times, hundredths) / MILLISECOND_US
+    return data if times or never_count else {}
 
 
 def _rates(counts: Mapping[str, int], seconds: float) -> dict[str, Any]:
@@ -134,9 +145,14 @@ def text_rows(data: Mapping[str, Any]) -> Iterable[tuple[str, str]]:
         if reasons := writes["refused_by_reason"]:
             yield "refused", ", ".join(f"{count:,} {name}" for name, count in reasons.items())
     if delivery := data.get("delivery"):
-        if delivery["timed"]:
-            times = f"p50 {number(delivery['p50_ms'])} ms, p99 {number(delivery['p99_ms'])} ms"
-            yield "delivery to all holders", f"{times} (writes timed: {delivery['timed']:,})"
+        for label, part in (
+            ("delivery to all holders", delivery),
+            ("  an author's first write", delivery.get("first")),
+            ("  later writes", delivery.get("later")),
+        ):
+            if part and part["timed"]:
+                times = f"p50 {number(part['p50_ms'])} ms, p99 {number(part['p99_ms'])} ms"
+                yield label, f"{times} ({part['timed']:,} timed)"
         yield "never delivered", f"{delivery['never_delivered']:,}"
     if "converged_s" in data:
         yield "time to converge", f"{number(data['converged_s'])} s"

@@ -6,6 +6,7 @@ ordered and reliable: loss delays a frame, and an unreachable destination breaks
 
 from __future__ import annotations
 
+from collections import defaultdict
 from dataclasses import dataclass
 from typing import Final
 
@@ -77,6 +78,8 @@ class Network:
     ) -> None:
         config = config or NetworkConfig()
         self.topology = topology
+        self.sent_bytes: dict[int, int] = defaultdict(int)
+        """By entity, including headers and lost packets."""
         self._seed = seed
         self._spread_ppm = config.spread_ppm
         self._uplink = config.uplink_bytes_per_second
@@ -149,6 +152,7 @@ class Network:
                 active.disturbance.strike(packet, active.state)
         here, there = self.topology.place(source), self.topology.place(destination)
         traffic = self._traffic[here.region][there.region]
+        self.sent_bytes[source] += packet.bytes_count
         traffic.packet_count += 1
         traffic.bytes_count += packet.bytes_count
         traffic.lost_count += packet.is_lost

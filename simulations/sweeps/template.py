@@ -86,6 +86,7 @@ COMMENTS: Final[dict[str, str]] = {
     "users.writes": "Write commands.",
     "users.write_rate": "Write commands per second in the whole federation, at random times and "
     "nodes. Above 0, it replaces writes.",
+    "users.authors": "If above 0, at most this many nodes write, in turn.",
     "users.shared_percent": "The share of writes that go to all organisations. The others are "
     "private.",
     "users.batch_count_max": "Most memories in one write.",

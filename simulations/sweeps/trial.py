@@ -58,9 +58,10 @@ from ..peers.world import workload as deed_data
 from ..peers.world.case_fields import nodes_of
 from ..peers.world.federation import found
 from ..peers.world.livelock import StormError
+from ..peers.world.meter import Meter
 from ..peers.world.nodes import Identity
 from ..peers.world.simulation import PeerFactory, World
-from ..peers.world.workload import Revoke, UserAction, draw_user_actions
+from ..peers.world.workload import Remember, Revoke, UserAction, draw_user_actions
 from ..peers.years.workload import YearsWorkload
 from .agents import AgentWorkload, region_loss
 from .clones import Clones
@@ -84,6 +85,8 @@ SEED_END: Final = 1 << 64
 _SEED_HINT: Final = "use an unsigned 64-bit integer"
 _CASE_HINT: Final = "cases are written by `hive simulate run --case` and by `shrink`"
 
+Progress = Callable[[], None]
+"""Called after each virtual second of the warm and inject phases, or each step of a script."""
 Alter = Callable[[World], None]
 Part = TypeVar("Part", Fault, UserAction)
 
@@ -327,10 +330,12 @@ class Trial:
         alter: Alter | None = None,
         journal: Journal | None = None,
         stop_at: tuple[str, ...] = (),
+        on_progress: Progress = lambda: None,
     ) -> None:
         """The run ends early once one of the guarantees in `stop_at` is violated."""
         self.case = case
         self._stop_at = stop_at
+        self._on_progress = on_progress
         scenario = case.scenario
         self.world = _build(case, make, journal)
         self.liars = _choose_liars(case, self.world)
@@ -339,6 +344,7 @@ class Trial:
         self.promises = Guarantees(self.world, self.liars, dict(scenario.residency))
         self.world.watchers += [self.promises, Coverage(self.world)]
         self.world.listeners.append(self.promises)
+        self.meter = Meter(self.world, self.promises.is_holder)
         self.governance: GovernanceWorkload | None = None
         if scenario.governance.voters:
             self.governance = GovernanceWorkload(self.world, scenario.governance, self.promises)
@@ -365,6 +371,7 @@ class Trial:
         idle_s = scenario.phases.idle_s
         self.healing = Healing(self.world, self.promises, idle_s) if idle_s else None
         self._loss = Loss(rate_ppm=int(scenario.world.loss * MILLION))
+        self._second = 0
         self._active: dict[int, Fault] = {}
         self._fault_counts: dict[str, int] = {}
 
@@ -373,7 +380,8 @@ class Trial:
         began = time.process_time()
         converged_us = None
         try:
-            with young_only() if self.agents or self.years or self.healing else nullcontext():
+            is_long = self.agents or self.years or self.healing
+            with self.world.inline_checks.installed(), young_only() if is_long else nullcontext():
                 converged_us = self._run_phases(on_second)
         except StormError as storm:
             self.promises.stormed(self.world.nodes[storm.number], str(storm))
@@ -386,11 +394,11 @@ class Trial:
             world.network.begin("always", self._loss, 0)
         self._start()
         for at_us, action in self._timeline():
-            world.run(at_us)
+            self._run_until(at_us)
             if self._should_stop():
                 return None
             action()
-        world.run((phases.warm_s + phases.inject_s) * SECOND_US)
+        self._run_until((phases.warm_s + phases.inject_s) * SECOND_US)
         if self.durability is not None:
             self.durability.destroy_disks()
         self._heal()
@@ -423,6 +431,19 @@ class Trial:
             self.healing.check_idle()
         return converged_us
 
+    def _run_until(self, until_us: int) -> None:
+        """Pauses at each whole second, to report progress and to measure the inject phase."""
+        world, phases = self.world, self.case.scenario.phases
+        while (self._second + 1) * SECOND_US <= until_us:
+            self._second += 1
+            world.run(self._second * SECOND_US)
+            self._on_progress()
+            if self._second == phases.warm_s:
+                self.meter.begin()
+            elif self._second == phases.warm_s + phases.inject_s:
+                self.meter.end()
+        world.run(until_us)
+
     def _should_stop(self) -> bool:
         return any(each.promise in self._stop_at for each in self.promises.violations)
 
@@ -445,7 +466,7 @@ class Trial:
         absent = [fault.node for fault in self.case.faults if isinstance(fault, Absent)]
         self._draw_formats()
         for node in self.world.nodes:
-            self.world.run(node.number * SECOND_US // 10)
+            self._run_until(node.number * SECOND_US // 10)
             if node.number not in absent:
                 earlier = [other for other in self.world.nodes[: node.number] if other.is_up]
                 known = [other.identity.endpoint for other in stream.sample(earlier, 3)]
@@ -507,6 +528,8 @@ class Trial:
             node = self.world.nodes[deed.node]
             if not node.is_up or not node.may_author:
                 self.world.note("deed at a node that is down")
+                if isinstance(deed, Remember):
+                    self.meter.missed_write(node)
                 return
             try:
                 deed.do(self.world, node)
@@ -549,6 +572,7 @@ class Trial:
             traffic={pair: row.bytes_count for pair, row in traffic.items()},
             years=tuple(self.years.years) if self.years else (),
             shape=shape_of(self.case.scenario),
+            measurements=self.meter.measurements(self.case.fault_spans(), converged_us),
         )
 
 
@@ -623,9 +647,15 @@ def _choose_liars(case: Case, world: World) -> tuple[int, ...]:
     return tuple(liars)
 
 
-def run(case: Case, on_second: Callable[[int], None] = lambda _: None) -> Outcome:
+def run(
+    case: Case,
+    on_second: Callable[[int], None] = lambda _: None,
+    on_progress: Progress = lambda: None,
+) -> Outcome:
     """Runs and checks a case. `on_second` is called while simulated peers converge."""
-    return _run_whole_nodes(case) if case.scenario.clients.length else Trial(case).run(on_second)
+    if case.scenario.clients.length:
+        return _run_whole_nodes(case)
+    return Trial(case, on_progress=on_progress).run(on_second)
 
 
 def _run_whole_nodes(case: Case) -> Outcome:

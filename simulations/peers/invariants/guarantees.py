@@ -121,6 +121,11 @@ class Guarantees:
             name = "" if node is None else node.identity.name
             self.violations.append(Violation(promise, self._world.now_us, name, text))
 
+    def is_holder(self, node: Node, namespace: str) -> bool:
+        """Whether the node is honest, and must receive the writes to a namespace."""
+        is_entitled = self.ownership.may_hold(node.identity.org, namespace)
+        return is_entitled and self._may_hold(node, namespace) and node.number not in self.liars
+
     # Notifications from the simulation.
 
     def begun(self, fault: Fault) -> None:

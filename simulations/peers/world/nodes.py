@@ -122,6 +122,10 @@ class Node:
     streams: dict[int, int] = field(default_factory=dict)
     stream_count: int = 0
 
+    # Signatures, over all restarts.
+    signed_count: int = 0
+    verified_count: int = 0
+
     # User requests and their answers.
     answers: dict[int, Answer] = field(default_factory=dict)
     asked_count: int = 0

@@ -39,7 +39,7 @@ from .links import Links
 from .livelock import StormDetector
 from .nodes import Custody, Identity, Machine, Node
 from .recall import answer_recall
-from .signatures import SignatureCache
+from .signatures import InlineChecks, SignatureCache
 
 VERIFY_US: Final = 60
 SIGN_US: Final = 25
@@ -112,11 +112,14 @@ class World:
         self.nodes: list[Node] = []
         self.sometimes: dict[str, int] = {}
         self.verdicts = SignatureCache()
+        self.inline_checks = InlineChecks()
         self.watchers: list[Watcher] = []
         self.listeners: list[Listener] = []
         self.wraps: dict[int, Wrap] = {}
         self.on_start: list[Callable[[Peer, Node], None]] = []
         """Called with each new peer before it recovers."""
+        self.on_ask: list[Callable[[Node, int, Command], None]] = []
+        """Called with each command and the number of its request."""
         self.start_commands: list[Command] = []
         """What each node is asked when it starts, after it has admitted its records."""
         self.surrounded: dict[int, None] = {}
@@ -181,12 +184,14 @@ class World:
             started(peer, node)
         wrap, node.unwrapped = self.wraps.get(node.number), peer
         node.peer = peer if wrap is None else wrap(peer, node)
+        checked_count = self.inline_checks.count
         try:
             node.peer.recover(self.now(node))
         except Exception as error:  # noqa: BLE001 (told to the watchers)
             # A node must be able to start from whatever it stored, so this is a violation.
             self._report_failure(node, Ticked(), error)
             return
+        node.verified_count += self.inline_checks.count - checked_count
         agents = (agent.to_bytes() for agent in node.identity.agents)
         known = (*self.federation.records, node.records[0], *agents)
         self.ask(node, AdmitRecords(known))
@@ -318,6 +323,7 @@ class World:
         if isinstance(event, ev.FrameReceived | ev.DatagramOpened):
             for listener in self.listeners:
                 listener.delivered(node, event.sender, event.untrusted_payload)
+        checked_count = self.inline_checks.count
         try:
             effects = node.peer.handle(event, self.now(node))
             deadline = node.peer.deadline
@@ -325,6 +331,7 @@ class World:
             # An exception violates P13. The watchers report it, and the node crashes.
             self._report_failure(node, event, error)
             return
+        node.verified_count += self.inline_checks.count - checked_count
         self._perform(node, effects)
         self.arm(node, deadline)
 
@@ -396,11 +403,13 @@ class World:
         match effect:
             case Verify():
                 verdicts = tuple(self.verdicts.of(check) for check in effect.checks)
+                node.verified_count += len(verdicts)
                 delay_us = VERIFY_US * len(verdicts)
                 self._post_local(node, Verified(effect.token, verdicts), delay_us)
             case ev.SignAs():
                 signer = node.custody.by_digest.get(effect.key)
                 signature = b"" if signer is None else signer.sign(effect.label, effect.digest)
+                node.signed_count += signer is not None
                 delay_us = SIGN_US
                 if node.agent_sign_us and effect.key == node.identity.agents[0].record.key.digest:
                     delay_us, node.agent_sign_us = node.agent_sign_us, 0
@@ -421,6 +430,8 @@ class World:
         """Sends a command to a running node. Returns the key of its answer in `node.answers`."""
         node.asked_count += 1
         request = ev.RequestId(node.asked_count)
+        for asked in self.on_ask:
+            asked(node, request, command)
         self._post_local(node, ev.Asked(request, command))
         return request
 

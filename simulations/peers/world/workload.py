@@ -6,6 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
 from fractions import Fraction
+from itertools import cycle
 from typing import Any, Final
 
 from hive.errors import ConfigError
@@ -139,6 +140,8 @@ class UserConfig:
     """Write commands, each with up to `batch_count_max` texts."""
     write_rate: float = 0.0
     """Write commands per second in the whole federation. Above 0, it replaces `write_count`."""
+    authors: int = 0
+    """If above 0, this many nodes write in turn. Otherwise each write draws its node."""
     shared_percent: int = 50
     """The share of writes that go to the commons. The others stay within their organisation."""
     batch_count_max: int = 4
@@ -162,6 +165,8 @@ class UserConfig:
         if not 0 <= self.write_rate <= WRITE_RATE_MAX:
             hint = "this is the number of writes per second in the whole federation"
             raise ConfigError(f"write_rate must be between 0 and {WRITE_RATE_MAX}", hint=hint)
+        if self.authors < 0:
+            raise ConfigError("authors must not be negative", hint="0 lets every node write")
         if not 0 <= self.shared_percent <= 100:
             raise ConfigError("shared_percent must be between 0 and 100")
 
@@ -202,6 +207,10 @@ def draw_user_actions(
         )
         for number in range(config.writes_in(last_us - first_us))
     ]
+    if config.authors:
+        authors = cycle(Stream(seed, "authors").sample(range(node_count), config.authors))
+        deeds.sort(key=lambda deed: deed.at_us)
+        deeds = [replace(deed, node=next(authors)) for deed in deeds]
     for number in range(config.forget_count):
         is_common = stream.below(2) == 0
         node = stream.below(node_count)

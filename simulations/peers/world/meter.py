@@ -1,0 +1,130 @@
+"""Measures the writes, traffic and signatures of a world, without changing its history."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from hive.memory.deltas.delta import Kind
+from hive.protocol import events as ev
+from hive.protocol.commands import Answer, Author, Authored, Command, Declined
+from hive.protocol.peer import Peer
+from hive.protocol.ports import Write
+
+from ...engine.measurements import NODE_DOWN, FaultSpan, Measurements
+from ...engine.write_tracker import TrackedWrite, WriteTracker
+from .nodes import Node
+from .simulation import World
+
+
+class _Totals(NamedTuple):
+    """The counters of all nodes at one time, by node number."""
+
+    at_us: int
+    sent_bytes: list[int]
+    signed: list[int]
+    verified: list[int]
+
+
+class Meter:
+    """A `Watcher` that measures from `begin` to `end`, and follows deliveries beyond that."""
+
+    def __init__(self, world: World, is_holder: Callable[[Node, str], bool]) -> None:
+        self.tracker = WriteTracker(self._holders_of)
+        self._world, self._is_holder = world, is_holder
+        self._holders: dict[str, list[int]] = {}
+        self._unanswered: dict[int, dict[int, TrackedWrite]] = {}
+        """By node number and request."""
+        self._first: _Totals | None = None
+        self._last: _Totals | None = None
+        world.watchers.append(self)
+        world.on_start.append(self._started)
+        world.on_ask.append(self._asked)
+
+    def begin(self) -> None:
+        self._first = self._totals()
+
+    def end(self) -> None:
+        self._last = self._totals()
+
+    def missed_write(self, node: Node) -> None:
+        """Counts a write that a user could not send, because the node is down."""
+        if self._first and not self._last:
+            write = TrackedWrite(self._world.now_us, node.number, b"", "", NODE_DOWN)
+            self.tracker.writes.append(write)
+
+    def measurements(
+        self, faults: Sequence[FaultSpan], converged_us: int | None
+    ) -> Measurements | None:
+        """None if the run ended before `begin`."""
+        if self._first is None:
+            return None
+        first, last = self._first, self._last or self._totals()
+        return Measurements(
+            duration_us=last.at_us - first.at_us,
+            writes=self.tracker.results(first.at_us),
+            faults=faults,
+            converged_us=converged_us,
+            bytes_per_node=self._by_name(first.sent_bytes, last.sent_bytes),
+            signatures_made_per_node=self._by_name(first.signed, last.signed),
+            signatures_verified_per_node=self._by_name(first.verified, last.verified),
+        )
+
+    def _totals(self) -> _Totals:
+        world = self._world
+        return _Totals(
+            world.now_us,
+            [world.network.sent_bytes[node.number] for node in world.nodes],
+            [node.signed_count for node in world.nodes],
+            [node.verified_count for node in world.nodes],
+        )
+
+    def _by_name(self, first: list[int], last: list[int]) -> dict[str, int]:
+        """Leaves out nodes that were added after `begin`."""
+        return {
+            f"{node.identity.name} ({node.identity.org}, {node.identity.region})": after - before
+            for node, before, after in zip(self._world.nodes, first, last, strict=False)
+        }
+
+    def _holders_of(self, write: TrackedWrite) -> list[int]:
+        namespace = write.namespace
+        if namespace not in self._holders:
+            holders = (node for node in self._world.nodes if self._is_holder(node, namespace))
+            self._holders[namespace] = [node.number for node in holders]
+        return self._holders[namespace]
+
+    def _started(self, peer: Peer, node: Node) -> None:
+        self.tracker.started(node.number, self._world.now_us)
+        for write in self._unanswered.pop(node.number, {}).values():
+            write.refusal = NODE_DOWN
+
+    def _asked(self, node: Node, request: int, command: Command) -> None:
+        if not self._first or self._last or not isinstance(command, Author):
+            return
+        if any(draft.kind == Kind.MEMORY for draft in command.drafts):
+            write = TrackedWrite(self._world.now_us, node.number, command.agent, command.namespace)
+            self.tracker.writes.append(write)
+            self._unanswered.setdefault(node.number, {})[request] = write
+
+    def answered(self, node: Node, request: int, answer: Answer) -> None:
+        """See `Watcher`."""
+        write = self._unanswered.get(node.number, {}).pop(request, None)
+        if write is None:
+            return
+        match answer:
+            case Authored():
+                write.accept(answer.ids[-1])
+            case Declined():
+                write.refusal = answer.refusal.reason.code
+            case _:
+                write.refusal = type(answer).__name__.lower()
+
+    def committed(self, node: Node, writes: Sequence[Write]) -> None:
+        """See `Watcher`."""
+        self.tracker.stored(node.number, writes, self._world.now_us)
+
+    def told(self, node: Node, news: ev.Effect) -> None:
+        """See `Watcher`."""
+
+    def failed(self, node: Node, event: ev.Event, error: Exception) -> None:
+        """See `Watcher`."""
