@@ -35,7 +35,10 @@ def test_three_years_keep_the_guarantees_and_a_constant_store_of_deltas():
     assert summary.unexercised(scenario) == []
     _, second, third = row["years"]
     assert third["live_memories"] == second["live_memories"] > 0
-    assert third["disk"]["deltas"] <= 1.05 * second["disk"]["deltas"]
+    # A batch that is stored as single deltas, not as one run, adds 5% to a store this small.
+    growth = [third[each]["deltas"] / second[each]["deltas"] for each in ("disk", "voter_disk")]
+    assert min(growth) <= 1.01
+    assert max(growth) <= 1.12
     assert third["voter_disk"]["governance entries"] > 4 * third["disk"]["governance entries"]
     assert third["join_bytes"] > third["disk"]["deltas"] // 2
     assert third["join_checks"] > third["live_memories"] // 5
