@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -30,9 +31,14 @@ def bar(
         TimeRemainingColumn,
     )
 
-    columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn())
-    with Progress(*columns, TimeRemainingColumn(), console=Console(stderr=True)) as progress:
+    title_column = TextColumn("{task.description}", markup=False)
+    columns = (title_column, BarColumn(), MofNCompleteColumn(), TimeRemainingColumn())
+    # By default rich estimates from the last 30 s, and so not at all if a step takes longer.
+    with Progress(
+        *columns, console=Console(stderr=True), speed_estimate_period=math.inf
+    ) as progress:
         task = progress.add_task(title, total=total)
+        progress.advance(task, 0)
         yield lambda count: progress.advance(task, count)
 
 
@@ -42,7 +48,7 @@ class _Lines:
     def __init__(self, title: str, total: int, interval_us: int) -> None:
         self._title, self._total, self._interval_us = title, total, interval_us
         self._done = 0
-        self._said_at = read().monotonic_us
+        self._began_at = self._said_at = read().monotonic_us
 
     def advance(self, count: int) -> None:
         self._done += count
@@ -50,4 +56,15 @@ class _Lines:
         if now - self._said_at >= self._interval_us:
             self._said_at = now
             of_all = f" of {self._total:,}" if self._total else ""
-            print(f"{self._title}: {self._done:,}{of_all}", file=sys.stderr, flush=True)
+            line = f"{self._title}: {self._done:,}{of_all}"
+            if 0 < self._done < self._total:
+                left_us = (now - self._began_at) * (self._total - self._done) / self._done
+                line += f", about {_duration_text(left_us / SECOND_US)} left"
+            print(line, file=sys.stderr, flush=True)
+
+
+def _duration_text(seconds: float) -> str:
+    if seconds < 90:
+        return f"{math.ceil(seconds)} s"
+    hours, minutes = divmod(round(seconds / 60), 60)
+    return f"{hours} h {minutes} min" if hours else f"{minutes} min"

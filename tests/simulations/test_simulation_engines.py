@@ -8,6 +8,7 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -15,7 +16,7 @@ from typing import Any
 import pytest
 
 from hive.errors import ConfigError
-from simulations.engine.runs.dask_pool import DaskPool
+from simulations.engine.runs.dask_pool import SETTINGS, DaskPool
 from simulations.engine.runs.pool import Died, Pool
 from simulations.sweeps.sweep import engine_of
 
@@ -108,6 +109,46 @@ def test_a_scheduler_that_is_unreachable_or_retries_is_refused() -> None:
         [sys.executable, "-c", script], cwd=ROOT, capture_output=True, text=True, check=False
     )
     assert "retries a dead worker's task 3 times" in done.stderr
+
+
+@pytest.fixture
+def empty_cluster(tmp_path):
+    """A Dask cluster without workers. Those that are added run in this process."""
+    import dask
+    from distributed import LocalCluster
+
+    with (
+        dask.config.set({**SETTINGS, "temporary-directory": str(tmp_path)}),
+        LocalCluster(
+            n_workers=0,
+            threads_per_worker=1,
+            processes=False,
+            protocol="tcp",
+            host="127.0.0.1",
+            dashboard_address="127.0.0.1:0",
+            scheduler_kwargs={"dashboard": False},
+        ) as cluster,
+    ):
+        yield cluster
+
+
+THREE_AT_ONCE = threading.Barrier(3)
+
+
+def meet(task):
+    THREE_AT_ONCE.wait(timeout=60)
+    return task
+
+
+@needs_dask
+@pytest.mark.filterwarnings("default")
+def test_workers_that_join_after_the_start_get_tasks_before_any_has_finished(empty_cluster):
+    def tasks():
+        empty_cluster.scale(3)
+        yield from range(3)
+
+    with DaskPool(meet, 1, empty_cluster.scheduler_address) as pool:
+        assert dict(pool.run(tasks())) == {0: 0, 1: 1, 2: 2}
 
 
 def test_a_scheduler_requires_the_dask_engine() -> None:

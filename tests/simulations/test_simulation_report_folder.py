@@ -11,7 +11,7 @@ import pytest
 
 from simulations.engine.runs.rows import Result, Results, figure, read
 from simulations.sweeps.mutants import MUTANTS
-from simulations.sweeps.report import components, kernels, worlds
+from simulations.sweeps.report import components, kernels, scaling, worlds
 from simulations.sweeps.report.document import report, report_of
 from simulations.sweeps.report.plots import DASHED, Chart, Series, plots_of
 from tests.simulations.tiny_world import simulate
@@ -147,6 +147,15 @@ def test_a_plot_without_measured_values_is_left_out() -> None:
 def test_a_detection_time_is_not_shown_for_a_run_without_crashes() -> None:
     rows = rows_of("kernel", "detection_p50_ms", 0, machine="membership", peers=9)
     assert kernels.membership_kernel(Results(rows)).tables[0].rows[0][1] == "–"
+
+
+def test_a_fleet_shows_delivery_to_other_cells_apart_from_delivery_within_one():
+    figures = {"delivery_p99_ms": 0.725, "across_p99_ms": 1808}
+    row = Result(experiment="fleet", settings={"peers": 30}, seed=0, figures=figures)
+    (table,) = scaling.scaling(Results([row])).tables
+    shown = dict(zip(table.head, table.rows[0], strict=True))
+    assert shown["p99 delivery time to other cells, ms"] == "1,808"
+    assert shown["p99 delivery time within a cell, ms"] == "0.725"
 
 
 def test_an_experiment_without_its_own_section_still_shows_its_figures() -> None:

@@ -1,15 +1,19 @@
 """Runs sweeps on a local or remote Dask cluster, with the same contract as `pool`.
 
 The scheduler must have `allowed-failures` 0, so that a crashing task is reported and not retried.
+Dask then fails every task that was assigned to a dead worker, started or not. So the pool submits
+only one task for each worker thread, and counts the threads again as workers join and leave.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
+from itertools import islice
+from queue import Empty, SimpleQueue
 from typing import Any, Final, Generic, TypeVar
 
-from hive.errors import ConfigError
+from hive.errors import ConfigError, StateError
 
 from .pool import Died
 
@@ -17,6 +21,7 @@ Task = TypeVar("Task")
 Result = TypeVar("Result")
 
 CONNECT_S: Final = 20
+RECOUNT_INTERVAL_S: Final = 1
 SETTINGS: Final = {
     "distributed.scheduler.allowed-failures": 0,
     "distributed.scheduler.worker-saturation": 1.0,
@@ -48,29 +53,39 @@ class DaskPool(Generic[Task, Result]):
 
     def run(self, tasks: Iterable[Task]) -> Iterator[tuple[Task, Result | Died[Task]]]:
         """Yields each task with its result, in the order of completion."""
-        waiting, out = iter(tasks), {}
-        done = self._dask.as_completed()
-
-        def give() -> None:
-            for task in waiting:
+        waiting = iter(tasks)
+        running: dict[Any, Task] = {}
+        done: SimpleQueue[Any] = SimpleQueue()
+        while True:
+            for task in islice(waiting, max(0, self._capacity() - len(running))):
                 future = self._client.submit(self._work, task, pure=False, retries=0)
-                out[future] = task
-                done.add(future)
+                running[future] = task
+                future.add_done_callback(done.put)
+            if not running:
                 return
-
-        for _ in range(self._count):
-            give()
-        while out:
-            future = next(done)
-            task = out.pop(future)
+            try:
+                future = done.get(timeout=RECOUNT_INTERVAL_S)
+            except Empty:
+                continue
+            task = running.pop(future)
             yield task, self._result_of(future, task)
-            give()
+
+    def _capacity(self) -> int:
+        """The number of worker threads, but at least 1, so that a task waits for the first."""
+        if self._client.status != "running":
+            raise _disconnected()
+        try:
+            return max(1, int(sum(self._client.nthreads().values())))
+        except OSError as error:
+            raise _disconnected() from error
 
     def _result_of(self, future: Any, task: Task) -> Result | Died[Task]:
         if future.status == "error":
             error = future.exception()
             return Died(task, None, f"{type(error).__name__}: {error}")
         if future.status != "finished":
+            if self._client.status != "running":
+                raise _disconnected()
             return Died(task, None, f"the task was {future.status}")
         result: Result = future.result()
         return result
@@ -98,8 +113,12 @@ class DaskPool(Generic[Task, Result]):
                 f"the scheduler retries a dead worker's task {allowed} times",
                 hint="start it with DASK_DISTRIBUTED__SCHEDULER__ALLOWED_FAILURES=0",
             )
-        self._count = max(1, sum(client.nthreads().values()))
         return client
+
+
+def _disconnected() -> StateError:
+    hint = "restart it and repeat the command; a sweep with --to or --rows resumes"
+    return StateError("lost the connection to the Dask scheduler", hint=hint)
 
 
 def _allowed_failures(dask_scheduler: Any) -> int:

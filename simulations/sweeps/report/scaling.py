@@ -17,8 +17,10 @@ from .pages import Section, Table
 from .plots import DASHED, DOTS, Chart, Series, plots_of
 
 TIME, BYTES, MEMORY, SPEED = "time", "bytes", "memory", "speed"
+ACROSS: Final = "time across cells"
 MEASURES: Final = {
-    TIME: ("p99 delivery time", "ms"),
+    ACROSS: ("p99 delivery time to other cells", "ms"),
+    TIME: ("p99 delivery time within a cell", "ms"),
     BYTES: ("Traffic", "bytes per peer per second"),
     MEMORY: ("Peak memory", "MB"),
     SPEED: ("Speed", "events per CPU second"),
@@ -58,7 +60,12 @@ KINDS: Final = (
         "fleet",
         "full peers, real code",
         "peers",
-        {TIME: "delivery_p99_ms", BYTES: "median_bytes_per_s", MEMORY: "resident_bytes"},
+        {
+            ACROSS: "across_p99_ms",
+            TIME: "delivery_p99_ms",
+            BYTES: "median_bytes_per_s",
+            MEMORY: "resident_bytes",
+        },
     ),
     Kind(
         "kernel",
@@ -90,8 +97,8 @@ def scaling(results: Results) -> Section:
     return Section(
         title="Scaling",
         about=(
-            "Dissemination: production views and trees in one region, with one state machine per "
-            "node. Full peers: converged cells, as many at a time as the settings specify. "
+            "Dissemination: production views and trees, as one static cell even above hive's limit "
+            "of 512 nodes. Full peers: converged cells, as many at a time as the settings specify. "
             "Kernels: their histories are identical to those of the real code. Memory is the peak "
             "over all processes; for full peers it is the increase from loading them. "
             "A line joins runs that differ only in size."

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -12,12 +13,25 @@ from cli.common.progress import bar
 from cli.common.session import Session
 
 
-def test_a_long_command_prints_progress_lines(capsys: pytest.CaptureFixture[str]) -> None:
-    with bar("importing", 2_000, line_interval_us=0) as advance:
-        advance(1_500)
-    with bar("runs", 0, line_interval_us=0) as advance:
+def test_a_long_command_prints_its_progress_and_the_time_left(capsys, monkeypatch):
+    minutes = iter([0, 1, 2, 3, 4, 5, 6])
+    monkeypatch.setattr(
+        "cli.common.progress.read", lambda: SimpleNamespace(monotonic_us=next(minutes) * 60_000_000)
+    )
+    with bar("importing", 2_000) as advance:
+        for count in (20, 480, 1_100, 400):
+            advance(count)
+    with bar("runs", 0) as advance:
         advance(3)
-    assert capsys.readouterr() == ("", "importing: 1,500 of 2,000\nruns: 3\n")
+    out, err = capsys.readouterr()
+    assert out == ""
+    assert err.splitlines() == [
+        "importing: 20 of 2,000, about 1 h 39 min left",
+        "importing: 500 of 2,000, about 6 min left",
+        "importing: 1,600 of 2,000, about 45 s left",
+        "importing: 2,000 of 2,000",
+        "runs: 3",
+    ]
 
 
 def test_a_short_command_prints_no_progress(capsys: pytest.CaptureFixture[str]) -> None:
