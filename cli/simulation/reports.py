@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import click
 
@@ -136,21 +136,20 @@ def measure(
     "target",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="Directory for report.html and report.md.  [default: FOLDER]",
+    help="Directory for the report's files.  [default: FOLDER]",
 )
 def report(session: Session, folder: Path, target: Path | None) -> None:
-    """Generate HTML and Markdown reports from the results in FOLDER.
+    """Generate a report (HTML, Markdown, CSV and SVG) from the results in FOLDER.
 
     It reads result rows (`measure`, `--rows`) and saved `--json` output, including subfolders, and
     lists the files that it does not show. The exit code is 2 if a file is damaged; failures that
     the results record do not change it.
     """
     made = module("sweeps.report.document").report(folder)
-    html, markdown = made.write(target or folder)
+    files = write_report(made, target or folder)
     empty = {section.key or section.title: section.command for section in made.empty}
     data = {
-        "html": str(html),
-        "markdown": str(markdown),
+        **files,
         "rows": made.row_count,
         "empty": empty,
         "summary": list(made.summary),
@@ -162,8 +161,29 @@ def report(session: Session, folder: Path, target: Path | None) -> None:
     text += unshown[:FILES_LISTED]
     if len(unshown) > FILES_LISTED:
         text.append(f"not shown: {len(unshown) - FILES_LISTED} more, listed in the report")
-    text.append(f"wrote {html} and {markdown}")
+    text.append(written_text(files))
     session.emit(data, plain("\n".join(text)))
+
+
+def write_report(made: Any, folder: Path) -> dict[str, Any]:
+    """Writes a report, and returns the paths of its files for JSON."""
+    html, markdown = made.write(folder)
+    return {
+        "html": str(html),
+        "markdown": str(markdown),
+        "csv": [str(folder / name) for name in made.csv],
+        "plots": [str(folder / name) for name in made.plots],
+    }
+
+
+def written_text(files: dict[str, Any]) -> str:
+    """Describes the result of `write_report`."""
+    lines = [f"wrote {files['html']} and {files['markdown']}"]
+    if files["csv"]:
+        lines.append(f"wrote {' and '.join(files['csv'])}")
+    if files["plots"]:
+        lines.append(f"wrote the plots to {Path(files['plots'][0]).parent}")
+    return "\n".join(lines)
 
 
 @command("compare", example="hive simulate compare baseline results", has_home=False)

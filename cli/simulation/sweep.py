@@ -22,7 +22,7 @@ from .options import (
     warn_of_ignored_settings,
     workers_option,
 )
-from .reports import grid_of, range_of
+from .reports import grid_of, range_of, write_report, written_text
 
 
 @command("sweep", example="hive simulate sweep two-orgs --seeds 0:100", has_home=False)
@@ -51,6 +51,13 @@ from .reports import grid_of, range_of
 )
 @workers_option
 @click.option(
+    "--to",
+    "folder",
+    type=click.Path(path_type=Path, file_okay=False),
+    metavar="DIR",
+    help="Save the rows here, and write their report with CSV files and plots.",
+)
+@click.option(
     "--rows",
     type=click.Path(path_type=Path, dir_okay=False),
     metavar="FILE",
@@ -73,6 +80,7 @@ def sweep(
     engine: str,
     scheduler: str,
     workers: int,
+    folder: Path | None,
     rows: Path | None,
     twice_every: int,
     shrink_s: int,
@@ -80,9 +88,15 @@ def sweep(
 ) -> None:
     """Run many seeds of a SCENARIO over a grid of settings and summarise the results.
 
-    It prints one line for each combination of `--set` values. Completed runs are kept if you
-    interrupt it. The exit code is 1 if a guarantee was violated or a worker died.
+    It prints the measurements for each combination of `--set` values, with intervals over the
+    seeds. Completed runs are kept if you interrupt it. The exit code is 1 if a guarantee was
+    violated or a worker died.
     """
+    if folder is not None:
+        if rows is not None:
+            raise click.UsageError("--to saves the rows as DIR/sweep.jsonl, so leave out --rows")
+        rows = folder / "sweep.jsonl"
+        module("sweeps.report.document").require_readable(folder)
     if scheduler and engine == "dask":
         warn_ignored("with --scheduler: the sweep uses all of its workers", "--workers")
     sweeps, grid = module("sweeps.sweep"), grid_of(settings)
@@ -109,7 +123,12 @@ def sweep(
     broken = running.broken_case() if is_whole else None
     data["smallest"] = None if broken is None else shrink_finding(broken, shrink_s)
     text = [*_sweep_text(summary, data), *missed_text(missed, require_coverage)]
-    if rows is not None and rows.suffix == ".jsonl" and rows.parent != Path():
+    if folder is not None and summary.row_count:
+        data["report"] = write_report(module("sweeps.report.document").report(folder), folder)
+        text.append(written_text(data["report"]))
+    elif (
+        summary.row_count and rows is not None and rows.suffix == ".jsonl" and rows.parent != Path()
+    ):
         text.append(f"next: hive simulate report {shlex.quote(str(rows.parent))}")
     session.emit(data, "\n".join(text))
     if summary.findings or (missed and require_coverage) or not is_whole:
@@ -127,6 +146,7 @@ def _sweep_text(summary: Any, data: dict[str, Any]) -> list[str]:
         "",
         table([head, *([*group.settings.values(), *group.cells()] for group in groups)]),
         "",
+        *(f"{table(rows)}\n" for rows in module("sweeps.by_setting").measurement_tables(groups)),
         f"{sum(len(group.failed) for group in groups)} of {seed_count} runs failed; "
         f"{data['rows'] - seed_count} repeated to check determinism; "
         f"fault classes injected: {data['fault_classes']}",

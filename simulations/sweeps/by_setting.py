@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from ..engine.runs.figures import Figure, Record, busiest_nodes, by_topic, figures_in
 from ..engine.runs.statistics import number, percentile
 
 COLUMNS: Final = (
@@ -26,6 +28,9 @@ class SettingSummary:
     _cpu_s: list[float] = field(default_factory=list)
     _sent_bytes: int = 0
     _virtual_us: int = 0
+    """The total duration of the runs that measured their traffic."""
+    records: dict[int, Record] = field(default_factory=dict)
+    """The measurements of each seed."""
 
     def add(self, row: Mapping[str, Any]) -> None:
         """Counts a row. A seed fails on a violation, a dead worker or two different histories."""
@@ -42,11 +47,40 @@ class SettingSummary:
         if row["converged_us"] is not None:
             self._converged_us.append(row["converged_us"])
         self._cpu_s.append(row["cpu_s"])
-        self._sent_bytes += sum(row.get("traffic", {}).values())
-        self._virtual_us += row["virtual_us"]
+        if row.get("traffic"):
+            self._sent_bytes += sum(row["traffic"].values())
+            self._virtual_us += row["virtual_us"]
+        if "measurements" in row:
+            self.records[seed] = row["measurements"]
+
+    def means(self, figures: Iterable[Figure]) -> dict[str, dict[str, float]]:
+        """Each measured figure's `mean` and count of `seeds`; from two seeds, `low` and `high`."""
+        means = {}
+        for figure in figures:
+            if value := figure.over(self.records.values()):
+                bounds = {"low": value.low, "high": value.high} if value.is_known else {}
+                means[figure.key] = {"mean": value.mean, **bounds, "seeds": value.count}
+        return means
+
+    def text_of(self, figure: Figure) -> str:
+        """A figure's mean and interval. The text says so if some seeds lack the figure."""
+        value = figure.over(self.records.values())
+        if value is None:
+            return "–"
+        text = value.text() if value.is_known else number(value.mean)
+        is_partial = value.count < len(self.seeds)
+        return f"{text} ({value.count} of {len(self.seeds)} seeds)" if is_partial else text
+
+    def _busiest(self) -> dict[str, Counter[str]]:
+        """For each measure, in how many seeds each node was the busiest."""
+        counts: dict[str, Counter[str]] = {}
+        for _, record in sorted(self.records.items()):
+            for measure, node in busiest_nodes(record).items():
+                counts.setdefault(measure, Counter())[node] += 1
+        return counts
 
     def to_plain(self) -> dict[str, Any]:
-        """For JSON. A figure is None if no seed has it."""
+        """For JSON. A figure that no seed has is None, or absent from `measurements`."""
         times, cpu_s = self._converged_us, self._cpu_s
         return {
             "settings": self.settings,
@@ -54,8 +88,12 @@ class SettingSummary:
             "failed": len(self.failed),
             "converged_p50_s": percentile(times, 50) / 1e6 if times else None,
             "converged_max_s": max(times) / 1e6 if times else None,
-            "bytes_per_s": round(self._sent_bytes * 1e6 / self._virtual_us) if cpu_s else None,
+            "bytes_per_s": round(self._sent_bytes * 1e6 / self._virtual_us)
+            if self._virtual_us
+            else None,
             "cpu_s_per_seed": round(sum(cpu_s) / len(cpu_s), 3) if cpu_s else None,
+            "measurements": self.means(figures_in(self.records.values())),
+            "busiest": self._busiest(),
         }
 
     def cells(self) -> list[str]:
@@ -69,3 +107,37 @@ class SettingSummary:
         }
         figures = ["–" if plain[key] is None else number(plain[key] / units[key]) for key in units]
         return [str(plain["seeds"]), str(plain["failed"]), *figures]
+
+
+def records_of(groups: Iterable[SettingSummary]) -> list[Record]:
+    """The measurements of all seeds of all groups."""
+    return [record for group in groups for record in group.records.values()]
+
+
+def measurement_tables(groups: Sequence[SettingSummary]) -> list[list[list[str]]]:
+    """Tables, each with its heading row, for groups that set the same keys.
+
+    Several groups get a table for each topic. A single group gets a line for each figure.
+    """
+    topics, first = by_topic(records_of(groups)), groups[0]
+    if len(groups) == 1 and topics:
+        label = ", ".join(f"{key} {value}" for key, value in first.settings.items())
+        head = [label or "figure", "mean [95% interval]" if len(first.seeds) > 1 else "one seed"]
+        return [
+            [head, *([each.heading, first.text_of(each)] for topic in topics for each in topic)]
+        ]
+    varied = [
+        key
+        for key in first.settings
+        if key == "scenario" or len({each.settings[key] for each in groups}) > 1
+    ]
+    return [
+        [
+            [*varied, *(figure.heading for figure in topic)],
+            *(
+                [*(group.settings[key] for key in varied), *map(group.text_of, topic)]
+                for group in groups
+            ),
+        ]
+        for topic in topics
+    ]

@@ -40,6 +40,7 @@ class Task:
 
     `source` is the name or path from which the scenario was loaded. `world` is a hash of the
     scenario, the settings and the build; a saved row is reused only if its `world` matches.
+    `version` is such a hash without the settings; only rows of one version share a plot.
     """
 
     scenario: Scenario
@@ -48,6 +49,7 @@ class Task:
     turn: int = 0
     source: str = ""
     world: str = ""
+    version: str = ""
 
     @property
     def key(self) -> Key:
@@ -64,6 +66,7 @@ class Task:
             "turn": self.turn,
             "source": self.source,
             "world": self.world,
+            "version": self.version,
         }
 
 
@@ -99,15 +102,16 @@ def tasks_of(name: str, config: SweepConfig) -> list[Task]:
     """Every task of a sweep. Raises `ConfigError` if the scenario is invalid."""
     scenario = load(name)
     keys = [key for key, _ in config.grid]
+    version = sha256((digest_of(scenario) + build()).encode()).hexdigest()[:16]
     found = []
     for values in itertools.product(*(values for _, values in config.grid)):
         settings = tuple(zip(keys, values, strict=True))
         cell = with_settings(scenario, dict(settings)) if settings else scenario
         world = sha256((digest_of(cell) + _text_of(settings) + build()).encode()).hexdigest()[:16]
         for seed in range(config.first, config.end):
-            found.append(Task(cell, settings, seed, 0, name, world))
+            found.append(Task(cell, settings, seed, 0, name, world, version))
             if config.twice_every and (seed - config.first) % config.twice_every == 0:
-                found.append(Task(cell, settings, seed, 1, name, world))
+                found.append(Task(cell, settings, seed, 1, name, world, version))
     return found
 
 

@@ -132,7 +132,7 @@ def test_a_setting_counts_each_failed_seed_once_and_no_repeat_in_its_figures() -
         {"seed": 3, "died": -9},
     ):
         group.add(row)
-    assert group.cells() == ["4", "3", "1", "3", "0.1", "1"]
+    assert group.cells() == ["4", "3", "1", "3", "0.3", "1"]
     assert SettingSummary({}).cells() == ["0", "0", "–", "–", "–", "–"]
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from simulations.engine.runs.rows import Result, Results, figure, read
 from simulations.sweeps.mutants import MUTANTS
-from simulations.sweeps.report import components, kernels, scaling, worlds
+from simulations.sweeps.report import components, kernels, scaling, sweeps, worlds
 from simulations.sweeps.report.document import report, report_of
 from simulations.sweeps.report.plots import DASHED, Chart, Series, plots_of
 from tests.simulations.tiny_world import simulate
@@ -168,7 +168,7 @@ def test_the_sweep_section_has_a_line_for_each_setting() -> None:
         Result(experiment="sweep", settings={"loss": loss}, seed=n, plain={"seed": n, "died": 1})
         for n, loss in enumerate(("0", "0", "0.1"))
     ]
-    lines = worlds.sweeps(Results(rows)).tables[0].rows
+    lines = sweeps.sweeps(Results(rows)).tables[0].rows
     assert [line[:3] for line in lines] == [["loss 0", "2", "2"], ["loss 0.1", "1", "1"]]
 
 

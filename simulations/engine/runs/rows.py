@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from hive.errors import ConfigError
 
+from .figures import values_of
 from .provenance import UNKNOWN, origin
 from .statistics import Curve, Interval, interval
 
@@ -28,7 +29,7 @@ Settings = dict[str, Any]
 DAMAGE: Final = (ValueError, LookupError, TypeError, AttributeError, ArithmeticError)
 """The exceptions that a JSON document of the wrong shape can cause."""
 DAMAGE_HINT: Final = "repair the file, or move it out of the folder"
-NO_ROWS_HINT: Final = "generate some: hive simulate sweep two-orgs --rows DIR/sweep.jsonl"
+NO_ROWS_HINT: Final = "generate some: hive simulate sweep two-orgs --to DIR"
 
 SIGNED: Final = ("extra traffic %",)
 """Figures that can be negative. All others are counts, durations, sizes, rates or fractions."""
@@ -278,6 +279,7 @@ def _of_sweep(row: Mapping[str, Any]) -> Result:
             "virtual_s": row["virtual_us"] / 1e6,
             "cpu_s": float(row["cpu_s"]),
             "violations": float(len(row["violations"])),
+            **values_of(row.get("measurements", {})),
         }
         if row["converged_us"] is not None:
             figures["converged_s"] = row["converged_us"] / 1e6

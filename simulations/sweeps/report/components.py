@@ -17,8 +17,9 @@ from .plots import DASHED, Chart, Heat, Point, Series, plots_of
 
 MEASURE = "hive simulate measure"
 SPREAD = (
-    "Figures are means over seeds. Brackets and bands are 95% confidence intervals (Student's t), "
-    "cut off at 0 and, for fractions, at 1. With few seeds they are wide; one seed gives none."
+    "Figures are means over seeds. Brackets, bands and error bars are 95% confidence intervals "
+    "(Student's t), cut off at 0 and, for fractions, at 1. With few seeds they are wide; one seed "
+    "gives none."
 )
 WITH_SECTIONS = (
     *(SWEEP, "mutants", "dissemination", "detection", "false-positives", "scaling", "fleet"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -10,14 +11,18 @@ from typing import Final
 from hive.errors import ConfigError
 
 from ...engine.runs.rows import DAMAGE, DAMAGE_HINT, NO_ROWS_HINT, Results, rows_below
-from . import components, kernels, scaling, worlds, years
-from .files import REPORT_NAMES, OtherFiles, other_files
+from . import components, kernels, scaling, sweeps, timelines, worlds, years
+from .files import CSV_NAMES, PLOTS_FOLDER, REPORT_NAMES, OtherFiles, other_files
 from .pages import Section, Table, counted, html_page, markdown_page, seed_list
+from .plots import title_of
+from .sweep_csv import runs_csv, summary_csv
+from .sweep_groups import groups_of
 
 TITLE: Final = "Simulation results"
 SECTIONS: Final = (
     worlds.promises,
-    worlds.sweeps,
+    sweeps.sweeps,
+    timelines.timelines,
     worlds.mutants,
     components.dissemination,
     components.detection,
@@ -34,6 +39,7 @@ SECTIONS: Final = (
     components.other_experiments,
     worlds.engine,
 )
+PLOT_NAME_CHARACTERS: Final = 100
 HOW_TO_READ: Final = f"Times are virtual, except CPU times. {components.SPREAD}"
 
 
@@ -48,13 +54,21 @@ class Report:
     summary: tuple[str, ...] = ()
     failures: tuple[str, ...] = ()
     not_shown: dict[str, str] = field(default_factory=dict)
+    csv: dict[str, str] = field(default_factory=dict)
+    plots: dict[str, str] = field(default_factory=dict)
+    """The contents of the CSV and SVG files, by path within the report's folder."""
 
     def write(self, folder: Path) -> tuple[Path, Path]:
-        """Writes `report.html` and `report.md`."""
+        """Writes the report, replacing any earlier one. Returns the paths of the two pages."""
         folder.mkdir(parents=True, exist_ok=True)
         html, markdown = (folder / name for name in REPORT_NAMES)
         html.write_text(self.html, encoding="utf-8")
         markdown.write_text(self.markdown, encoding="utf-8")
+        for earlier in (folder / PLOTS_FOLDER).glob("*.svg"):
+            earlier.unlink()
+        for name, text in (self.csv | self.plots).items():
+            (folder / name).parent.mkdir(exist_ok=True)
+            (folder / name).write_text(text, encoding="utf-8", newline="")
         return html, markdown
 
 
@@ -87,7 +101,30 @@ def report_of(results: Results, files: OtherFiles | None = None) -> Report:
         summary,
         failures,
         files.not_shown,
+        _csv_files(results),
+        _plot_files(shown),
     )
+
+
+def _csv_files(results: Results) -> dict[str, str]:
+    groups = groups_of(results)
+    if not groups:
+        return {}
+    return dict(zip(CSV_NAMES, (summary_csv(groups), runs_csv(groups)), strict=True))
+
+
+def _plot_files(sections: Sequence[Section]) -> dict[str, str]:
+    """Names each plot after its title, and numbers those whose name is taken."""
+    files: dict[str, str] = {}
+    for svg in (svg for section in sections for svg in section.plots):
+        words = re.findall(r"[a-z0-9][a-z0-9.]*", title_of(svg).lower())
+        stem = f"{PLOTS_FOLDER}/{'-'.join(words)[:PLOT_NAME_CHARACTERS]}"
+        name, count = f"{stem}.svg", 1
+        while name in files:
+            count += 1
+            name = f"{stem}_{count}.svg"
+        files[name] = svg
+    return files
 
 
 def report(folder: Path) -> Report:
@@ -96,6 +133,11 @@ def report(folder: Path) -> Report:
     if not results.rows and not files.saved:
         raise ConfigError(f"{folder} contains no rows or saved output", hint=NO_ROWS_HINT)
     return report_of(results, files)
+
+
+def require_readable(folder: Path) -> None:
+    """Raises `ConfigError` before a long run if a damaged file would prevent its report."""
+    report_of(rows_below(folder), other_files(folder))
 
 
 def _section(make: Callable[[Results], Section], results: Results) -> Section:

@@ -15,12 +15,15 @@ from typing import Any, Final
 
 from hive.errors import ConfigError
 
+from ...engine.measurements import text_rows
 from ...engine.runs.rows import DAMAGE, DAMAGE_HINT, files_of, holds_rows, torn_line
 from ...engine.runs.statistics import number
 from ...fleet.report import FleetReport
 from .pages import counted
 
 REPORT_NAMES: Final = ("report.html", "report.md")
+CSV_NAMES: Final = ("report.csv", "report-runs.csv")
+PLOTS_FOLDER: Final = "report-plots"
 
 Document = Mapping[str, Any]
 
@@ -49,7 +52,9 @@ def other_files(folder: Path) -> OtherFiles:
     found = OtherFiles()
     for path in files_of(folder):
         name = path.relative_to(folder).as_posix()
-        if path.name in REPORT_NAMES:
+        if path.parent.name == PLOTS_FOLDER and path.suffix == ".svg":
+            continue
+        if path.name in (*REPORT_NAMES, *CSV_NAMES):
             if path.parent != folder:
                 found.not_shown[name] = "a generated report"
         elif path.suffix not in (".json", ".jsonl"):
@@ -107,6 +112,8 @@ def _run(documents: Sequence[Document]) -> tuple[str, str]:
         f"Scenario {run['scenario']}, seed {run['seed']}: {counted(checked, 'guarantee')} checked "
         f"in {run['virtual_us'] / 1e6:,.0f} virtual seconds."
     )
+    for label, text in text_rows(run.get("measurements", {})):
+        result += f" {label.capitalize()}: {text}."
     return _with_coverage(run, result, [violations_text(run["violations"])])
 
 

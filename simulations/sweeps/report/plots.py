@@ -12,8 +12,8 @@ from __future__ import annotations
 import math
 import textwrap
 from collections.abc import Sequence
-from dataclasses import dataclass, field
-from html import escape
+from dataclasses import dataclass, field, replace
+from html import escape, unescape
 from typing import Final
 
 from ...engine.runs.statistics import number
@@ -26,6 +26,8 @@ COLOURS: Final = (
 )
 BAR_HEIGHT, BARS_SHOWN_MAX = 9, 12
 LINE, DASHED, DOTS = "line", "dashed", "dots"
+ERROR_BARS, BLOCKS = "error bars", "blocks"
+LANE_HEIGHT, CHARACTER_WIDTH, ERROR_BAR_GAP = 27, 7, 5
 LOWEST_LOG: Final = 1e-6
 
 Point = tuple[float, float]
@@ -33,7 +35,10 @@ Point = tuple[float, float]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Series:
-    """One line of a chart. `band` has the lower and upper confidence bound of each point."""
+    """One line of a chart. `band` has the lower and upper confidence bound of each point.
+
+    In the style `BLOCKS`, it has the lower left and upper right corner of each rectangle instead.
+    """
 
     name: str
     points: Sequence[Point]
@@ -53,6 +58,10 @@ class Chart:
     is_x_log: bool = False
     is_y_log: bool = False
     bars: Sequence[tuple[float, float, str]] = field(default=())
+    x_max: float | None = None
+    """The x axis reaches at least this far."""
+    categories: Sequence[str] = ()
+    """If x is not a number: the names of the positions 0, 1 and so on."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -125,22 +134,56 @@ def _has_data(plot: Chart | Heat) -> bool:
 
 def chart_svg(chart: Chart) -> str:
     """The chart as one SVG element."""
+    return _svg(*_chart_parts(chart))
+
+
+def stacked_svg(charts: Sequence[Chart]) -> str:
+    """Several charts, one below the other, as one SVG element."""
+    parts, top = _chart_parts(charts[0])
+    for chart in charts[1:]:
+        more, height = _chart_parts(chart)
+        parts += [f'<g transform="translate(0 {top})">', *more, "</g>"]
+        top += height
+    return _svg(parts, top)
+
+
+def title_of(svg: str) -> str:
+    """The title of a plot that this module drew."""
+    return unescape(svg.partition("<title>")[2].partition("</title>")[0])
+
+
+def _chart_parts(chart: Chart) -> tuple[list[str], int]:
+    """The chart's SVG elements, and its height."""
     shown = [series for series in chart.series if series.points]
     named = [series for series in shown if series.name]
     points = [point for series in shown for point in _all_points(series)]
-    bars = chart.bars[:BARS_SHOWN_MAX]
-    legend_top = HEIGHT + len(bars) * (BAR_HEIGHT + 2)
+    lanes = _lanes(chart.bars)
+    legend_top = HEIGHT + len(lanes) * LANE_HEIGHT
     height = legend_top + len(named) * LEGEND_LINE + 6
-    spans = [edge for start, end, _ in bars for edge in (start, end)]
-    x = _Axis([p[0] for p in points] + spans, LEFT, WIDTH - RIGHT, chart.is_x_log)
+    x = _x_axis(chart, points)
     y = _Axis([p[1] for p in points], HEIGHT - BOTTOM, TOP, chart.is_y_log)
-    parts = [*_frame(chart.title, chart.x_label, chart.y_label, height), *_grid(x, y)]
-    for series in shown:
-        parts += _drawn(series, x, y)
+    parts = _frame(chart.title, chart.x_label, chart.y_label, height)
+    parts += _grid(x, y, chart.categories)
+    for place, series in enumerate(shown):
+        if series.style == ERROR_BARS:  # side by side, so that no interval hides another
+            shift = (place - (len(shown) - 1) / 2) * ERROR_BAR_GAP
+            drawn = _error_bars(series, x, y, is_joined=not chart.categories)
+            parts += [f'<g transform="translate({shift} 0)">', *drawn, "</g>"]
+        else:
+            parts += _blocks(series, x, y) if series.style == BLOCKS else _drawn(series, x, y)
     for place, series in enumerate(named):
         parts += _legend(series, legend_top + 10 + place * LEGEND_LINE)
-    parts += _bars(bars, x)
-    return _svg(parts, height)
+    return [*parts, *_bars(lanes, x)], height
+
+
+def _x_axis(chart: Chart, points: Sequence[Point]) -> _Axis:
+    values = [x for x, _ in points] + [edge for bar in chart.bars for edge in bar[:2]]
+    if chart.x_max is not None:
+        values.append(chart.x_max)
+    if chart.categories:
+        values += [-0.5, len(chart.categories) - 0.5]
+    inset = ERROR_BAR_GAP * sum(series.style == ERROR_BARS for series in chart.series)
+    return _Axis(values, LEFT + inset, WIDTH - RIGHT - inset, chart.is_x_log)
 
 
 def _all_points(series: Series) -> list[Point]:
@@ -173,12 +216,21 @@ def _frame(title: str, x_label: str, y_label: str, height: int) -> list[str]:
     ]
 
 
-def _grid(x: _Axis, y: _Axis) -> list[str]:
+def _fitted(text: str, width: float) -> str:
+    """An attribute that reduces the font size, if the text would be wider than `width`."""
+    scale = width / (CHARACTER_WIDTH * max(1, len(text)))
+    return f' font-size="{12 * scale:.1f}"' if scale < 1 else ""
+
+
+def _grid(x: _Axis, y: _Axis, categories: Sequence[str]) -> list[str]:
     parts = []
-    for tick in x.ticks():
-        at = x.at(tick)
+    ticks: list[tuple[float, str]] = [(tick, _tick(tick)) for tick in x.ticks()]
+    if categories:
+        ticks = list(enumerate(categories))
+    for tick, label in ticks:
+        at, size = x.at(tick), _fitted(label, (WIDTH - LEFT - RIGHT) / len(ticks))
         parts.append(_line(at, TOP, at, HEIGHT - BOTTOM))
-        parts.append(_text(at, HEIGHT - BOTTOM + 15, _tick(tick), 'text-anchor="middle"'))
+        parts.append(_text(at, HEIGHT - BOTTOM + 15, label, f'text-anchor="middle"{size}'))
     for tick in y.ticks():
         at = y.at(tick)
         parts.append(_line(LEFT, at, WIDTH - RIGHT, at))
@@ -218,6 +270,33 @@ def _drawn(series: Series, x: _Axis, y: _Axis) -> list[str]:
     return parts
 
 
+def _error_bars(series: Series, x: _Axis, y: _Axis, *, is_joined: bool) -> list[str]:
+    stroke = f'stroke="{COLOURS[series.colour % len(COLOURS)]}"'
+    parts = []
+    for (at, low), (_, high) in series.band:
+        middle, bottom, top = x.at(at), y.at(low), y.at(high)
+        parts.append(_line(middle, bottom, middle, top, stroke))
+        parts += [_line(middle - 3, end, middle + 3, end, stroke) for end in (bottom, top)]
+    for style in (LINE, DOTS) if is_joined else (DOTS,):
+        parts += _drawn(replace(series, band=(), style=style), x, y)
+    return parts
+
+
+def _blocks(series: Series, x: _Axis, y: _Axis) -> list[str]:
+    colour = COLOURS[series.colour % len(COLOURS)]
+    return [
+        _rectangle(x.at(left), y.at(top), x.at(right), y.at(bottom), colour)
+        for (left, bottom), (right, top) in series.band
+    ]
+
+
+def _rectangle(left: float, top: float, right: float, bottom: float, colour: str) -> str:
+    return (
+        f'<rect x="{left:.1f}" y="{top:.1f}" width="{right - left:.1f}" '
+        f'height="{bottom - top:.1f}" fill="{colour}"/>'
+    )
+
+
 def _path(points: Sequence[Point], x: _Axis, y: _Axis) -> str:
     return " ".join(f"{x.at(px):.1f},{y.at(py):.1f}" for px, py in points)
 
@@ -229,21 +308,30 @@ def _legend(series: Series, y: int) -> list[str]:
     mark = _line(x, y, x + 18, y, f'stroke="{colour}" stroke-width="2"{dash}')
     if series.style == DOTS:
         mark = f'<circle cx="{x + 9}" cy="{y}" r="3.5" fill="{colour}"/>'
-    return [mark, _text(x + 23, y + 4, series.name)]
+    elif series.style == BLOCKS:
+        mark = _rectangle(x + 4, y - 5, x + 14, y + 5, colour)
+    return [mark, _text(x + 23, y + 4, series.name, _fitted(series.name, WIDTH - x - 23))]
 
 
-def _bars(bars: Sequence[tuple[float, float, str]], x: _Axis) -> list[str]:
+def _lanes(bars: Sequence[tuple[float, float, str]]) -> dict[str, list[tuple[float, float]]]:
+    """The bars by name. Names beyond `BARS_SHOWN_MAX` share a last lane."""
+    lanes: dict[str, list[tuple[float, float]]] = {}
+    for start, end, name in bars:
+        has_room = name in lanes or len(lanes) < BARS_SHOWN_MAX
+        lanes.setdefault(name if has_room else "others", []).append((start, end))
+    return lanes
+
+
+def _bars(lanes: dict[str, list[tuple[float, float]]], x: _Axis) -> list[str]:
     parts = []
-    for place, (start, end, name) in enumerate(bars):
-        top = HEIGHT + place * (BAR_HEIGHT + 2)
-        width = max(1.0, x.at(end) - x.at(start))
-        parts.append(
-            f'<rect x="{x.at(start):.1f}" y="{top}" width="{width:.1f}" height="{BAR_HEIGHT}" '
-            'fill="#d55e00" opacity="0.6"/>'
-        )
-        parts.append(
-            _text(LEFT - 5, top + BAR_HEIGHT - 1, name, 'font-size="10" text-anchor="end"')
-        )
+    for place, (name, spans) in enumerate(lanes.items()):
+        top = HEIGHT + place * LANE_HEIGHT + 12
+        bottom = top + BAR_HEIGHT
+        parts.append(_text(LEFT, top - 3, name, 'font-size="11"'))
+        parts.append(_rectangle(LEFT, top, WIDTH - RIGHT, bottom, "#eee"))
+        for start, end in spans:
+            right = max(x.at(end), x.at(start) + 2)
+            parts.append(_rectangle(x.at(start), top, right, bottom, "#555"))
     return parts
 
 
@@ -265,13 +353,16 @@ def heat_svg(heat: Heat) -> str:
             )
             said = "not run" if value is None else number(value)
             ink = "#fff" if share > 0.6 else "#000"
-            centre = f'text-anchor="middle" fill="{ink}"'
+            centre = f'text-anchor="middle" fill="{ink}"{_fitted(said, wide)}'
             parts.append(_text(left + wide / 2, top + high / 2 + 4, said, centre))
     for column, name in enumerate(heat.columns):
         at = LEFT + (column + 0.5) * wide
-        parts.append(_text(at, HEIGHT - BOTTOM + 15, name, 'text-anchor="middle"'))
+        parts.append(
+            _text(at, HEIGHT - BOTTOM + 15, name, f'text-anchor="middle"{_fitted(name, wide)}')
+        )
     for row, name in enumerate(heat.rows):
-        parts.append(_text(LEFT - 5, TOP + (row + 0.5) * high + 4, name, 'text-anchor="end"'))
+        at = TOP + (row + 0.5) * high + 4
+        parts.append(_text(LEFT - 5, at, name, f'text-anchor="end"{_fitted(name, LEFT - 10)}'))
     return _svg(parts, HEIGHT)
 
 

@@ -8,17 +8,16 @@ from typing import Final
 from ...engine.runs.rows import EARLIER, SWEEP, Result, Results
 from ...engine.runs.statistics import number
 from ...peers.invariants.guarantees import PROMISES
-from ..by_setting import COLUMNS, SettingSummary
 from ..sweep import replay_line
 from ..timeline import ONE_HIVE, SEEN, STALE, UP
 from .components import MEASURE, course, figure_table, figure_text, highest
 from .files import violations_text
 from .pages import Section, Table, counted
 from .plots import Chart, Heat, plots_of
+from .sweeps import SWEEP_COMMAND
 
 FINDINGS_SHOWN: Final = 20
 WHOLE_PEERS: Final = (SWEEP, "partition", "churn")
-_SWEEP_COMMAND: Final = "hive simulate sweep correctness --seeds 0:200 --rows DIR/sweep.jsonl"
 MUTANT_DESCRIPTIONS: Final = {
     "receipts are anybody's": "accepts a receipt from any signer",
     "any encoding will do": "accepts non-canonical encodings",
@@ -107,7 +106,7 @@ def traffic(results: Results) -> Section:
     """Bytes from region to region."""
     groups: dict[str, list[Result]] = {}
     for row in results.rows:
-        if row.experiment in WHOLE_PEERS and row.plain.get("traffic"):
+        if row.experiment in WHOLE_PEERS and row.plain.get("traffic") and not row.is_repeat:
             groups.setdefault(f"{row.experiment}: {row.label}", []).append(row)
     plots, tables, peak = [], [], 0.0
     for name, rows in groups.items():
@@ -191,33 +190,13 @@ def promises(results: Results) -> Section:
             "Invariant checks on simulations of full peers. These runs say nothing about a "
             "guarantee that they never exercised."
         ),
-        command=_SWEEP_COMMAND,
+        command=SWEEP_COMMAND,
         used=[*used, *(row for row in dead if row not in used)],
         headline=f"{violated or 'No violation'} in {counted(len(used), 'run')} of full peers; "
         f"{exercised} of {len(PROMISES)} guarantees exercised.",
         failures=failures,
         tables=tables,
         notes=[f"Not listed: {counted(unlisted, 'more violation')}."] if unlisted > 0 else (),
-    )
-
-
-def sweeps(results: Results) -> Section:
-    """The table that `hive simulate sweep` prints, for every sweep."""
-    used = [row for row in results.rows if row.experiment == SWEEP]
-    groups: dict[str, SettingSummary] = {}
-    for row in used:
-        groups.setdefault(row.label, SettingSummary(row.settings)).add(row.plain)
-    failed = sum(len(group.failed) for group in groups.values())
-    runs = counted(sum(len(group.seeds) for group in groups.values()), "run")
-    lines = [[label, *group.cells()] for label, group in groups.items()]
-    return Section(
-        title="Sweeps",
-        about="One line for each scenario and combination of settings. Convergence is timed from "
-        "the end of the faults. Traffic is the total of all nodes.",
-        command=_SWEEP_COMMAND,
-        used=used,
-        headline=f"{failed} of {runs} failed, over {counted(len(groups), 'setting')}.",
-        tables=[Table(["settings", *COLUMNS], lines)],
     )
 
 

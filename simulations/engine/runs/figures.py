@@ -1,0 +1,114 @@
+"""Names the numbers in a run's `measurements`, for tables, plots and CSV."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from .statistics import Interval, interval
+
+Record = Mapping[str, Any]
+"""The result of `Measurements.to_plain`, or one interval of its timeline."""
+
+_BY_REASON: Final = ("writes", "refused_by_reason")
+
+
+@dataclass(frozen=True, slots=True)
+class Figure:
+    """One number of a run. `key` names it in JSON and CSV, and `path` finds it in a record."""
+
+    key: str
+    heading: str
+    path: tuple[str, ...]
+
+    def of(self, record: Record) -> float | None:
+        """Its value, or None if the run did not measure it."""
+        parents, name = self.path[:-1], self.path[-1]
+        for parent in parents:
+            if parent not in record:
+                return None
+            record = record[parent]
+        value = record.get(name, 0 if parents == _BY_REASON else None)
+        return None if value is None else float(value)
+
+    def over(self, records: Iterable[Record]) -> Interval | None:
+        """Its mean over the runs that measured it, or None if none did."""
+        values = [value for record in records if (value := self.of(record)) is not None]
+        return interval(values).within(0) if values else None
+
+
+def _times(name: str, *path: str) -> tuple[Figure, ...]:
+    return tuple(
+        Figure(f"{name.replace(' ', '_')}_{rank}_ms", f"{name} {rank} ms", (*path, f"{rank}_ms"))
+        for rank in ("p50", "p99")
+    )
+
+
+def _rates(name: str, heading: str) -> tuple[Figure, Figure]:
+    parent = f"{name}_per_node"
+    return (
+        Figure(f"node_{name}_per_s", f"{heading}/s per node", (parent, "mean_per_s")),
+        Figure(f"busiest_{name}_per_s", f"{heading}/s, busiest node", (parent, "max_per_s")),
+    )
+
+
+NEVER_DELIVERED: Final = Figure(
+    "never_delivered", "never delivered", ("delivery", "never_delivered")
+)
+ACCEPTED: Final = Figure("writes_accepted", "writes accepted", ("writes", "accepted"))
+_WRITES: Final = (ACCEPTED, Figure("writes_refused", "writes refused", ("writes", "refused")))
+_OTHER_TOPICS: Final = (
+    (
+        *_times("delivery", "delivery"),
+        NEVER_DELIVERED,
+        Figure("converged_s", "converged s", ("converged_s",)),
+    ),
+    (*_times("first write", "delivery", "first"), *_times("later writes", "delivery", "later")),
+    _rates("bytes", "bytes"),
+    (*_rates("signatures_made", "signed"), *_rates("signatures_verified", "verified")),
+)
+
+
+def refusals(records: Iterable[Record]) -> list[Figure]:
+    """A figure for each reason for which one of the runs refused a write."""
+    reasons = {
+        reason
+        for record in records
+        if "writes" in record
+        for reason in record["writes"]["refused_by_reason"]
+    }
+    return [
+        Figure(f"refused_{reason}", f"refused: {reason}", (*_BY_REASON, reason))
+        for reason in sorted(reasons)
+    ]
+
+
+def by_topic(records: Iterable[Record]) -> list[list[Figure]]:
+    """The figures that at least one run measured, in groups that each suit one table."""
+    records = list(records)
+    topics = (
+        [figure for figure in topic if any(figure.of(record) is not None for record in records)]
+        for topic in ((*_WRITES, *refusals(records)), *_OTHER_TOPICS)
+    )
+    return [topic for topic in topics if topic]
+
+
+def figures_in(records: Iterable[Record]) -> list[Figure]:
+    """The figures that at least one run measured."""
+    return [figure for topic in by_topic(records) for figure in topic]
+
+
+def values_of(record: Record) -> dict[str, float]:
+    """One run's values by key, without the reasons for refusals, which differ between runs."""
+    figures = (figure for topic in (_WRITES, *_OTHER_TOPICS) for figure in topic)
+    return {each.key: value for each in figures if (value := each.of(record)) is not None}
+
+
+def busiest_nodes(record: Record) -> dict[str, str]:
+    """The name of the busiest node by each measure, such as "bytes"."""
+    return {
+        key.removesuffix("_per_node"): rates["busiest"]
+        for key, rates in record.items()
+        if key.endswith("_per_node")
+    }

@@ -1,0 +1,95 @@
+"""The report section on sweeps: tables, and plots of each figure against the settings."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from ...engine.runs.figures import Figure, figures_in
+from ...engine.runs.rows import Results
+from ..by_setting import COLUMNS, measurement_tables, records_of
+from .pages import Section, Table, counted
+from .plots import COLOURS, ERROR_BARS, Chart, Series, plots_of
+from .sweep_groups import Group, groups_of, is_number
+
+SWEEP_COMMAND: Final = "hive simulate sweep correctness --seeds 0:200 --to DIR"
+PLOTTED: Final = (
+    *("writes_refused", "delivery_p50_ms", "delivery_p99_ms", "never_delivered", "converged_s"),
+    *("node_bytes_per_s", "busiest_bytes_per_s", "node_signatures_verified_per_s"),
+)
+
+
+def sweeps(results: Results) -> Section:
+    """The tables that `hive simulate sweep` prints, and their plots."""
+    groups = groups_of(results)
+    failed = sum(len(group.summary.failed) for group in groups)
+    runs = counted(sum(len(group.summary.seeds) for group in groups), "run")
+    lines = [[group.rows[0].label, *group.summary.cells()] for group in groups]
+    tables, plots = [Table(["settings", *COLUMNS], lines)], []
+    for grid in _grids(groups):
+        measured = measurement_tables([group.summary for group in grid])
+        tables += [Table(head, rows) for head, *rows in measured]
+        plots += plots_of(*_charts(grid))
+    return Section(
+        title="Sweeps",
+        about="Results for each scenario and combination of settings. Delivery is the time until "
+        "the last holder has a write. Convergence is timed from the end of the faults. Traffic is "
+        "the total of all nodes; signed and verified count signatures.",
+        command=SWEEP_COMMAND,
+        used=[row for group in groups for row in group.rows],
+        headline=f"{failed} of {runs} failed, over {counted(len(groups), 'setting')}.",
+        plots=plots,
+        tables=tables,
+    )
+
+
+def _grids(groups: Sequence[Group]) -> list[list[Group]]:
+    """Sets of groups that differ only in the values of their settings, and so can share a plot."""
+    grids: dict[tuple[str, ...], list[Group]] = {}
+    for group in groups:
+        version = group.rows[0].plain.get("version", "")
+        grids.setdefault((group.scenario, version, *group.settings), []).append(group)
+    return list(grids.values())
+
+
+def _charts(grid: Sequence[Group]) -> Iterator[Chart]:
+    """The last setting that varies is on the x axis. Each combination of the others is a line."""
+    varied = [key for key in grid[0].settings if len({each.settings[key] for each in grid}) > 1]
+    if not varied:
+        return
+    *others, x_key = varied
+    values = list(dict.fromkeys(group.settings[x_key] for group in grid))
+    categories = [] if all(map(is_number, values)) else values
+    lines: dict[str, list[tuple[float, Group]]] = {}
+    for group in grid:
+        name = ", ".join(f"{key} {group.settings[key]}" for key in others)
+        value = group.settings[x_key]
+        x = categories.index(value) if categories else float(value)
+        lines.setdefault(name, []).append((x, group))
+    for figure in figures_in(records_of(group.summary for group in grid)):
+        if figure.key not in PLOTTED:
+            continue
+        series = [_series(figure, name, lines[name], colour) for colour, name in enumerate(lines)]
+        for first in range(0, len(series), len(COLOURS)):
+            yield Chart(
+                title=f"{grid[0].scenario}: {figure.heading}",
+                x_label=x_key,
+                y_label="mean over seeds, with 95% interval"
+                if any(s.band for s in series)
+                else "one seed",
+                series=series[first : first + len(COLOURS)],
+                categories=categories,
+            )
+
+
+def _series(figure: Figure, name: str, line: Sequence[tuple[float, Group]], colour: int) -> Series:
+    means = [
+        (x, value) for x, group in line if (value := figure.over(group.summary.records.values()))
+    ]
+    return Series(
+        name=name,
+        points=[(x, value.mean) for x, value in means],
+        band=[((x, value.low), (x, value.high)) for x, value in means if value.is_known],
+        style=ERROR_BARS,
+        colour=colour,
+    )
