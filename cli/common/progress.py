@@ -17,7 +17,7 @@ LINE_INTERVAL_US: Final = 60 * SECOND_US
 @contextmanager
 def bar(
     title: str, total: int, *, line_interval_us: int = LINE_INTERVAL_US
-) -> Iterator[Callable[[int], None]]:
+) -> Iterator[Callable[[float], None]]:
     """Yields a function that advances the progress by a count. `total` is 0 if unknown."""
     if not sys.stderr.isatty():
         yield _Lines(title, total, line_interval_us).advance
@@ -47,16 +47,16 @@ class _Lines:
 
     def __init__(self, title: str, total: int, interval_us: int) -> None:
         self._title, self._total, self._interval_us = title, total, interval_us
-        self._done = 0
+        self._done = 0.0
         self._began_at = self._said_at = read().monotonic_us
 
-    def advance(self, count: int) -> None:
+    def advance(self, count: float) -> None:
         self._done += count
         now = read().monotonic_us
         if now - self._said_at >= self._interval_us:
             self._said_at = now
             of_all = f" of {self._total:,}" if self._total else ""
-            line = f"{self._title}: {self._done:,}{of_all}"
+            line = f"{self._title}: {int(self._done):,}{of_all}"
             if 0 < self._done < self._total:
                 left_us = (now - self._began_at) * (self._total - self._done) / self._done
                 line += f", about {_duration_text(left_us / SECOND_US)} left"

@@ -105,12 +105,13 @@ def sweep(
         **range_of(seeds), grid=grid, worker_count=workers, twice_every=twice_every
     )
     tasks = sweeps.tasks_of(scenario, config)
-    pool = sweeps.engine_of(engine, workers, scheduler)
     running = sweeps.Sweep(tasks, rows)
     is_whole = True
-    with bar(f"{scenario} on {engine}", len(running.waiting)) as advance:
+    with bar(f"runs of {scenario}", len(running.waiting)) as advance:
+        progress = sweeps.SweepProgress(advance)
+        pool = sweeps.engine_of(engine, workers, scheduler, progress.progressed)
         try:
-            running.run(pool, on_row=lambda _: advance(1))
+            running.run(pool, on_row=progress.finished)
         except KeyboardInterrupt:
             is_whole = False
     summary = running.summary

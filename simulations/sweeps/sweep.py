@@ -115,9 +115,12 @@ def tasks_of(name: str, config: SweepConfig) -> list[Task]:
     return found
 
 
-def work(task: Task) -> Row:
-    """Runs a task in a worker, and returns its row."""
-    row = run(case_of(task.scenario, task.seed)).to_plain()
+def work(task: Task, report: Callable[[float], None] = lambda _: None) -> Row:
+    """Runs a task in a worker, and returns its row. `report` gets the share that is done."""
+    case, steps = case_of(task.scenario, task.seed), itertools.count(1)
+    phases = case.scenario.phases
+    step_count = len(case.script) or phases.warm_s + phases.inject_s
+    row = run(case, on_progress=lambda: report(next(steps) / step_count)).to_plain()
     return {**task.named, **row, "origin": origin()}
 
 
@@ -270,13 +273,42 @@ def _key_of(row: Row) -> Key:
     return row.get("world", ""), row["seed"], row["turn"]
 
 
-def engine_of(name: str, worker_count: int, scheduler: str = "") -> Engine:
-    """The executor called `name`: local processes for `pool`, or Dask for `dask`."""
+class SweepProgress:
+    """Advances a progress bar by 1 for each run, in parts if its worker reports them."""
+
+    _PARTS = 1_024
+    """A power of two, so that the parts add up to exactly 1."""
+
+    def __init__(self, advance: Callable[[float], None]) -> None:
+        self._advance = advance
+        self._counted: dict[Key, int] = {}
+
+    def progressed(self, task: Task, share: float) -> None:
+        """Counts a share of a run. The last part is kept for `finished`."""
+        parts = min(int(share * self._PARTS), self._PARTS - 1)
+        self._advance((parts - self._counted.get(task.key, 0)) / self._PARTS)
+        self._counted[task.key] = parts
+
+    def finished(self, row: Row) -> None:
+        """Counts the rest of a run."""
+        self._advance(1 - self._counted.pop(_key_of(row), 0) / self._PARTS)
+
+
+def engine_of(
+    name: str,
+    worker_count: int,
+    scheduler: str = "",
+    on_progress: Callable[[Task, float], None] | None = None,
+) -> Engine:
+    """The executor called `name`: local processes for `pool`, or Dask for `dask`.
+
+    Only local processes call `on_progress`.
+    """
     if name == "dask":
         return DaskPool(work, worker_count, scheduler)
     if scheduler:
         raise ConfigError("a scheduler requires the dask engine", hint="--engine dask")
-    return Pool(work, worker_count)
+    return Pool(work, worker_count, on_progress)
 
 
 def _results(tasks: Iterable[Task], pool: Engine) -> Iterator[Row]:

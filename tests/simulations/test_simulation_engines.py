@@ -64,6 +64,18 @@ def test_a_dead_worker_is_reported_once_and_the_others_continue(
     capfd.readouterr()
 
 
+def in_halves(task, report):
+    report(0.5)
+    return fall(task)
+
+
+def test_the_pool_relays_progress_before_a_result_or_a_death():
+    seen = []
+    with Pool(in_halves, 1, lambda *progress: seen.append(progress)) as pool:
+        seen.extend(pool.run([3, 2]))
+    assert seen == [(3, 0.5), (3, 9), (2, 0.5), (2, Died(2, -signal.SIGKILL))]
+
+
 def sweep(rows: Path, scenario: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     command = "from cli.main import main; main()"
     seeds = ("--seeds", "0:4", "--rows", str(rows), "--json", *arguments)

@@ -33,6 +33,13 @@ class Died(Generic[Task]):
         return self.cause or f"exit code {self.exit_code}"
 
 
+@dataclass(frozen=True, slots=True)
+class _Progressed:
+    """A worker's message that it has done this share of its task."""
+
+    share: float
+
+
 @dataclass(slots=True)
 class _Worker(Generic[Task]):
     process: BaseProcess
@@ -43,7 +50,14 @@ class _Worker(Generic[Task]):
 class Pool(Generic[Task, Result]):
     """A pool of `count` processes, each of which runs `work` on one task at a time."""
 
-    def __init__(self, work: Callable[[Task], Result], count: int) -> None:
+    def __init__(
+        self,
+        work: Callable[..., Result],
+        count: int,
+        on_progress: Callable[[Task, float], None] | None = None,
+    ) -> None:
+        """With `on_progress`, `work` also gets a function to call with the share that is done."""
+        self._on_progress = on_progress
         self._work = work
         self._count = count
         self._context = multiprocessing.get_context("spawn")
@@ -72,13 +86,17 @@ class Pool(Generic[Task, Result]):
                     task = worker.task
                     assert task is not None
                     result = self._receive(worker, task)
+                    if isinstance(result, _Progressed):
+                        assert self._on_progress is not None
+                        self._on_progress(task, result.share)
+                        continue
+                    worker.task = None
                     self._assign(waiting, None if isinstance(result, Died) else worker)
                     yield task, result
 
-    def _receive(self, worker: _Worker[Task], task: Task) -> Result | Died[Task]:
-        worker.task = None
+    def _receive(self, worker: _Worker[Task], task: Task) -> Result | Died[Task] | _Progressed:
         try:
-            result: Result | Died[Task] = worker.pipe.recv()
+            result: Result | Died[Task] | _Progressed = worker.pipe.recv()
         except (EOFError, ConnectionResetError):
             result = Died(task, None)
         if not isinstance(result, Died):
@@ -95,7 +113,8 @@ class Pool(Generic[Task, Result]):
             return False
         if worker is None:
             ours, theirs = self._context.Pipe()
-            process = self._context.Process(target=_serve, args=(self._work, theirs), daemon=True)
+            arguments = (self._work, theirs, self._on_progress is not None)
+            process = self._context.Process(target=_serve, args=arguments, daemon=True)
             process.start()
             theirs.close()
             worker = _Worker(process, ours)
@@ -105,8 +124,12 @@ class Pool(Generic[Task, Result]):
         return True
 
 
-def _serve(work: Callable[[Any], Any], pipe: Connection) -> None:
+def _serve(work: Callable[..., Any], pipe: Connection, reports_progress: bool) -> None:
     """A worker's main loop. It ignores SIGINT, which the parent handles."""
+
+    def report(share: float) -> None:
+        pipe.send(_Progressed(share))
+
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     while True:
         try:
@@ -114,7 +137,7 @@ def _serve(work: Callable[[Any], Any], pipe: Connection) -> None:
         except EOFError:
             return
         try:
-            pipe.send(work(task))
+            pipe.send(work(task, report) if reports_progress else work(task))
         except Exception as error:
             pipe.send(Died(task, None, f"{type(error).__name__}: {error}"))
             raise

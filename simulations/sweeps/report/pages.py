@@ -30,6 +30,8 @@ details{color:#555;font-size:.85em}
 LONG_CELL: Final = 24
 """Cells with more characters than this get a minimum width."""
 
+_CODE_OR_MARKUP: Final = re.compile(r"(?P<code>`[^`]+`(?!`))|[<`\\]|\](?=\()")
+"""A code span, or else a character with which a user's text could become HTML or a link."""
 _INTERVAL: Final = re.compile(r"(\S+) (\[\S+, \S+\])")
 
 
@@ -185,4 +187,5 @@ def _markdown_table(table: Table) -> str:
 def _cell(text: str) -> str:
     if isinstance(text, Link):
         return f"[{text}](#{_anchor(text)})"
+    text = _CODE_OR_MARKUP.sub(lambda found: found["code"] or f"\\{found[0]}", text)
     return text.replace("|", "\\|").replace("\n", " ")
