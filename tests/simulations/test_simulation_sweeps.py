@@ -145,7 +145,7 @@ def test_a_failing_seed_prints_its_replay_command_and_is_shrunk(
 def test_a_finding_is_reported_even_if_it_cannot_be_shrunk(
     tiny: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("simulations.sweeps.sweep.run", lambda case: Broken(case).run())
+    monkeypatch.setattr("simulations.sweeps.sweep.run", lambda case, **_: Broken(case).run())
     monkeypatch.setattr(sweep, "engine_of", lambda *_: Here())
     arguments = ("sweep", tiny, "--seeds", "2:3", "--twice-every", 0, "--json")
 
