@@ -63,13 +63,24 @@ class SettingSummary:
         return means
 
     def text_of(self, figure: Figure) -> str:
-        """A figure's mean and interval. The text says so if some seeds lack the figure."""
+        """A figure's mean, its interval if the seeds differ, and a note if some seeds lack it."""
         value = figure.over(self.records.values())
         if value is None:
             return "–"
-        text = value.text() if value.is_known else number(value.mean)
+        text = value.text() if value.low < value.high else number(value.mean)
         is_partial = value.count < len(self.seeds)
         return f"{text} ({value.count} of {len(self.seeds)} seeds)" if is_partial else text
+
+    def figure_lines(self) -> list[list[str]]:
+        """A table with a heading row, a line for each figure, and the busiest nodes."""
+        label = ", ".join(f"{key} {value}" for key, value in self.settings.items())
+        lines = [[label or "figure", "mean [95% interval]" if len(self.seeds) > 1 else "one seed"]]
+        lines += [[each.heading, self.text_of(each)] for each in figures_in(self.records.values())]
+        for measure, counts in self._busiest().items():
+            ((node, count),) = counts.most_common(1)
+            seeds = f" in {count} of {counts.total()} seeds" if len(counts) > 1 else ""
+            lines.append([f"most {measure.replace('_', ' ')}", f"{node}{seeds}"])
+        return lines
 
     def _busiest(self) -> dict[str, Counter[str]]:
         """For each measure, in how many seeds each node was the busiest."""
@@ -121,11 +132,7 @@ def measurement_tables(groups: Sequence[SettingSummary]) -> list[list[list[str]]
     """
     topics, first = by_topic(records_of(groups)), groups[0]
     if len(groups) == 1 and topics:
-        label = ", ".join(f"{key} {value}" for key, value in first.settings.items())
-        head = [label or "figure", "mean [95% interval]" if len(first.seeds) > 1 else "one seed"]
-        return [
-            [head, *([each.heading, first.text_of(each)] for topic in topics for each in topic)]
-        ]
+        return [first.figure_lines()]
     varied = [
         key
         for key in first.settings

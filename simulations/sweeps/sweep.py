@@ -107,6 +107,7 @@ def tasks_of(name: str, config: SweepConfig) -> list[Task]:
     for values in itertools.product(*(values for _, values in config.grid)):
         settings = tuple(zip(keys, values, strict=True))
         cell = with_settings(scenario, dict(settings)) if settings else scenario
+        case_of(cell, config.first)  # an error here would otherwise end every worker
         world = sha256((digest_of(cell) + _text_of(settings) + build()).encode()).hexdigest()[:16]
         for seed in range(config.first, config.end):
             found.append(Task(cell, settings, seed, 0, name, world, version))

@@ -89,6 +89,14 @@ def test_a_folder_that_cannot_be_reported_is_refused_before_any_run(tiny):
     assert not Path("sweep.jsonl").exists()
 
 
+def test_an_impossible_fault_is_refused_before_any_run(tiny):
+    tiny.write_text(tiny.read_text() + '[[events]]\nfault = "partition"\norg = "acme"\n')
+    done = simulate("sweep", tiny, "--to", "d")
+    assert done.exit_code == 2
+    assert "a partition needs nodes on both sides" in done.stderr
+    assert not Path("d").exists()
+
+
 def test_the_csv_has_intervals_over_seeds_without_repeats(tmp_path):
     dead = {"scenario": "mine", "settings": {}, "seed": 3, "turn": 0, "died": -9}
     rows = [row(0, delivered(10), refused()), row(1, delivered(11)), row(2, delivered(12))]

@@ -17,6 +17,7 @@ from hive.wire.clock import SECOND_US
 from ...engine import calibration
 from ...engine.link_faults import Cut
 from ...engine.randomness import MILLION, Draws
+from ...engine.runs.figures import values_of
 from ...engine.runs.statistics import Curve, Quantiles
 from ...engine.topology import Topology
 from ...peers.components.gossip import INGRESS_US, GossipWorld
@@ -328,12 +329,13 @@ def _case(name: str, settings: Settings, seed: int) -> Case:
 def _watched(case: Case) -> Measured:
     scenario, watched = case.scenario, Timeline(case)
     outcome = watched.run()
+    row = outcome.to_plain()
     healed = float(scenario.phases.warm_s + scenario.phases.inject_s)
     return Measured(
         figures={
             "violations": len(outcome.violations),
             "virtual_s": outcome.virtual_us / 1e6,
-            **({} if outcome.converged_us is None else {"converged_s": outcome.converged_us / 1e6}),
+            **values_of(row["measurements"]),
             "stale share mean": watched.mean("stale entries", healed),
             "population mean": watched.mean("nodes up", healed),
         },
@@ -343,7 +345,8 @@ def _watched(case: Case) -> Measured:
         events=outcome.event_count,
         more={
             "checked": outcome.checked,
-            "violations": outcome.to_plain()["violations"],
+            "violations": row["violations"],
+            "measurements": row["measurements"],
             "traffic": outcome.traffic,
             "faults": outcome.faults,
         },

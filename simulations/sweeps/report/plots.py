@@ -339,12 +339,14 @@ def heat_svg(heat: Heat) -> str:
     """The heat map as one SVG element. Higher values are darker, and every cell is labelled."""
     known = [value for row in heat.values for value in row if value is not None]
     highest = max(known, default=0.0) or 1.0
-    wide = (WIDTH - LEFT - RIGHT) / max(1, len(heat.columns))
+    names_width = CHARACTER_WIDTH * max(map(len, heat.rows), default=0)
+    margin = min(max(LEFT, names_width + 26), WIDTH // 3)
+    wide = (WIDTH - margin - RIGHT) / max(1, len(heat.columns))
     high = (HEIGHT - TOP - BOTTOM) / max(1, len(heat.rows))
     parts = _frame(heat.title, heat.x_label, heat.y_label, HEIGHT)
     for row, values in enumerate(heat.values):
         for column, value in enumerate(values):
-            left, top = LEFT + column * wide, TOP + row * high
+            left, top = margin + column * wide, TOP + row * high
             share = 0.0 if value is None else value / highest
             fill = "#f4f4f4" if value is None else _shade(share)
             parts.append(
@@ -356,13 +358,13 @@ def heat_svg(heat: Heat) -> str:
             centre = f'text-anchor="middle" fill="{ink}"{_fitted(said, wide)}'
             parts.append(_text(left + wide / 2, top + high / 2 + 4, said, centre))
     for column, name in enumerate(heat.columns):
-        at = LEFT + (column + 0.5) * wide
+        at = margin + (column + 0.5) * wide
         parts.append(
             _text(at, HEIGHT - BOTTOM + 15, name, f'text-anchor="middle"{_fitted(name, wide)}')
         )
     for row, name in enumerate(heat.rows):
         at = TOP + (row + 0.5) * high + 4
-        parts.append(_text(LEFT - 5, at, name, f'text-anchor="end"{_fitted(name, LEFT - 10)}'))
+        parts.append(_text(margin - 5, at, name, f'text-anchor="end"{_fitted(name, margin - 26)}'))
     return _svg(parts, HEIGHT)
 
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from statistics import median
+from itertools import cycle
+from statistics import median_low
 from typing import Final
 
 from ...engine.runs.figures import ACCEPTED, NEVER_DELIVERED, Record, refusals
@@ -19,6 +20,8 @@ from .sweeps import SWEEP_COMMAND
 TIMELINES_MAX: Final = 24
 _X_LABEL: Final = "virtual seconds after warm-up"
 _BLACK: Final = 7
+_REFUSAL_COLOURS: Final = (1, 4, 3, 6, 2, 5)
+"""Indexes into `COLOURS`, the warm ones first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +104,7 @@ def _svg(timeline: _Timeline) -> str:
         y_label="ms",
         series=[
             _delivery(timeline, "max_ms", max, "slowest write", colour=1),
-            _delivery(timeline, "p50_ms", median, "median", colour=0),
+            _delivery(timeline, "p50_ms", median_low, "median of the seeds' p50", colour=0),
         ],
         is_y_log=True,
         x_max=end_s,
@@ -115,7 +118,7 @@ def _writes(timeline: _Timeline) -> list[Series]:
     layers = [
         ("accepted", 0),
         ("accepted, never delivered", _BLACK),
-        *((figure.heading, 1 + place % (_BLACK - 1)) for place, figure in enumerate(reasons)),
+        *zip((figure.heading for figure in reasons), cycle(_REFUSAL_COLOURS)),
     ]
     blocks: dict[str, list[tuple[Point, Point]]] = {name: [] for name, _ in layers}
     for at_s, records in timeline.intervals.items():

@@ -87,6 +87,8 @@ def _course(
     ]
     columns = {
         "converged_s": "seconds to converge after healing",
+        "delivery_p99_ms": "delivery p99 ms",
+        "writes_refused": "writes refused",
         "violations": "violations",
         "stale share mean": "fraction of stale entries",
         "population mean": "fraction of nodes running",
@@ -115,16 +117,15 @@ def traffic(results: Results) -> Section:
         )
         values = [[_rate(rows, f"{one}>{other}") for other in regions] for one in regions]
         peak = max(peak, *(value for line in values for value in line))
-        plots += plots_of(
-            Heat(
-                title=name,
-                x_label="to",
-                y_label="from",
-                columns=regions,
-                rows=regions,
-                values=values,
-            )
+        heat = Heat(
+            title=f"Bytes per second, {name}",
+            x_label="to",
+            y_label="from",
+            columns=regions,
+            rows=regions,
+            values=values,
         )
+        plots += plots_of(heat) if len(regions) > 1 else []
         texts = [
             [f"from {one}", *(number(value) for value in line)]
             for one, line in zip(regions, values, strict=True)
