@@ -52,6 +52,8 @@ class SettingSummary:
             self._virtual_us += row["virtual_us"]
         if "measurements" in row:
             self.records[seed] = row["measurements"]
+        elif row["converged_us"] is not None:  # rows of earlier releases have only this
+            self.records[seed] = {"converged_s": row["converged_us"] / 1e6}
 
     def means(self, figures: Iterable[Figure]) -> dict[str, dict[str, float]]:
         """Each measured figure's `mean` and count of `seeds`; from two seeds, `low` and `high`."""
