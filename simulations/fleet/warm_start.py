@@ -7,8 +7,9 @@ settings without DHT lookups. Super-peers start with the contacts they need to f
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from functools import cache
+from functools import cache, partial
 from typing import Any, Final
 
 from hive.errors import ConfigError
@@ -19,10 +20,9 @@ from hive.policy.durability import LocalDurability
 from hive.policy.epochs import OneEpoch
 from hive.policy.rules import CapabilityRules
 from hive.protocol.config import PeerConfig, PeerPorts
-from hive.protocol.connections.handshake import KnownPeer
+from hive.protocol.connections.handshake import KnownPeer, own_member
 from hive.protocol.core import OwnNode
 from hive.protocol.discovery.config import DiscoveryConfig
-from hive.protocol.discovery.contact import Contact
 from hive.protocol.discovery.records import PeerRecord, SignedRecord
 from hive.protocol.dissemination.config import DisseminationConfig
 from hive.protocol.events import Endpoint
@@ -44,6 +44,7 @@ from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire import merkle
 from hive.wire.clock import MILLISECOND_US, MonotonicUs
 from hive.wire.ids import Digest, Inception, PeerId
+from hive.wire.version import OWN
 
 from ..engine.randomness import Draws, entity_key
 from ..peers.components.membership import signature_of
@@ -130,9 +131,9 @@ class FleetPeer:
 
 
 @dataclass(frozen=True, slots=True)
-class _Identity:
-    number: int
-    org: Org
+class Card:
+    """A node's key, and what a handshake would tell others about it."""
+
     own: OwnNode
     key: Ed25519Key
     record: Signed[NodeRecord]
@@ -140,7 +141,44 @@ class _Identity:
     listed: PeerRecord
     at: Endpoint
     introduction: Introduction
-    contact: Contact
+
+    @classmethod
+    def of(cls, record: Signed[NodeRecord], key: Ed25519Key, at: Endpoint) -> Card:
+        """The card of a node in its first boot."""
+        own = own_node(record, BOOT)
+        listing = peer_record(own, key, at)
+        listed = PeerRecord.from_body_untrusted(listing.body)
+        return cls(own, key, record, listing, listed, at, own_member(own))
+
+    def member(self, sign: Callable[[str, Digest], bytes]) -> Member:
+        """The node as a live member of its cell."""
+        peer, scope = self.own.peer, scope_of(self.introduction.place.cell_scope)
+        statement = Statement.of(scope, peer, peer, Standing.ALIVE, INCARNATION)
+        signature = sign(SIGNED_LABEL, merkle.root([statement.to_body()]))
+        proof = SignedStatement.of(statement, signature)
+        return Member(self.introduction, Standing.ALIVE, INCARNATION, proof, (), MonotonicUs(0))
+
+    def add_to(self, peer: Peer) -> KnownPeer:
+        """Adds the node to a peer's contacts, as if a handshake had finished."""
+        _admit(peer.core.trust, self.record)
+        chain = peer.core.trust.chain_of(self.own.record)
+        assert chain is not None
+        known = KnownPeer(
+            self.own.peer,
+            chain,
+            self.at,
+            self.record.record.datagram_key,
+            is_reached=True,
+            version=OWN.newest,
+            record=self.listed,
+            signed=self.listing,
+        )
+        peer.handshakes.known.put(chain.org, known.peer, known)
+        peer.handshakes.change_count += 1
+        peer.core.contacts.regions.put(known.peer, self.own.region)
+        if not len(peer.discovery.table):
+            peer.discovery.table.add_contact(peer.handshakes.contact_of(known))
+        return known
 
 
 class WarmStart:
@@ -152,7 +190,7 @@ class WarmStart:
         self.seed = seed
         self.federation: Federation = found(ORGS, LABEL, config.peer_count)
         self.roster = Roster(config, self.federation)
-        self._super_peer = cache(self._identity)
+        self._super_peer = cache(self._card)
         self._peer_config = PeerConfig(
             trust=TrustConfig.for_simulation(),
             membership=SwimConfig.for_internet(),
@@ -166,21 +204,21 @@ class WarmStart:
         trust = TrustState(self.federation.id, self._peer_config.trust)
         for envelope in self.federation.records:
             _admit(trust, parse_untrusted(envelope))
-        identities = [self._identity(number) for number in self.config.numbers(cell)]
-        for identity in identities:
-            _admit(trust, identity.record)
-        base = View.of(self._member(identity) for identity in identities)
+        cards = [self._card(number) for number in self.config.numbers(cell)]
+        for card in cards:
+            _admit(trust, card.record)
+        base = View.of(self._member(card) for card in cards)
         config = replace(self._peer_config, interest=(namespace_of(cell), FOR_ALL))
-        hosts = [self._host(identity, config, trust, base) for identity in identities]
+        hosts = [self._host(card, config, trust, base) for card in cards]
         for place, host in enumerate(hosts):
-            for other in contacts_of(place, len(identities), self.config.contact_count):
-                _introduce(host, identities[other], trust)
-            self._introduce_ring_members(host, cell, trust)
-            self._assign_keys(host, identities[place], place, trust)
+            for other in contacts_of(place, len(cards), self.config.contact_count):
+                cards[other].add_to(host.peer)
+            self._introduce_ring_members(host, cell)
+            self._assign_keys(host, self.config.numbers(cell)[place], place, trust)
         return hosts
 
-    def _identity(self, number: int) -> _Identity:
-        org = self.federation.orgs[ORGS[number % len(ORGS)]]
+    def _card(self, number: int) -> Card:
+        org = self._org(number)
         key, place = key_of(number, "node"), self.config.place(number // self.config.cell_size)
         signed = issue_node(
             org.issuer,
@@ -193,18 +231,13 @@ class WarmStart:
             custody_class="memory",
             not_before_ms=FOUNDED_MS,
         )
-        own = own_node(signed, BOOT)
-        at = endpoint_of(number)
-        listing = peer_record(own, key, at)
-        listed = PeerRecord.from_body_untrusted(listing.body)
-        met = Introduction(own.peer, own.key.algorithm, own.key.octets, own.org, place)
-        contact = Contact(own.peer, own.org, listed.addresses, listed.sequence)
-        return _Identity(number, org, own, key, signed, listing, listed, at, met, contact)
+        return Card.of(signed, key, endpoint_of(number))
 
-    def _host(
-        self, identity: _Identity, config: PeerConfig, trust: TrustState, base: View
-    ) -> FleetPeer:
-        store, keys, own = MemoryStore(), Keys(identity.key, self._mode), identity.own
+    def _org(self, number: int) -> Org:
+        return self.federation.orgs[ORGS[number % len(ORGS)]]
+
+    def _host(self, card: Card, config: PeerConfig, trust: TrustState, base: View) -> FleetPeer:
+        store, keys, own = MemoryStore(), Keys(card.key, self._mode), card.own
         ports = PeerPorts(
             reader=store,
             custody=keys,
@@ -214,70 +247,43 @@ class WarmStart:
             trust=trust,
             members=base.copy_for(own.peer),
         )
-        peer = Peer(config, self.federation.id, own, identity.listing, ports, seed=self.seed)
+        peer = Peer(config, self.federation.id, own, card.listing, ports, seed=self.seed)
         return FleetPeer(peer, own.peer, store, keys)
 
-    def _member(self, identity: _Identity) -> Member:
-        own, introduction = identity.own, identity.introduction
-        scope = scope_of(introduction.place.cell_scope)
-        statement = Statement.of(scope, own.peer, own.peer, Standing.ALIVE, INCARNATION)
-        root = merkle.root([statement.to_body()])
-        signature = Keys(identity.key, self._mode).sign(own.key.digest, SIGNED_LABEL, root)
-        proof = SignedStatement.of(statement, signature)
-        return Member(introduction, Standing.ALIVE, INCARNATION, proof, (), MonotonicUs(0))
+    def _member(self, card: Card) -> Member:
+        return card.member(partial(Keys(card.key, self._mode).sign, card.own.key.digest))
 
-    def _introduce_ring_members(self, host: FleetPeer, cell: int, trust: TrustState) -> None:
+    def _introduce_ring_members(self, host: FleetPeer, cell: int) -> None:
         """Introduces a super-peer to the other members of its rings."""
         own = (ring.members for ring in self.roster.rings() if host.id in ring.members)
         met = {number: None for members in own for number in members.values()}
         remote = [self._super_peer(at) for at in met if at not in self.config.numbers(cell)]
-        for identity in remote:
-            _admit(trust, identity.record)
-            _introduce(host, identity, trust)
-        host.contacts = tuple(identity.introduction for identity in remote)
+        for card in remote:
+            card.add_to(host.peer)
+        host.contacts = tuple(card.introduction for card in remote)
 
-    def _assign_keys(
-        self, host: FleetPeer, identity: _Identity, place: int, trust: TrustState
-    ) -> None:
+    def _assign_keys(self, host: FleetPeer, number: int, place: int, trust: TrustState) -> None:
         """Gives issuer keys to the first peers of a cell, and an agent to each author."""
+        org = self._org(number)
         if place < len(ORGS):
-            host.keys.take_issuer(identity.org.issuer_key)
-        if identity.number not in self.config.authors:
+            host.keys.take_issuer(org.issuer_key)
+        if number not in self.config.authors:
             return
-        key = key_of(identity.number, "agent")
+        key = key_of(number, "agent")
         signed = issue_agent(
-            identity.org.issuer,
-            identity.org.issuer_key,
-            name=f"agent-{identity.number}",
+            org.issuer,
+            org.issuer_key,
+            name=f"agent-{number}",
             key=key.public,
-            next_key_digest=Digest(digest_of(identity.number, "agent-next")),
+            next_key_digest=Digest(digest_of(number, "agent-next")),
             custody_class="memory",
-            capabilities=self.federation.orgs[identity.org.name].agent("any").record.capabilities,
+            capabilities=org.agent("any").record.capabilities,
             not_before_ms=FOUNDED_MS,
         )
         _admit(trust, signed)
         host.keys.take(key)
         host.agent = Inception(signed.record.inception)
         host.peer.record_sync.agents[host.agent] = signed.id
-
-
-def _introduce(host: FleetPeer, identity: _Identity, trust: TrustState) -> None:
-    """Adds a peer to the contacts as if a handshake had finished. `trust` must hold its record."""
-    chain = trust.chain_of(identity.own.record)
-    assert chain is not None
-    known = KnownPeer(
-        identity.own.peer,
-        chain,
-        identity.at,
-        identity.record.record.datagram_key,
-        is_reached=True,
-        record=identity.listed,
-        signed=identity.listing,
-    )
-    host.peer.handshakes.known.put(chain.org, identity.own.peer, known)
-    host.peer.core.contacts.regions.put(identity.own.peer, identity.own.region)
-    if not len(host.peer.discovery.table):
-        host.peer.discovery.table.add_contact(identity.contact)
 
 
 def endpoint_of(number: int) -> Endpoint:

@@ -17,6 +17,7 @@ from hive.trust.records import KEY_COUNT_MAX
 from ..engine.protocol_settings import ProtocolSettings
 from ..engine.randomness import MILLION
 from ..engine.topology import REGIONS, matrix_of_round_trips
+from ..fleet.settings import is_modelled
 from ..nodes.features import FAULTS, OTHER_FAULTS, ClientSettings
 from ..nodes.script import EXITS, NODES, REVOCATION_VERBS
 from ..peers.faults.byzantine import LIES
@@ -377,6 +378,8 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
     scenario = _with_matrix(file, scenario, folder)
     if scenario.clients.length:
         _check_whole_nodes(file, scenario)
+    if scenario.world.level == "fleet":
+        _check_fleet(file, scenario)
     return scenario
 
 
@@ -396,6 +399,13 @@ def changed_settings(scenario: Scenario, base: Scenario | None = None) -> list[s
     found += [f"faults.{name}" for name, share in scenario.faults if share]
     found += dict.fromkeys(f"events.{event.fault}" for event in scenario.events)
     return found + [f"residency.{prefix}" for prefix, _ in scenario.residency]
+
+
+def _check_fleet(file: _File, scenario: Scenario) -> None:
+    if refused := [each for each in changed_settings(scenario) if not is_modelled(each)]:
+        said = f"a fleet cannot model {', '.join(refused)}"
+        hint = "remove these settings, or use the level peers"
+        raise file.wrong(said, *refused[0].split(".", 1), hint=hint)
 
 
 def _check_whole_nodes(file: _File, scenario: Scenario) -> None:

@@ -30,6 +30,7 @@ from ..engine.randomness import MILLION
 from ..engine.scheduler import Journal
 from ..engine.topology import Topology, TopologyConfig, default_one_way_us, matrix_of_round_trips
 from ..fleet.shards import young_only
+from ..fleet.world import FleetWorld
 from ..nodes.captures.generator import draw_capture_script
 from ..nodes.coordination.faults import draw_fault_script
 from ..nodes.generator import draw_script
@@ -465,6 +466,9 @@ class Trial:
         stream = Stream(_key(self.case.seed), "bootstrap")
         absent = [fault.node for fault in self.case.faults if isinstance(fault, Absent)]
         self._draw_formats()
+        if isinstance(self.world, FleetWorld):
+            self.world.start_joined([x for x in self.world.nodes if x.number not in absent])
+            return
         for node in self.world.nodes:
             self._run_until(node.number * SECOND_US // 10)
             if node.number not in absent:
@@ -572,6 +576,7 @@ class Trial:
             traffic={pair: row.bytes_count for pair, row in traffic.items()},
             years=tuple(self.years.years) if self.years else (),
             shape=shape_of(self.case.scenario),
+            level=self.case.scenario.world.level,
             measurements=self.meter.measurements(self.case.fault_spans(), converged_us),
         )
 
@@ -606,7 +611,7 @@ def _build(case: Case, make: PeerFactory, journal: Journal | None) -> World:
     law = law_of(dict(scenario.residency))
     config = scenario.collection.applied_to(scenario.protocol.applied_to(peer_config(node)))
     config = with_small_dht(config) if settings.small_dht else config
-    world = World(
+    world = (FleetWorld if settings.level == "fleet" else World)(
         federation,
         topology,
         _key(case.seed),

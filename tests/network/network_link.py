@@ -158,6 +158,7 @@ class Link:
         if queued_us is None:
             self.counts["queue_full"] += 1
             return
+        self.counts[f"bytes_from_{source}"] += len(packet)
         self.counts[f"bytes_to_{target}"] += len(packet)
         self._send(self._pair(source, target), target, packet, queued_us)
 

@@ -1,4 +1,4 @@
-"""Twenty node processes in one cell, on the current formats."""
+"""Twenty node processes, by default in one cell, on the current formats."""
 
 from contextlib import contextmanager
 
@@ -13,19 +13,30 @@ ORG_NAMES = ("acme", "bell", "corp", "dune", "echo")
 
 
 @contextmanager
-def twenty(folder, launcher, *, org_count, has_log=True):
-    """A `Federation` whose nodes can all write. With a log, `acme-1` is its only voter."""
+def twenty(
+    folder, launcher, *, org_count, has_log=True, regions=("eu-west",), preset="lan", delay_us=()
+):
+    """A `Federation` whose nodes can all write. With a log, `acme-1` is its only voter.
+
+    Organisations and regions are assigned in turn. The network has room for one more host.
+    """
     orgs = ORG_NAMES[:org_count]
-    with network([place(number, "eu-west") for number in range(NODE_COUNT)], "twenty") as joined:
-        made = Federation(found(folder, orgs, threshold=1), joined, launcher)
+    places = [place(number, regions[number % len(regions)]) for number in range(NODE_COUNT + 1)]
+    with network(places, "twenty") as joined:
+        joined.weather.delay_us = dict(delay_us)
+        joined.blow()
+        made = Federation(found(folder, orgs, threshold=1), joined, launcher, preset=preset)
         try:
             made.start(voter := made.first("acme"))
             root = f"--dir {made.realm.founder('acme')} --home {voter.home.path}"
-            done(f"governance enable --voter acme-1 {root}" if has_log else f"upgrade --yes {root}")
+            if has_log:
+                done(f"governance enable --voter acme-1 {root}")
             made.start(*(made.first(org) for org in orgs[1:]))
             _await_nodes(made, has_log)
             if has_log:
                 voter.call("upgrade")
+            else:
+                done(f"upgrade --yes {root}")
             for number in range(org_count, NODE_COUNT):
                 org = orgs[number % org_count]
                 made.start(made.invited(org, f"{org}-{number // org_count + 1}", writer=True))

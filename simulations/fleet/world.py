@@ -1,0 +1,95 @@
+"""The world of a scenario at the fleet level.
+
+It is the peers' world, with the same faults, disks, streams and signatures, and three shortcuts:
+cells start formed, datagrams are not encrypted (`links`), and the DHT is a table (`directory`).
+Elections, rings and the overlay form by themselves. A node that starts later, or again, joins
+through its bootstrap addresses as usual.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from hive.errors import ConfigError
+from hive.protocol.config import PeerPorts
+from hive.protocol.membership.events import Joined
+from hive.protocol.membership.place import Place
+from hive.protocol.membership.view import View
+from hive.protocol.peer import Peer
+from hive.transport.datagrams.config import DatagramConfig
+
+from ..peers.world.nodes import Node
+from ..peers.world.simulation import World
+from .directory import RecordTable, TableDiscovery
+from .links import PlainLinks
+from .message_modes import Objects
+from .shards import young_only
+from .warm_start import Card, contacts_of
+
+REMOTE_CONTACT_COUNT: Final = 20
+"""A node's first contacts beyond its cell, which it would have met while joining the DHT."""
+
+
+class FleetWorld(World):
+    """A `World` whose nodes can start as if they had already joined."""
+
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        self.links = PlainLinks(self, DatagramConfig())
+        self.on_start.append(self._replace_dht)
+        self._published: RecordTable = {}
+        self._first_views: dict[int, View] = {}
+        self._objects = Objects()
+
+    def run(self, until_us: int) -> None:
+        with self._objects, young_only():
+            super().run(until_us)
+
+    @young_only()
+    def start_joined(self, nodes: Sequence[Node]) -> None:
+        """Starts the nodes as contacts of their whole cell, and of a few others."""
+        cards = {node.number: self._card(node) for node in nodes}
+        cells: dict[Place, list[int]] = {}
+        for number, card in cards.items():
+            cells.setdefault(card.introduction.place, []).append(number)
+        for cell in cells.values():
+            if len(cell) > (limit := self._config.membership.members_max):
+                said = f"a cell would have {len(cell)} nodes, and hive allows {limit}"
+                raise ConfigError(said, hint="raise world.cells or world.clusters")
+            view = View.of(cards[at].member(cards[at].key.sign) for at in cell)
+            self._first_views |= {at: view.copy_for(cards[at].own.peer) for at in cell}
+        circle = sorted(nodes, key=lambda node: node.id)
+        for position, node in enumerate(circle):
+            remote = contacts_of(position, len(circle), REMOTE_CONTACT_COUNT)
+            cell = cells[cards[node.number].introduction.place]
+            contacts = (*cell, *(circle[each].number for each in remote))
+            node.admitted = {other: None for other in contacts if other != node.number}
+            self.start(node)
+        self.run(self.now_us + 1)  # the nodes admit the federation's records
+        for node in nodes:
+            self._introduce(node, [cards[other] for other in node.admitted])
+
+    def _card(self, node: Node) -> Card:
+        identity = node.identity
+        key = self.federation.orgs[identity.org].key(identity.name)
+        return Card.of(identity.record, key, identity.endpoint)
+
+    def _introduce(self, node: Node, cards: Sequence[Card]) -> None:
+        """Gives a node the state that handshakes with these peers would leave."""
+        peer, now = node.unwrapped, self.now(node)
+        contacts = [card.add_to(peer) for card in cards]
+        for card in cards:
+            if card.introduction.place != peer.hierarchy.place:
+                self._perform(node, peer.membership.tell(Joined(card.introduction), now))
+        if contacts:
+            self._perform(node, peer.neighbours.complete(contacts[0], now))
+        self.arm(node, peer.deadline)
+
+    def _ports(self, node: Node) -> PeerPorts:
+        return replace(super()._ports(node), members=self._first_views.pop(node.number, None))
+
+    def _replace_dht(self, peer: Peer, node: Node) -> None:
+        table = TableDiscovery(peer, self._config.discovery, self._published)
+        peer.directories.main.discovery = table
