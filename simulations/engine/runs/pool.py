@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from multiprocessing.connection import Connection, wait
 from multiprocessing.process import BaseProcess
-from typing import Any, Generic, TypeVar
+from typing import Any, Concatenate, Generic, TypeVar
 
 Task = TypeVar("Task")
 Result = TypeVar("Result")
@@ -52,7 +52,7 @@ class Pool(Generic[Task, Result]):
 
     def __init__(
         self,
-        work: Callable[..., Result],
+        work: Callable[Concatenate[Task, ...], Result],
         count: int,
         on_progress: Callable[[Task, float], None] | None = None,
     ) -> None:
