@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -237,9 +239,7 @@ def _judge(
 ) -> None:
     """Runs a case and prints the outcome. `line` is the command that repeats the run."""
     trials, promises = module("sweeps.trial"), module("peers.invariants.guarantees")
-    phases = case.scenario.phases
-    with bar("converging", phases.converge_s) as advance:
-        outcome = trials.run(case, on_second=lambda _: advance(1))
+    outcome = _run_with_progress(case)
     missed = [name for name in exercises if not outcome.checked[name]]
     standing = {name: trials.standing(name, outcome.checked[name]) for name in promises.PROMISES}
     data = {**outcome.to_plain(), "promises": standing, "never_exercised": missed}
@@ -265,6 +265,22 @@ def _judge(
     session.emit(data, "\n".join(text))
     if outcome.violations or (missed and require_coverage):
         click.get_current_context().exit(FAILED)
+
+
+def _run_with_progress(case: Any) -> Any:
+    """Convergence has its own bar, because it usually ends long before its time limit."""
+    trials = module("sweeps.trial")
+    phases = case.scenario.phases
+    unit = "steps" if case.script else "virtual seconds"
+    with ExitStack() as bars:
+        advance = bars.enter_context(bar(unit, len(case.script) or phases.warm_s + phases.inject_s))
+
+        @cache
+        def converging() -> Callable[[int], None]:
+            bars.close()
+            return bars.enter_context(bar("converging", phases.converge_s))
+
+        return trials.run(case, lambda _: converging()(1), lambda: advance(1))
 
 
 def _read(case_file: Path) -> Any:

@@ -13,8 +13,9 @@ from typing import Final
 from hive.errors import ConfigError
 from hive.wire.randomness import Stream
 
+from .latency_matrix import parse_round_trips
+
 LOOKAHEAD_US: Final = 1_000
-MATRIX_SITES_MAX: Final = 4_096
 
 REGIONS: Final = ("eu", "us", "ap")
 ONE_WAY_US: Final = ((0, 42_000, 110_000), (42_000, 0, 85_000), (110_000, 85_000, 0))
@@ -159,40 +160,45 @@ def _generated(config: TopologyConfig) -> list[list[int]]:
     return rows
 
 
-def matrix_of_round_trips(text: str, cluster_count: int, seed: bytes) -> list[list[int]]:
-    """Draws `cluster_count` sites from a table of round trips, and returns their one-way latencies.
+def matrix_of_clusters(text: str, regions: Sequence[str], cluster_count: int) -> list[list[int]]:
+    """The one-way latencies between clusters, from a table of round trips.
 
-    The table is square, in milliseconds, with columns separated by tabs or spaces. A value of zero
-    or less means "not measured", and is replaced by the reverse direction or else the median.
-    Raises `ConfigError` if the table is invalid.
+    Rows with names are regions, and so are as many unnamed rows as there are regions. Otherwise row
+    N is cluster N. A region's round trip to itself, if given, separates its clusters. Raises
+    `ConfigError` if the table is invalid or too small.
     """
-    rows = [[_milliseconds(cell) for cell in line.split()] for line in text.splitlines() if line]
-    if not 1 < len(rows) <= MATRIX_SITES_MAX or any(len(row) != len(rows) for row in rows):
-        raise ConfigError(
-            "a latency matrix must be a square table of round-trip times in milliseconds"
-        )
-    if cluster_count > len(rows):
-        raise ConfigError(f"the matrix has {len(rows)} sites for {cluster_count} clusters")
-    known = sorted(value for row in rows for value in row if value > 0)
-    if not known:
-        raise ConfigError("the latency matrix has no positive round trip")
-    median = known[len(known) // 2]
-    sites = Stream(seed, "matrix-sites").sample(range(len(rows)), cluster_count)
+    table, clusters = parse_round_trips(text), range(cluster_count)
+    if table.names:
+        sites = [table.site_of(regions[cluster % len(regions)]) for cluster in clusters]
+    elif len(table.rows_us) == len(regions):
+        sites = [cluster % len(regions) for cluster in clusters]
+    else:
+        _require_sites(len(table.rows_us), cluster_count)
+        sites = list(clusters)
+    return _one_way(table.rows_us, sites)
+
+
+def matrix_of_round_trips(text: str, cluster_count: int, seed: bytes) -> list[list[int]]:
+    """Like `matrix_of_clusters`, but the seed draws each cluster's row, as older cases expect."""
+    rows_us = parse_round_trips(text).rows_us
+    _require_sites(len(rows_us), cluster_count)
+    sites = Stream(seed, "matrix-sites").sample(range(len(rows_us)), cluster_count)
+    return _one_way(rows_us, sites)
+
+
+def _require_sites(site_count: int, cluster_count: int) -> None:
+    if cluster_count > site_count:
+        hint = "give it one row for each region, or for each cluster"
+        said = f"the matrix has {site_count} sites for {cluster_count} clusters"
+        raise ConfigError(said, hint=hint)
+
+
+def _one_way(rows_us: Sequence[Sequence[int]], sites: Sequence[int]) -> list[list[int]]:
+    nearby_us = 2 * TopologyConfig().between_clusters_us
     return [
         [
-            0 if a == b else max(LOOKAHEAD_US, (rows[a][b] or rows[b][a] or median) // 2)
-            for b in sites
+            0 if one == other else max(LOOKAHEAD_US, (rows_us[a][b] or nearby_us) // 2)
+            for other, b in enumerate(sites)
         ]
-        for a in sites
+        for one, a in enumerate(sites)
     ]
-
-
-def _milliseconds(cell: str) -> int:
-    """Converts a table cell from milliseconds to microseconds; 0 if it was not measured."""
-    try:
-        value = float(cell)
-    except ValueError:
-        raise ConfigError(f"not a round-trip time in milliseconds: {cell[:20]}") from None
-    if not value < 60_000:
-        raise ConfigError(f"round-trip time in milliseconds is out of range: {cell[:20]}")
-    return max(0, int(value * 1_000))

@@ -51,6 +51,12 @@ class WriteTracker:
                 for id in write.run.ids:
                     self._arrivals_us[id].setdefault(node, now_us)
 
+    def has_reached(self, id: bytes, node: int) -> bool:
+        return node in self._arrivals_us[id]
+
+    def was_stored_before(self, id: bytes, at_us: int) -> bool:
+        return any(stored_us <= at_us for stored_us in self._arrivals_us[id].values())
+
     def is_all_delivered(self) -> bool:
         """Whether every holder has stored every accepted write."""
         return not any(map(self._is_undelivered, reversed(self.writes)))

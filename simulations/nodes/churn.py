@@ -56,7 +56,7 @@ class Churn:
             await self._replace(step.node, f"{step.org}-n{step.number}")
         else:
             return "skipped"
-        session.report.faults[step.verb] += 1
+        session.note_fault(step.verb)
         session.touch(affected, "join" if step.verb == "retire-node" else step.verb)
         return "done"
 

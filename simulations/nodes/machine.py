@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import io
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, Final
 
@@ -53,6 +53,7 @@ class Machine:
         self.clock = MachineClock()
         self.log = io.StringIO()
         """The log lines of all of its runs."""
+        self.on_start: list[Callable[[], None]] = []
         self._nursery, self._host = nursery, Host(network, ip)
         self._api: Api | None = None
         self._calls: dict[trio.CancelScope, trio.Event] = {}
@@ -72,6 +73,8 @@ class Machine:
         if not self.is_running:
             self._host = Host(self._host.network, self.ip)
             self._process, self._exited = trio.CancelScope(), trio.Event()
+            for started in self.on_start:
+                started()
             await self._nursery.start(self._run)
 
     async def _run(self, *, task_status: trio.TaskStatus[None]) -> None:

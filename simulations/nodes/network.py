@@ -10,7 +10,7 @@ from __future__ import annotations
 import hashlib
 import itertools
 import ssl
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable
 from contextvars import copy_context
 from dataclasses import dataclass
@@ -29,6 +29,7 @@ from hive.transport.ports import StreamHandler
 from hive.transport.stream_config import StreamConfig
 from hive.transport.tls.streams import TlsStreams
 
+from ..engine.network import HEADER_BYTES
 from .determinism import Environment
 from .handshakes import Offer, Offers, Session, handshake
 
@@ -64,6 +65,8 @@ class Network(LoopbackNetwork):
         """The streams that wait for the end of a partition, and since when."""
         self.traffic = hashlib.sha256()
         """A running digest of every datagram and frame that was sent, and of its time."""
+        self.sent_bytes: Counter[str] = Counter()
+        """By host, with the same overhead for a packet as among simulated peers."""
         self.lines: dict[str, Line] = {}
         """The hosts that are distant or slow."""
         self._cuts: set[tuple[str, str]] = set()
@@ -105,7 +108,8 @@ class Network(LoopbackNetwork):
         down.received_bytes += size
         return at_s - now_s, up.delay_s + down.delay_s
 
-    def record(self, payload: bytes) -> None:
+    def record(self, source: str, payload: bytes) -> None:
+        self.sent_bytes[source] += len(payload) + HEADER_BYTES
         self.traffic.update(b"%f" % trio.current_time() + payload)
 
     def _resume(self) -> None:
@@ -138,7 +142,7 @@ class _Datagrams(LoopbackCarrier):
     def transmit(self, address: Address, datagram: bytes) -> None:
         host, network = self._host, self._host.network
         if not host.is_killed and network.connects(host.ip, address[0]):
-            network.record(datagram)
+            network.record(host.ip, datagram)
             after_s = sum(network.transit(host.ip, address[0], len(datagram)))
             network.later(partial(super().transmit, address, datagram), after_s=after_s)
 
@@ -169,7 +173,7 @@ class _StreamEnd(trio.abc.Stream):
         await trio.lowlevel.checkpoint_if_cancelled()
         if self._is_closed:
             raise trio.BrokenResourceError
-        self._network.record(bytes(data))
+        self._network.record(self._host.ip, bytes(data))
         size = SEGMENT_BYTES if self._network.lines else len(data)
         for at in range(0, len(data), size):
             if (queued_s := self._transmit(bytes(data[at : at + size]))) > QUEUE_S:

@@ -7,7 +7,7 @@ Then all reads, proofs and files of every node are checked, and coordination is 
 from __future__ import annotations
 
 import traceback
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
 from typing import Final
 
@@ -46,7 +46,7 @@ SETTINGS: Final = 'quota_namespace_mib_max = 1\nrefuse_credentials = ["*"]\n'
 FEATURE_OF_FAULT: Final = {"offline": "partition", "restore-backup": "backup"}
 
 
-def run_script(seed: int, script: Sequence[Step], *, is_unattended: bool = False) -> Report:
+def run_script(seed: int, script: Iterable[Step], *, is_unattended: bool = False) -> Report:
     runner, setup = (UnattendedRunner, None) if is_unattended else (Runner, _set_up)
     return run_checked(seed, lambda session: runner(session).run(script), setup)
 
@@ -59,9 +59,12 @@ def run_checked(
 
     async def scenario(world: World) -> None:
         session, began_ms = Session(world, report), world.now_ms
+        converged_us = None
         try:
             await run(session)
+            converged_us = report.converged_us or world.last_settle_us
         finally:
+            report.measurements = session.meter.measurements(converged_us)
             session.answers.update(world.fingerprint.encode())
             report.digest = session.answers.hexdigest()
             report.virtual_us = (world.now_ms - began_ms) * 1_000
@@ -114,7 +117,7 @@ class Runner:
         self._at_risk: set[Write] = set()
         """Writes of which a revert, a restore or a replacement destroyed the only copy."""
 
-    async def run(self, script: Sequence[Step]) -> None:
+    async def run(self, script: Iterable[Step]) -> None:
         counts = self._session.report.counts
         for step in script:
             counts["steps"] += 1
@@ -216,7 +219,7 @@ class Runner:
         else:
             await world.jump(int(step.options["days"]))
             await self._settler.settle()
-        session.report.faults[step.verb] += 1
+        session.note_fault(step.verb)
         session.touch(affected, feature)
         return "done"
 

@@ -12,8 +12,10 @@ from typing import Any, Final
 
 from hive.protocol.consensus.members import EXPIRED_KEPT_MS
 
+from ..engine.measurements import Measurements
 from ..peers.invariants.guarantees import Violation
 from .features import pairs_of
+from .meter import WRITE_OPERATIONS, Meter
 from .model import Holdings, Model, Write
 from .observer import Observer
 from .ordered_keys import OrderedKeys
@@ -46,6 +48,7 @@ class Report:
     virtual_us: int = 0
     converged_us: int | None = None
     digest: str = ""
+    measurements: Measurements | None = None
 
 
 @dataclass(slots=True)
@@ -65,6 +68,7 @@ class LostNode:
 class Session:
     def __init__(self, world: World, report: Report) -> None:
         self.world, self.report, self.observer = world, report, Observer(world)
+        self.meter = Meter(world)
         self.ids: dict[int, str] = {}
         """What each step wrote, by its number."""
         self.is_calm = True
@@ -82,7 +86,12 @@ class Session:
     async def call(self, node: str, operation: str, /, **arguments: Any) -> dict[str, Any]:
         self.report.call_count += 1
         self.report.operations.add(operation)
-        return await self.world.call(node, operation, **arguments)
+        call = self.world.call(node, operation, **arguments)
+        return await (self.meter.write(node, call) if operation in WRITE_OPERATIONS else call)
+
+    def note_fault(self, name: str) -> None:
+        self.report.faults[name] += 1
+        self.meter.fault(name)
 
     def note_lost(self, node: str) -> str:
         """Call it just before a running node loses its identity. Returns that identity."""

@@ -6,7 +6,7 @@ than `CONTROL_KBIT`, claims also succeed, no node is suspected and `doctor` sees
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable
 from typing import Final
 
 import trio
@@ -26,7 +26,7 @@ PROGRESS_S: Final = 45
 CLAIM_S: Final = 3
 
 
-def run_links(seed: int, script: Sequence[Step]) -> Report:
+def run_links(seed: int, script: Iterable[Step]) -> Report:
     return run_checked(seed, lambda session: _Run(session).run(script), _set_up)
 
 
@@ -42,17 +42,17 @@ class _Run:
         self._written: list[DeltaId] = []
         self._slowest_kbit = CONTROL_KBIT
 
-    async def run(self, script: Sequence[Step]) -> None:
+    async def run(self, script: Iterable[Step]) -> None:
         world = self._world
         for step in script:
             self._report.counts["steps"] += 1
             numbers = {name: int(x) for name, x in step.options.items() if x.isdigit()}
             if step.verb == "line":
-                self._report.faults["throttle"] += 1
+                self._session.note_fault("throttle")
                 world.set_line(step.node, delay_ms=numbers["ms"], kbit_per_s=numbers["kbit"])
                 self._slowest_kbit = min(self._slowest_kbit, numbers["kbit"] or CONTROL_KBIT)
             elif step.verb == "crash":
-                self._report.faults["crash"] += 1
+                self._session.note_fault("crash")
                 await world.crash(step.node)
             elif step.verb == "bulk" and step.node in world.running:
                 await self._write(step, numbers["count"], numbers["bytes"])

@@ -6,7 +6,7 @@ again and hold every acknowledged memory. Operators act only to enrol and remove
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable
 from typing import Final
 
 from . import operators
@@ -25,7 +25,7 @@ class UnattendedRunner:
         self._session, self._world = session, session.world
         self._absences = Absences(session, STRIDE_DAYS)
 
-    async def run(self, script: Sequence[Step]) -> None:
+    async def run(self, script: Iterable[Step]) -> None:
         world, report = self._world, self._session.report
         await operators.enrol_node(world.machines["bell-1"], world.add("bell-2"))
         await self._reunite()
@@ -37,7 +37,7 @@ class UnattendedRunner:
                 await self._absences.live(int(step.options["days"]) * DAY_S)
             else:
                 await self._host_guest(step)
-            report.faults[step.verb] += 1
+            self._session.note_fault(step.verb)
             await self._reunite()
         for node in world.names:
             findings = (await self._session.call(node, "doctor"))["findings"]

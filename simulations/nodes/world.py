@@ -68,6 +68,10 @@ class World:
     ) -> None:
         self.names: tuple[str, ...] = ()
         self.machines: dict[str, Machine] = {}
+        self.on_add: list[Callable[[Machine], None]] = []
+        self.last_settle_us: int | None = None
+        """How long the scenario's latest `settle` took."""
+        self._jumped_s = 0.0
         self._folder, self._nursery = folder, nursery
         self._environment, self._network = environment, network
         self._snapshots: dict[str, Image] = {}
@@ -80,6 +84,8 @@ class World:
         ip = f"127.{len(self.machines) + 1}.0.1"
         self.machines[name] = Machine(home, self._network, ip, self._nursery)
         self.names += (name,)
+        for added in self.on_add:
+            added(self.machines[name])
         return self.machines[name]
 
     async def remove(self, name: str) -> None:
@@ -114,6 +120,15 @@ class World:
     @property
     def now_ms(self) -> int:
         return self._environment.read().wall_us // 1_000
+
+    @property
+    def awake_us(self) -> int:
+        """The virtual time so far, without the jumps."""
+        return round((self._environment.clock.current_time() - self._jumped_s) * SECOND_US)
+
+    def sent_bytes(self) -> dict[str, int]:
+        """What each machine has sent so far."""
+        return {name: self._network.sent_bytes[each.ip] for name, each in self.machines.items()}
 
     @property
     def running(self) -> tuple[str, ...]:
@@ -224,6 +239,7 @@ class World:
         """Moves all clocks at once, as if every machine had been suspended. Records may expire,
         so calls can be refused until `settle`."""
         self._environment.clock.jump(days * 86_400)
+        self._jumped_s += days * 86_400
         await trio.sleep(WATCH_INTERVAL_S)
 
     async def settle(self) -> None:
@@ -240,6 +256,7 @@ class World:
             links = missing_links(nodes, all_pairs=waited_s < FULL_MESH_WAIT_S)
             found = itertools.chain(links, disagreements(nodes))
             if (first := next(found, None)) is None:
+                self.last_settle_us = round((trio.current_time() - began_s) * SECOND_US)
                 return
             if waited_s > SETTLE_S_MAX:
                 raise NotSettled(f"after {SETTLE_S_MAX} s, " + "; ".join((first, *found)))
@@ -265,6 +282,7 @@ def run_world(
             world.machines[name].home.restore(image)
         world._snapshots.update(images)
         await world.settle()
+        world.last_settle_us = None
         return await scenario(world)
 
     return _run(Environment(seed, wall_us), names, resume)

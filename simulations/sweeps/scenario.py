@@ -11,12 +11,14 @@ from pathlib import Path
 from typing import Any, Final
 
 from hive.errors import ConfigError
+from hive.importers.text import decode
 from hive.memory.namespaces import is_namespace
+from hive.trust.capability import NAME_BYTES_MAX
 from hive.trust.records import KEY_COUNT_MAX
 
 from ..engine.protocol_settings import ProtocolSettings
 from ..engine.randomness import MILLION
-from ..engine.topology import REGIONS, matrix_of_round_trips
+from ..engine.topology import REGIONS, matrix_of_clusters
 from ..fleet.settings import is_modelled
 from ..nodes.features import FAULTS, OTHER_FAULTS, ClientSettings
 from ..nodes.script import EXITS, NODES, REVOCATION_VERBS
@@ -100,7 +102,7 @@ class WorldConfig:
     loss: float = 0.0
     """The fraction of packets lost throughout the run, even after healing. Typically 0 to 0.1."""
     matrix: str = ""
-    """A file of round-trip times in ms, relative to the scenario. If empty, they are generated."""
+    """Round trips in ms: a file relative to the scenario, or the table itself. Empty: generated."""
     org_skew: int = 0
     cluster_skew: int = 0
     """If above 0, the sizes of organisations or clusters follow Zipf's law with this exponent."""
@@ -125,6 +127,8 @@ class WorldConfig:
         for name in ("orgs", "regions"):
             if len(set(getattr(self, name))) < len(getattr(self, name)):
                 raise ConfigError(f"{name}: duplicate name")
+            if not all(0 < len(each.encode()) <= NAME_BYTES_MAX for each in getattr(self, name)):
+                raise ConfigError(f"{name}: a name must have 1 to {NAME_BYTES_MAX} bytes")
         for org in self.orgs:
             if "/" in org or org == COMMONS or not is_namespace(org):
                 hint = "the name is also a namespace: use lower-case letters, digits and dashes"
@@ -533,19 +537,23 @@ def _residency(
 
 
 def _with_matrix(file: _File, scenario: Scenario, folder: Path) -> Scenario:
-    matrix = scenario.world.matrix
-    if not matrix:
+    world = scenario.world
+    if not world.matrix:
         return scenario
+    source, table = "matrix", world.matrix
+    if "\n" not in world.matrix:
+        try:
+            source, table = world.matrix, decode(table, (folder / table).read_bytes())
+        except ConfigError as error:
+            raise file.wrong(str(error), "world", "matrix", hint="save it as UTF-8") from None
+        except (OSError, ValueError):
+            said, hint = f"no matrix file {table}", f"put it in {folder} or use an absolute path"
+            raise file.wrong(said, "world", "matrix", hint=hint) from None
     try:
-        table = (folder / matrix).read_text(encoding="utf-8-sig")
-    except (OSError, UnicodeDecodeError):
-        hint = f"put it in {folder} or use an absolute path"
-        raise file.wrong(f"no matrix file {matrix}", "world", "matrix", hint=hint) from None
-    try:
-        matrix_of_round_trips(table, scenario.world.clusters, b"")
+        matrix_of_clusters(table, world.regions, world.clusters)
     except ConfigError as error:
-        hint = "use rows of numbers separated by tabs or spaces"
-        raise file.wrong(f"{matrix}: {error}", "world", "matrix", hint=hint) from None
+        hint = error.hint or "use rows of numbers, separated by commas or spaces"
+        raise file.wrong(f"{source}: {error}", "world", "matrix", hint=hint) from None
     return replace(scenario, matrix_text=table)
 
 
@@ -603,9 +611,9 @@ def with_settings(scenario: Scenario, settings: Mapping[str, str]) -> Scenario:
     if ("world", "org_sizes") not in map(_place_of, settings):
         data["world"]["org_sizes"] = _scaled(scenario.world.org_sizes, data["world"]["nodes"])
     changed = of_plain(data, scenario.name, Path())
-    if changed.matrix_text or not scenario.matrix_text:
+    if ("world", "matrix") in map(_place_of, settings) or not scenario.matrix_text:
         return changed
-    matrix_of_round_trips(scenario.matrix_text, changed.world.clusters, b"")
+    matrix_of_clusters(scenario.matrix_text, changed.world.regions, changed.world.clusters)
     return replace(changed, matrix_text=scenario.matrix_text)
 
 

@@ -56,8 +56,9 @@ COMMENTS: Final[dict[str, str]] = {
     "world.cells": "Cells per cluster.",
     "world.network": 'Timing preset: "internet" or "lan".',
     "world.loss": "Fraction of packets lost throughout the run, even after the faults end.",
-    "world.matrix": "A file of round-trip times in ms between sites, relative to this file. If "
-    "empty, the times are generated.",
+    "world.matrix": "Round-trip times in ms between the regions: a file relative to this one, or "
+    "the table as a multi-line string. If empty, the regions lie in Europe, America and Asia in "
+    "turn.",
     "world.org_skew": "0 assigns the organisations in turn. 1 to 3 make their sizes ever more "
     "unequal, as the exponent of Zipf's law.",
     "world.cluster_skew": "The same for clusters.",
@@ -183,11 +184,12 @@ A hive simulation scenario. Every key is optional.
 
 
 def template(scenario: Scenario = STARTER) -> str:
-    """TOML that parses back to `scenario`, which must not use a matrix file."""
+    """TOML that parses back to `scenario`."""
     lines = _comment(_INTRODUCTION)
     for key in ("about", "exercises", "occurs"):
         lines += ["", *_comment(COMMENTS[key]), _assignment(key, getattr(scenario, key))]
     tables = tables_of(scenario)
+    tables["world"]["matrix"] = scenario.matrix_text
     for table, values in tables.items():
         lines += _heading(table)
         for key, value in values.items():
@@ -232,6 +234,9 @@ def _comment(text: str) -> list[str]:
 
 def _assignment(key: str, value: Any) -> str:
     name = key if re.fullmatch(r"[\w-]+", key, re.ASCII) else json.dumps(key)
+    if isinstance(value, str) and "\n" in value:
+        rows = (json.dumps(row, ensure_ascii=False)[1:-1] for row in value.split("\n"))
+        return "\n".join([f'{name} = """', *rows]) + '"""'
     line = f"{name} = {json.dumps(value, ensure_ascii=False)}"
     if len(line) <= WIDTH or isinstance(value, str):
         return line

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, TypeVar
@@ -28,7 +28,13 @@ from ..engine.link_faults import Loss
 from ..engine.measurements import FaultSpan, Measurements
 from ..engine.randomness import MILLION
 from ..engine.scheduler import Journal
-from ..engine.topology import Topology, TopologyConfig, default_one_way_us, matrix_of_round_trips
+from ..engine.topology import (
+    Topology,
+    TopologyConfig,
+    default_one_way_us,
+    matrix_of_clusters,
+    matrix_of_round_trips,
+)
 from ..fleet.shards import young_only
 from ..fleet.world import FleetWorld
 from ..nodes.captures.generator import draw_capture_script
@@ -120,6 +126,7 @@ class Case:
             "seed": self.seed,
             "scenario": to_plain(self.scenario),
             "matrix": self.scenario.matrix_text,
+            **({"is_matrix_in_order": True} if self.scenario.matrix_text else {}),
             "faults": [fault_data.plain(fault) for fault in self.faults],
             "deeds": [deed_data.plain(deed) for deed in self.deeds],
             **({"script": list(map(str, self.script))} if self.scenario.clients.length else {}),
@@ -149,7 +156,7 @@ def parse_case(text: str) -> Case:
             line = line_of(text, "", "seed")
             raise ConfigError(f"line {line}: {data['seed']!r} is not a valid seed", hint=_SEED_HINT)
         return Case(
-            scenario=_with_table(scenario, str(data["matrix"]), text),
+            scenario=_with_table(scenario, data, text),
             seed=data["seed"],
             faults=_each(text, data, "faults", fault_data.parse, scenario),
             deeds=_each(text, data, "deeds", deed_data.parse, scenario),
@@ -176,14 +183,25 @@ def _with_saved_formats(scenario: Scenario, saved: dict[str, Any]) -> Scenario:
     return scenario
 
 
-def _with_table(scenario: Scenario, table: str, text: str) -> Scenario:
+def _with_table(scenario: Scenario, data: dict[str, Any], text: str) -> Scenario:
     """Adds the latency matrix to the scenario. Raises `ConfigError` if it is invalid."""
+    table, world = str(data["matrix"]), scenario.world
     try:
+        if table and not data.get("is_matrix_in_order"):
+            table = _drawn_rows(table, world.clusters, data["seed"])
         if table:
-            matrix_of_round_trips(table, scenario.world.clusters, b"")
+            matrix_of_clusters(table, world.regions, world.clusters)
     except ConfigError as error:
         raise ConfigError(f"line {line_of(text, '', 'matrix')}: {error}", hint=_CASE_HINT) from None
     return replace(scenario, matrix_text=table)
+
+
+def _drawn_rows(table: str, cluster_count: int, seed: int) -> str:
+    """The matrix that an older case ran with, whose seed drew a row for each cluster."""
+    rows = matrix_of_round_trips(table, cluster_count, _key(seed))
+    # The odd microsecond keeps floating-point rounding from changing the halved value.
+    lines = (" ".join(str((2 * one_way_us + 1) / 1_000) for one_way_us in row) for row in rows)
+    return "\n".join(lines) if cluster_count > 1 else ""
 
 
 def _each(
@@ -593,7 +611,7 @@ def topology_of(scenario: Scenario, seed: int) -> Topology:
     )
     matrix = None
     if scenario.matrix_text:
-        matrix = matrix_of_round_trips(scenario.matrix_text, world.clusters, _key(seed))
+        matrix = matrix_of_clusters(scenario.matrix_text, world.regions, world.clusters)
     return Topology(config, matrix)
 
 
@@ -659,11 +677,11 @@ def run(
 ) -> Outcome:
     """Runs and checks a case. `on_second` is called while simulated peers converge."""
     if case.scenario.clients.length:
-        return _run_whole_nodes(case)
+        return _run_whole_nodes(case, on_progress)
     return Trial(case, on_progress=on_progress).run(on_second)
 
 
-def _run_whole_nodes(case: Case) -> Outcome:
+def _run_whole_nodes(case: Case, on_progress: Progress) -> Outcome:
     from ..nodes.captures.runner import run_captures
     from ..nodes.coordination.workers import run_workers
     from ..nodes.revocations.runner import run_revocations
@@ -671,17 +689,18 @@ def _run_whole_nodes(case: Case) -> Outcome:
     from ..nodes.slow_links import run_links
 
     began = time.process_time()
+    script = _reporting(case.script, on_progress)
     is_unattended = case.scenario.clients.unattended_days > 0
     if case.scenario.clients.coordinated:
-        report = run_workers(case.seed, case.script)
+        report = run_workers(case.seed, script)
     elif case.scenario.clients.revocations:
-        report = run_revocations(case.seed, case.script)
+        report = run_revocations(case.seed, script)
     elif case.scenario.clients.captures:
-        report = run_captures(case.seed, case.script)
+        report = run_captures(case.seed, script)
     elif case.scenario.clients.slow_links:
-        report = run_links(case.seed, case.script)
+        report = run_links(case.seed, script)
     else:
-        report = run_script(case.seed, case.script, is_unattended=is_unattended)
+        report = run_script(case.seed, script, is_unattended=is_unattended)
     return Outcome(
         scenario=case.scenario.name,
         seed=case.seed,
@@ -696,4 +715,11 @@ def _run_whole_nodes(case: Case) -> Outcome:
         cpu_s=time.process_time() - began,
         traffic={},
         level="whole nodes",
+        measurements=report.measurements,
     )
+
+
+def _reporting(script: Iterable[Step], on_progress: Progress) -> Iterator[Step]:
+    for step in script:
+        yield step
+        on_progress()

@@ -11,7 +11,7 @@ Each node has one conversation, which every capture resumes with one more messag
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final, NamedTuple
 
@@ -38,7 +38,7 @@ class _Copy(NamedTuple):
     namespace: str
 
 
-def run_captures(seed: int, script: Sequence[Step]) -> Report:
+def run_captures(seed: int, script: Iterable[Step]) -> Report:
     return run_checked(seed, lambda session: _Run(session).run(script), None)
 
 
@@ -56,7 +56,7 @@ class _Run:
         self._maybe_erased: set[str] = set()
         self._projects = Projects(session)
 
-    async def run(self, script: Sequence[Step]) -> None:
+    async def run(self, script: Iterable[Step]) -> None:
         world = self._world
         for step in script:
             self._report.counts["steps"] += 1
@@ -72,7 +72,7 @@ class _Run:
             elif step.verb == "settle":
                 await self._check()
             elif step.verb in ("crash", "offline", "partition"):
-                self._report.faults[step.verb] += 1
+                self._session.note_fault(step.verb)
                 if step.verb != "crash":
                     world.partition(step.node)
                 if step.verb != "partition":  # after a restart without peers, a node queues

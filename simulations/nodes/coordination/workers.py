@@ -6,7 +6,7 @@ no voter is reverted, and at most one other node between two recoveries.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable
 from typing import Any, Final
 
 import trio
@@ -27,7 +27,7 @@ TTL_S: Final = 8
 RECOVERY_S_MAX: Final = 60
 
 
-def run_workers(seed: int, script: Sequence[Step]) -> Report:
+def run_workers(seed: int, script: Iterable[Step]) -> Report:
     setup = coordinate_with_three_voters if seed % 2 else coordinate
     return run_checked(seed, lambda session: _Run(session, seed).run(script), setup)
 
@@ -43,7 +43,7 @@ class _Run:
         """The id and the text that a worker saw last."""
         self._is_working, self._may_revert = True, True
 
-    async def run(self, script: Sequence[Step]) -> None:
+    async def run(self, script: Iterable[Step]) -> None:
         async with trio.open_nursery() as nursery:
             for node in NODES:
                 nursery.start_soon(self._work, node)
@@ -64,14 +64,14 @@ class _Run:
         elif verb in ("snapshot", "restart"):
             await getattr(world, verb)(node)
         elif verb == "partition":
-            self._report.faults[verb] += 1
+            self._session.note_fault(verb)
             world.partition(node)
         elif verb == "revert" and self._may_revert and node not in self._voters:
-            self._report.faults[verb] += 1
+            self._session.note_fault(verb)
             self._may_revert = False
             await world.revert(node)
         elif verb in ("crash", "revert"):
-            self._report.faults["crash"] += 1
+            self._session.note_fault("crash")
             await world.crash(node)
 
     async def _recover(self) -> None:

@@ -8,7 +8,7 @@ moved. The honest nodes must get the same writes, so that locking everybody out 
 from __future__ import annotations
 
 import json
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -51,7 +51,7 @@ class Laptop:
         return f"note queued by {self.name} after its revocation"
 
 
-def run_revocations(seed: int, script: Sequence[Step]) -> Report:
+def run_revocations(seed: int, script: Iterable[Step]) -> Report:
     return run_checked(seed, lambda session: RevocationRunner(session).run(script), None)
 
 
@@ -65,7 +65,7 @@ class RevocationRunner:
         self._laptops: list[Laptop] = []
         self._secrets: list[str] = []
 
-    async def run(self, script: Sequence[Step]) -> None:
+    async def run(self, script: Iterable[Step]) -> None:
         report = self._session.report
         for issuer in ISSUERS:
             await homes.back_up(self._world.machines[issuer])
@@ -73,7 +73,7 @@ class RevocationRunner:
             report.counts["steps"] += 1
             act = getattr(self, f"_{step.verb.replace('-', '_')}")
             if step.node in self._issuers and await act(step):
-                report.faults[step.verb] += 1
+                self._session.note_fault(step.verb)
 
     # Steps. Each returns False if it was skipped.
 

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
 from functools import lru_cache
 from typing import Final
 from unittest.mock import patch
 
+from hive.protocol.consensus import certificates, charter, voter
+from hive.protocol.consensus.entries import verify_cached
 from hive.protocol.machine import Check
 from hive.trust.crypto import keys
 from hive.trust.crypto.keys import PublicKey, verify
+from hive.wire.ids import Digest
+
+from .nodes import Node
 
 KEPT_MAX: Final = 262_144
 INLINE_KEPT_MAX: Final = 32_768
@@ -44,16 +49,35 @@ class InlineChecks:
     """Counts and caches the checks that peers make without a `Verify` effect, as for records."""
 
     def __init__(self) -> None:
-        self.count = 0
+        self.node: Node | None = None
+        """The node whose code is running."""
+        self._endorsement_caches: dict[int, Callable[..., bool]] = {}
+
+    def restart(self, node: Node) -> None:
+        """Empties the caches that a node has in memory."""
+        self._endorsement_caches.pop(node.number, None)
 
     @contextmanager
     def installed(self) -> Iterator[None]:
-        """Wraps the verifier of the whole process, because peers have no port for it."""
+        """Wraps the verifiers of the whole process, because peers have no port for them."""
         cached = lru_cache(maxsize=INLINE_KEPT_MAX)(keys.verify_bytes)
 
         def counted(algorithm: int, public_key: bytes, message: bytes, signature: bytes) -> bool:
-            self.count += 1
+            if self.node is not None:
+                self.node.verified_count += 1
             return cached(algorithm, public_key, message, signature)
 
-        with patch.object(keys, "verify_bytes", counted):
+        with ExitStack() as patches:
+            patches.enter_context(patch.object(keys, "verify_bytes", counted))
+            for module in (certificates, charter, voter):
+                patches.enter_context(patch.object(module, "verify_cached", self._verify_cached))
             yield
+
+    def _verify_cached(self, key: PublicKey, label: str, subject: Digest, signature: bytes) -> bool:
+        """Gives each node its own copy of the governance log's cache, which is one per process."""
+        if self.node is None:
+            return verify(key, label, subject, signature)
+        caches, number = self._endorsement_caches, self.node.number
+        if number not in caches:
+            caches[number] = lru_cache(maxsize=verify_cached.cache_info().maxsize)(verify)
+        return caches[number](key, label, subject, signature)

@@ -169,6 +169,7 @@ class World:
     def start(self, node: Node, bootstrap: Sequence[ev.Endpoint] = ()) -> None:
         """Starts a node from the durable content of its disk."""
         node.boot += 1
+        self.inline_checks.restart(node)
         own = own_node(node.identity.record, node.boot)
         org = self.federation.orgs[node.identity.org]
         key = org.datagram_key(node.identity.name)
@@ -184,14 +185,15 @@ class World:
             started(peer, node)
         wrap, node.unwrapped = self.wraps.get(node.number), peer
         node.peer = peer if wrap is None else wrap(peer, node)
-        checked_count = self.inline_checks.count
+        self.inline_checks.node = node
         try:
             node.peer.recover(self.now(node))
         except Exception as error:  # noqa: BLE001 (told to the watchers)
             # A node must be able to start from whatever it stored, so this is a violation.
             self._report_failure(node, Ticked(), error)
             return
-        node.verified_count += self.inline_checks.count - checked_count
+        finally:
+            self.inline_checks.node = None
         agents = (agent.to_bytes() for agent in node.identity.agents)
         known = (*self.federation.records, node.records[0], *agents)
         self.ask(node, AdmitRecords(known))
@@ -323,7 +325,7 @@ class World:
         if isinstance(event, ev.FrameReceived | ev.DatagramOpened):
             for listener in self.listeners:
                 listener.delivered(node, event.sender, event.untrusted_payload)
-        checked_count = self.inline_checks.count
+        self.inline_checks.node = node
         try:
             effects = node.peer.handle(event, self.now(node))
             deadline = node.peer.deadline
@@ -331,7 +333,8 @@ class World:
             # An exception violates P13. The watchers report it, and the node crashes.
             self._report_failure(node, event, error)
             return
-        node.verified_count += self.inline_checks.count - checked_count
+        finally:
+            self.inline_checks.node = None
         self._perform(node, effects)
         self.arm(node, deadline)
 

@@ -13,7 +13,6 @@ from typing import Final
 from unittest.mock import patch
 
 from hive.protocol import events as ev
-from hive.protocol.consensus.entries import verify_cached
 from hive.protocol.core import Effects
 from hive.protocol.machine import Verify
 from hive.protocol.peer import Peer
@@ -115,7 +114,6 @@ class JoinMeter(Wrapped):
             self._inline.add(signature)
             return verify(algorithm, public_key, message, signature)
 
-        verify_cached.cache_clear()  # the cache is shared by all simulated nodes
         with patch.object(keys, "verify_bytes", counted):
             effects = self.peer.handle(event, now)
         self._delegated_count += sum(len(x.checks) for x in effects if isinstance(x, Verify))

@@ -1,0 +1,101 @@
+"""Measures the writes and traffic of whole nodes. It does not count signatures.
+
+Its clock stands still during a jump, in which no node runs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Sequence
+from functools import partial
+from typing import Any, Final
+
+from hive.errors import HiveError, Refused
+from hive.protocol.ports import StoreReader, Write
+from hive.wire.ids import DeltaId
+
+from ..engine.measurements import NODE_DOWN, FaultSpan, Measurements
+from ..engine.write_tracker import TrackedWrite, WriteTracker
+from .machine import Machine, NodeDown
+from .world import World
+
+WRITE_OPERATIONS: Final = ("remember", "remember_many", "update")
+
+
+class Meter:
+    def __init__(self, world: World) -> None:
+        self._world, self._began_us = world, world.awake_us
+        self._tracker = WriteTracker(self._holders_of)
+        self._numbers: dict[str, int] = {}
+        self._holders: dict[bytes, list[str]] = {}
+        """By a write's last id, the members that were running and might hold it."""
+        self._faults: list[FaultSpan] = []
+        self._bytes_before = world.sent_bytes()
+        world.on_add.append(self._watch)
+        for machine in world.machines.values():
+            self._watch(machine)
+
+    def _watch(self, machine: Machine) -> None:
+        number = self._numbers.setdefault(machine.name, len(self._numbers))
+        machine.home.watchers.append(partial(self._stored, number))
+        machine.on_start.append(lambda: self._tracker.started(number, self._world.awake_us))
+
+    def _stored(self, number: int, store: StoreReader, writes: Sequence[Write]) -> None:
+        self._tracker.stored(number, writes, self._world.awake_us)
+
+    def fault(self, name: str) -> None:
+        """Marks the time of a fault. A script gives it no duration."""
+        at_us = self._world.awake_us - self._began_us
+        self._faults.append(FaultSpan(at_us, at_us, name))
+
+    async def write(self, node: str, call: Awaitable[dict[str, Any]]) -> dict[str, Any]:
+        """Awaits one of `WRITE_OPERATIONS`, and records its result."""
+        write = TrackedWrite(self._world.awake_us, self._numbers[node], b"", "")
+        self._tracker.writes.append(write)
+        try:
+            result = await call
+        except HiveError as error:
+            write.refusal = _reason(error)
+            raise
+        write.accept(b"")
+        if last_id := (result.get("ids") or [result.get("id")])[-1]:
+            self._follow(write, node, DeltaId(bytes.fromhex(last_id)))
+        return result
+
+    def _follow(self, write: TrackedWrite, node: str, id: DeltaId) -> None:
+        """A write that waits in an outbox, or changed nothing, has no delivery time."""
+        world = self._world
+        held = world.node(node).store.delta(id)
+        if held is None or self._tracker.was_stored_before(id, write.at_us):
+            return
+        write.author, write.namespace = held.delta.header.author, held.delta.header.namespace
+        write.accept(id)
+        self._holders[id] = [name for name in world.members if self._may_hold(name, write)]
+
+    def _may_hold(self, name: str, write: TrackedWrite) -> bool:
+        node = self._world.node(name)
+        return node.access.may_hold(node.own.peer, write.namespace)
+
+    def _holders_of(self, write: TrackedWrite) -> list[int]:
+        """A node that has left since then counts only if the write had reached it."""
+        members, id = self._world.members, write.last_id
+        return [
+            self._numbers[name]
+            for name in self._holders[id]
+            if name in members or self._tracker.has_reached(id, self._numbers[name])
+        ]
+
+    def measurements(self, converged_us: int | None) -> Measurements:
+        sent = self._world.sent_bytes()
+        return Measurements(
+            duration_us=self._world.awake_us - self._began_us,
+            writes=self._tracker.results(self._began_us) or None,
+            faults=self._faults,
+            converged_us=converged_us,
+            bytes_per_node={name: sent[name] - self._bytes_before.get(name, 0) for name in sent},
+        )
+
+
+def _reason(error: HiveError) -> str:
+    if isinstance(error, NodeDown):
+        return NODE_DOWN
+    return error.reason if isinstance(error, Refused) else type(error).__name__
