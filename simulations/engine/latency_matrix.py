@@ -111,7 +111,9 @@ def _values_us(row: _Row, count: int) -> list[int]:
     values_us = [_microseconds(cell, row.line) for cell in row.cells]
     if len(row.cells) < count or any(row.cells[count:]):
         said = f"line {row.line} has {len(row.cells)} cells, and there are {count} rows"
-        raise ConfigError(f"{_NOT_SQUARE}: {said}", hint="remove totals, or start other text with #")
+        raise ConfigError(
+            f"{_NOT_SQUARE}: {said}", hint="remove totals, or start other text with #"
+        )
     return values_us[:count]
 
 

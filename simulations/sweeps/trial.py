@@ -47,6 +47,7 @@ from ..peers.faults import catalogue as fault_data
 from ..peers.faults.byzantine import ASKED_FOR, LIES, wrap
 from ..peers.faults.catalogue import Absent, Fault, start_again
 from ..peers.faults.planned import planned_faults
+from ..peers.faults.replacement import Replacement
 from ..peers.faults.swarm import FaultScope, draw_faults
 from ..peers.governance.charters import upgrade
 from ..peers.governance.policies import race_faults, race_of
@@ -71,6 +72,7 @@ from ..peers.world.simulation import PeerFactory, World
 from ..peers.world.workload import Remember, Revoke, UserAction, draw_user_actions
 from ..peers.years.workload import YearsWorkload
 from .agents import AgentWorkload, region_loss
+from .capacity import require_room
 from .clones import Clones
 from .collection import CollectionWorkload
 from .durability import DurabilityWorkload
@@ -114,7 +116,7 @@ class Case:
         """When each fault is active, counted from the start of the inject phase."""
         start_us = self.scenario.phases.warm_s * SECOND_US
         return [
-            FaultSpan(max(0, fault.at_us - start_us), max(0, fault.ends_us - start_us), fault.name)
+            FaultSpan(max(0, fault.at_us - start_us), max(0, fault.ends_us - start_us), fault.label)
             for fault in self.faults
         ]
 
@@ -152,6 +154,7 @@ def parse_case(text: str) -> Case:
     try:
         scenario = of_plain(data["scenario"], str(data["name"]), SCENARIOS, text)
         scenario = _with_saved_formats(scenario, data["scenario"])
+        require_room(scenario)
         if not isinstance(data["seed"], int) or not 0 <= data["seed"] < SEED_END:
             line = line_of(text, "", "seed")
             raise ConfigError(f"line {line}: {data['seed']!r} is not a valid seed", hint=_SEED_HINT)
@@ -234,9 +237,10 @@ def _each(
 
 
 def case_of(scenario: Scenario, seed: int) -> Case:
-    """The case that a seed draws in a scenario."""
+    """The case that a seed draws in a scenario. Raises `ConfigError` if it cannot run here."""
     key = _key(seed)
     scenario = with_drawn_shape(scenario, key)
+    require_room(scenario)
     world, phases = scenario.world, scenario.phases
     if scenario.clients.length:
         draw = draw_fault_script if scenario.clients.coordinated else draw_script
@@ -618,10 +622,11 @@ def topology_of(scenario: Scenario, seed: int) -> Topology:
 def _build(case: Case, make: PeerFactory, journal: Journal | None) -> World:
     scenario, settings = case.scenario, case.scenario.world
     orgs = org_numbers(settings, _key(case.seed))
+    spare_count = SPARE_IDENTITY_COUNT + sum(isinstance(x, Replacement) for x in case.faults)
     federation = found(
         settings.orgs,
         f"{case.seed % FEDERATION_COUNT}",
-        node_quota=max(NODE_QUOTA, max(map(orgs.count, orgs)) + SPARE_IDENTITY_COUNT),
+        node_quota=max(NODE_QUOTA, max(map(orgs.count, orgs)) + spare_count),
         holder_count=settings.root_holders,
     )
     topology = topology_of(scenario, case.seed)

@@ -6,7 +6,7 @@ A fault starts at `at_us` and, if it lasts, ends after `for_us` or when healing 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from typing import Any, Final, TypeVar
 
 from hive.errors import ConfigError
@@ -39,6 +39,13 @@ class Fault(ABC):
     name: str
     at_us: int
     for_us: int = 0
+    target: str = field(default="", repr=False)
+    """The region or organisation that a scenario's event named, for reports."""
+
+    @property
+    def label(self) -> str:
+        """Its name in a timeline."""
+        return f"{self.name}: {self.target}" if self.target else self.name
 
     @property
     def ends_us(self) -> int:

@@ -14,7 +14,7 @@ from ...engine.link_faults import Cut, Delay, Disturbance, Loss
 from ...engine.randomness import MILLION
 from .catalogue import Crash, Fault, NetworkFault
 from .replacement import Replacement
-from .swarm import FaultScope
+from .swarm import FaultScope, Span
 
 EVENT_FAULTS: Final = ("outage", "partition", "loss", "delay", "replacement")
 PER_HOUR_MAX: Final = 3_600
@@ -94,19 +94,16 @@ def _matching(event: PlannedEvent, scope: FaultScope, orgs: Sequence[str]) -> li
 def _faults(
     event: PlannedEvent, nodes: tuple[int, ...], at_us: int, scope: FaultScope
 ) -> Iterator[Fault]:
+    name, target = event.fault, " in ".join(filter(None, (event.org, event.region)))
     left_us = scope.until_us - at_us
-    for_us = min(event.for_s * SECOND_US, left_us)
-    if event.fault == "replacement":
-        for node in nodes:
-            yield Replacement(name=event.fault, node=node, at_us=at_us, for_us=for_us)
-    elif event.fault == "outage":
-        for node in nodes:
-            yield Crash(name=event.fault, node=node, at_us=at_us, for_us=for_us or left_us)
-    else:
-        for disturbance in _disturbances(event, nodes, scope.node_count):
-            yield NetworkFault(
-                name=event.fault, disturbance=disturbance, at_us=at_us, for_us=for_us or left_us
-            )
+    for_us = min(event.for_s * SECOND_US, left_us) or (0 if name == "replacement" else left_us)
+    span = Span(at_us=at_us, for_us=for_us)
+    if name in ("outage", "replacement"):
+        kind = Crash if name == "outage" else Replacement
+        yield from (kind(name=name, target=target, node=node, **span) for node in nodes)
+        return
+    for disturbance in _disturbances(event, nodes, scope.node_count):
+        yield NetworkFault(name=name, target=target, disturbance=disturbance, **span)
 
 
 def _disturbances(

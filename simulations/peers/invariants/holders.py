@@ -22,13 +22,14 @@ class Ownership:
     """The true owner of each namespace, and the traces of private deltas."""
 
     def __init__(self, orgs: Iterable[str]) -> None:
-        self._has_data = dict.fromkeys(orgs, False)
+        self._orgs = frozenset(orgs)
+        self._with_data: set[str] = set()
         self._traces: Substrings[tuple[str, str]] = Substrings()
 
     def owner(self, namespace: str) -> str | None:
         """The only organisation that may hold a namespace; None if all may."""
         top = namespace.partition("/")[0]
-        return top if top in self._has_data else None
+        return top if top in self._orgs else None
 
     def may_hold(self, org: str, namespace: str) -> bool:
         """Whether the organisation's nodes may hold the namespace."""
@@ -52,13 +53,13 @@ class Ownership:
             traces[delta.body] = "a body"
         if namespace != owner:
             traces[namespace.encode()] = "the name"
-        self._has_data[owner] = True
+        self._with_data.add(owner)
         for trace, kind in traces.items():
             self._traces.add(trace, (kind, namespace))
 
     def is_at_stake(self, org: str) -> bool:
         """Whether anything exists yet that the organisation may not see."""
-        return any(has_data for owner, has_data in self._has_data.items() if owner != org)
+        return not self._with_data <= {org}
 
     def leak(self, org: str, payload: bytes) -> str:
         """Describes the first forbidden trace in a message; empty if there is none."""

@@ -11,18 +11,22 @@ from .federation import START_US
 class Clock:
     """Monotonic and wall time of one node as functions of virtual time."""
 
-    __slots__ = ("_drift_ppm", "_monotonic_us", "_set_at_us", "skew_us")
+    __slots__ = ("_drift_ppm", "_monotonic_us", "_now", "_set_at_us", "skew_us")
 
     def __init__(self, skew_us: int = 0) -> None:
         self.skew_us = skew_us
         self._drift_ppm = 0
         self._set_at_us = 0
         self._monotonic_us = 0
+        self._now = Now(MonotonicUs(0), WallUs(0))
 
     def read(self, world_us: int) -> Now:
         """The node's monotonic and wall time at the virtual time `world_us`."""
         monotonic = self._at(world_us)
-        return Now(MonotonicUs(monotonic), WallUs(START_US + monotonic + self.skew_us))
+        wall, now = START_US + monotonic + self.skew_us, self._now
+        if now.monotonic_us != monotonic or now.wall_us != wall:  # an event reads it several times
+            now = self._now = Now(MonotonicUs(monotonic), WallUs(wall))
+        return now
 
     def drift(self, ppm: int, world_us: int) -> None:
         """From now on the clock runs fast by `ppm` parts per million, or slow if it is negative."""
