@@ -70,7 +70,7 @@ def _header_and_rows(text: str) -> tuple[_Row | None, list[_Row]]:
     rows = [_Row(number, _cells(line, separator)) for number, line in lines.items()]
     rows = [row for row in rows if any(row.cells)]
     header = None
-    while rows and not _is_data(rows[0].cells):
+    while rows and not _is_data(rows[0].cells, header):
         header = rows.pop(0)
     while rows and all(not row.cells[0] and len(row.cells) > len(rows) for row in rows):
         rows = [_Row(row.line, row.cells[1:]) for row in rows]
@@ -100,9 +100,11 @@ def _is_name(cell: str) -> bool:
     return cell.casefold() not in _UNMEASURED and _NUMBER.fullmatch(cell) is None
 
 
-def _is_data(cells: Sequence[str]) -> bool:
+def _is_data(cells: Sequence[str], header: _Row | None) -> bool:
     """Whether a row is neither a header nor a title. One mistyped value does not change that."""
     written = [cell for cell in cells if cell]
+    if header and len(written) == 1 and written[0] in header.cells:
+        return True  # the first row of a lower triangle has only its name
     name_count = sum(map(_is_name, written))
     return name_count <= len(written) - name_count
 
