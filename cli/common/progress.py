@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import sys
+from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
@@ -12,6 +13,8 @@ from hive.node.clocks import read
 from hive.wire.clock import SECOND_US
 
 LINE_INTERVAL_US: Final = 60 * SECOND_US
+ESTIMATE_LINE_COUNT: Final = 5
+"""The time left follows the rate of this many lines, so that a slow start stops counting."""
 
 
 @contextmanager
@@ -48,7 +51,8 @@ class _Lines:
     def __init__(self, title: str, total: int, interval_us: int) -> None:
         self._title, self._total, self._interval_us = title, total, interval_us
         self._done = 0.0
-        self._began_at = self._said_at = read().monotonic_us
+        self._said_at = read().monotonic_us
+        self._earlier = deque([(self._said_at, self._done)], maxlen=ESTIMATE_LINE_COUNT)
 
     def advance(self, count: float) -> None:
         self._done += count
@@ -57,8 +61,10 @@ class _Lines:
             self._said_at = now
             of_all = f" of {self._total:,}" if self._total else ""
             line = f"{self._title}: {int(self._done):,}{of_all}"
-            if 0 < self._done < self._total:
-                left_us = (now - self._began_at) * (self._total - self._done) / self._done
+            since, done_before = self._earlier[0]
+            self._earlier.append((now, self._done))
+            if done_before < self._done < self._total:
+                left_us = (now - since) * (self._total - self._done) / (self._done - done_before)
                 line += f", about {_duration_text(left_us / SECOND_US)} left"
             print(line, file=sys.stderr, flush=True)
 

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Sequence
-from contextlib import ExitStack
-from functools import cache
+from collections.abc import Generator, Sequence
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -268,19 +267,29 @@ def _judge(
 
 
 def _run_with_progress(case: Any) -> Any:
-    """Convergence has its own bar, because it usually ends long before its time limit."""
-    trials = module("sweeps.trial")
+    """Each phase has its own bar, because a second of joining costs far more than a later one."""
     phases = case.scenario.phases
-    unit = "steps" if case.script else "virtual seconds"
-    with ExitStack() as bars:
-        advance = bars.enter_context(bar(unit, len(case.script) or phases.warm_s + phases.inject_s))
+    totals = {
+        "seconds of joining": phases.warm_s,
+        "seconds of faults and writes": phases.inject_s,
+        "seconds of converging": phases.converge_s,
+    }
+    with closing(_bars({"steps": len(case.script)} if case.script else totals)) as bars:
 
-        @cache
-        def converging() -> Callable[[int], None]:
-            bars.close()
-            return bars.enter_context(bar("converging", phases.converge_s))
+        def advance(_now_us: int = 0) -> None:
+            next(bars, None)
 
-        return trials.run(case, lambda _: converging()(1), lambda: advance(1))
+        advance()  # opens the first bar
+        return module("sweeps.trial").run(case, on_second=advance, on_progress=advance)
+
+
+def _bars(totals: dict[str, int]) -> Generator[None, None, None]:
+    """Shows one bar after the other, and advances each time that it is resumed."""
+    for title, total in totals.items():
+        with bar(title, total) as advance:
+            for _ in range(total):
+                yield
+                advance(1)
 
 
 def _read(case_file: Path) -> Any:
