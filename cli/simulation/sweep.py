@@ -106,6 +106,8 @@ def sweep(
     )
     tasks = sweeps.tasks_of(scenario, config)
     running = sweeps.Sweep(tasks, rows)
+    if not scheduler:  # remote workers check their own memory
+        sweeps.require_runnable(running.waiting, workers)
     is_whole = True
     with bar(f"runs of {scenario}", len(running.waiting)) as advance:
         progress = sweeps.SweepProgress(advance)

@@ -25,6 +25,7 @@ from ..engine.runs.statistics import percentile
 from ..nodes.features import LONG_SWEEP_RUN_COUNT, missing_pairs
 from ..peers.invariants.guarantees import PROMISES
 from .by_setting import SettingSummary
+from .capacity import require_room
 from .scenario import Scenario, digest_of, load, with_settings
 from .shapes import histograms
 from .trial import Case, case_of, run, standing
@@ -107,13 +108,19 @@ def tasks_of(name: str, config: SweepConfig) -> list[Task]:
     for values in itertools.product(*(values for _, values in config.grid)):
         settings = tuple(zip(keys, values, strict=True))
         cell = with_settings(scenario, dict(settings)) if settings else scenario
-        case_of(cell, config.first)  # an error here would otherwise end every worker
         world = sha256((digest_of(cell) + _text_of(settings) + build()).encode()).hexdigest()[:16]
         for seed in range(config.first, config.end):
             found.append(Task(cell, settings, seed, 0, name, world, version))
             if config.twice_every and (seed - config.first) % config.twice_every == 0:
                 found.append(Task(cell, settings, seed, 1, name, world, version))
     return found
+
+
+def require_runnable(tasks: Sequence[Task], worker_count: int) -> None:
+    """Raises `ConfigError` for an impossible fault, or if this machine lacks the memory."""
+    for task in {task.world: task for task in tasks}.values():
+        case = case_of(task.scenario, task.seed)
+        require_room(case.scenario, min(worker_count, len(tasks)))
 
 
 def work(task: Task, report: Callable[[float], None] = lambda _: None) -> Row:

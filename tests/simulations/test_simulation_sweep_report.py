@@ -9,6 +9,7 @@ import pytest
 
 from simulations.engine.measurements import FaultSpan, Measurements, WriteResult
 from simulations.engine.runs.rows import read
+from simulations.sweeps import capacity
 from simulations.sweeps.by_setting import SettingSummary
 from simulations.sweeps.report.compare import compare
 from simulations.sweeps.report.document import report
@@ -95,6 +96,13 @@ def test_an_impossible_fault_is_refused_before_any_run(tiny):
     assert done.exit_code == 2
     assert "a partition needs nodes on both sides" in done.stderr
     assert not Path("d").exists()
+
+
+def test_more_workers_than_fit_in_memory_are_refused(tiny, monkeypatch):
+    monkeypatch.setattr(capacity, "memory_bytes", lambda: 3 * capacity.PROCESS_BYTES)
+    done = simulate("sweep", tiny, "--workers", 3)
+    assert done.exit_code == 2
+    assert "use --workers 2" in done.stderr
 
 
 def test_the_csv_has_intervals_over_seeds_without_repeats(tmp_path):
