@@ -150,7 +150,7 @@ class Cell(_Checked):
 
     def convert(self, value: str, param: Any, ctx: Any) -> str:
         """Validates the cell name and returns it unchanged."""
-        from hive.node.identity.placement import require_cell
+        from hive.node.placement import require_cell
 
         try:
             require_cell(value)

@@ -21,8 +21,8 @@ from hive.memory.deltas.log import Head, head_after
 from hive.memory.deltas.receipt import Receipt, receipt_proofs
 from hive.node import clocks, config
 from hive.node.home import NODE, Home
-from hive.node.monitoring.logs import Log
 from hive.node.node import Node, running
+from hive.node.reporting.logs import Log
 from hive.policy.epochs import FIRST_EPOCH, NO_LEASE
 from hive.protocol.messages import Deltas, Records
 from hive.testbed.member import DemoFailed

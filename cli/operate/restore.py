@@ -45,7 +45,7 @@ def restore(
     Importing the same files again adds what the backup lacks, except for forgotten memories.
     """
     from hive.node.inventory.files import restore_missing_files
-    from hive.node.storage.restoring import stage_backup, swap_in_staged
+    from hive.node.inventory.restoring import stage_backup, swap_in_staged
 
     home = session.home
     if session.is_node_running():

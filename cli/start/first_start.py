@@ -11,9 +11,9 @@ from typing import Final
 from hive.custody.passphrase import Passphrase
 from hive.errors import ConfigError, HiveError, TransportError
 from hive.federation.invites import OrgInvite, parse_invite
+from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.home import Home
 from hive.node.identity.provisioning import federation_of, given_settings, is_complete, provisioning
-from hive.node.runtime.waiting import Failures, delays_s
 from hive.transport.addresses import format_address, is_numeric, parse_seed
 from hive.trust.capability import ISSUE_AGENT
 

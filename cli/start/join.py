@@ -217,8 +217,8 @@ def create_home(
 ) -> tuple[Made, Passphrase | None, dict[str, str]] | None:
     """Creates the home. Returns it with its passphrase and more to report; None if pending."""
     from hive.federation.invites import ORG, OrgInvite, checkpoint_of, read_token
+    from hive.node import placement
     from hive.node.home import first_settings
-    from hive.node.identity import placement
 
     kind, body = read_token(text)
     if kind == ORG:

@@ -103,9 +103,9 @@ def run(
 
     from hive.custody.device import lacks_secret
     from hive.node.home import Home
-    from hive.node.monitoring import systemd
-    from hive.node.monitoring.log_files import LogFiles
     from hive.node.node import up as node_up
+    from hive.node.reporting import systemd
+    from hive.node.reporting.log_files import LogFiles
     from hive.server.control import serve
     from hive.server.dashboard import server as dashboard
     from hive.store.lock import StoreInUse

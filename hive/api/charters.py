@@ -8,9 +8,9 @@ from typing import Final
 from hive.errors import ConfigError, StateError
 from hive.federation.governance_files import CharterFile, roots_of
 from hive.node import clocks
-from hive.node.identity import signing
 from hive.node.node import Node
 from hive.node.presentation.labels import full_label
+from hive.node.trust import signing
 from hive.protocol.consensus.charter import (
     ENABLE,
     UPGRADE_ACTION,

@@ -11,10 +11,10 @@ from hive.api.calls.call import Call
 from hive.api.charters import draft_charter
 from hive.errors import QuorumNotMet, StateError
 from hive.node import clocks
-from hive.node.identity import signing
+from hive.node.concurrency.waiting import until
 from hive.node.monitoring.writes import describe_voters
 from hive.node.node import Node
-from hive.node.runtime.waiting import until
+from hive.node.trust import signing
 from hive.protocol.commands import Command
 from hive.protocol.consensus.charter import ENABLE
 from hive.protocol.consensus.requests import NO_QUORUM

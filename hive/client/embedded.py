@@ -17,8 +17,8 @@ from hive.client.requests import AS_OPERATOR, Credentials, with_plain_times
 from hive.custody.passphrase import Passphrase
 from hive.node.config import NodeConfig
 from hive.node.home import Home
-from hive.node.monitoring.logs import Log
 from hive.node.node import running
+from hive.node.reporting.logs import Log
 
 
 class Embedded:

@@ -387,7 +387,7 @@ INTERCEPT: Final[ContextVar[Callable[[DeviceSigner, bytes], bytes] | None]] = Co
     "intercept", default=None
 )
 """Replaces blocking signatures in code that runs on an event loop.
-See `hive.node.identity.signing`."""
+See `hive.node.trust.signing`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -30,6 +30,7 @@ from hive.memory.namespaces import prefixes_of
 from hive.memory.reissue import cited_parents, first_signed_ms, origins_of
 from hive.moving.reissues import Reissues
 from hive.node import clocks
+from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.former_holders import (
     PARTNER_PREFIX,
     former_holders,
@@ -37,7 +38,6 @@ from hive.node.erasure.former_holders import (
     record_former_holders,
 )
 from hive.node.presentation import views
-from hive.node.runtime.pacing import paced_map
 from hive.policy.decisions import ALLOW
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import covers_namespace

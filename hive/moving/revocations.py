@@ -22,8 +22,8 @@ from hive.errors import StateError
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.moving.plan import Plan
-from hive.node.identity import signing
 from hive.node.node import Node
+from hive.node.trust import signing
 from hive.node.workloads.enrolment import moved_workload
 from hive.trust.envelope import Signed, page_envelopes, sign_record
 from hive.trust.records import (

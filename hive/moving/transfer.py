@@ -36,9 +36,9 @@ from hive.node.home import ORIGINALS, Home
 from hive.node.identity.records import compact
 from hive.node.inventory.items import Move
 from hive.node.inventory.stored import meta_that_is
-from hive.node.monitoring.logs import Log
 from hive.node.node import Node, running
 from hive.node.presentation import views
+from hive.node.reporting.logs import Log
 from hive.trust.capability import covers_namespace
 from hive.trust.revocation import COMPROMISED
 

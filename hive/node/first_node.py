@@ -33,7 +33,7 @@ from hive.node.home import (
     require_agent_name,
     settle,
 )
-from hive.node.identity.placement import CELL, ZONE, require_place, require_region
+from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.protocol.consensus.upgrades import founding_writes
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import without_assertions

@@ -30,8 +30,8 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import COMMONS, GRAMMAR_HINT, is_namespace
 from hive.node import clocks, config
 from hive.node.config import NodeConfig
-from hive.node.identity.placement import CELL, ZONE, require_place
 from hive.node.layout import CONFIG_FILE, MOVE_FOLDER, absent, control_socket
+from hive.node.placement import CELL, ZONE, require_place
 from hive.protocol.ports import PutMeta, PutRecord, StoreReader
 from hive.store.lmdb.read_only import ReadOnlyStore, is_read_only
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, fitting_config

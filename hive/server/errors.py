@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 from hive.errors import HiveError
 
 if TYPE_CHECKING:
-    from hive.node.monitoring.logs import Log
+    from hive.node.reporting.logs import Log
 
 REQUEST_BYTES_MAX: Final = 4 * 2**20
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
-from hive.node.storage.restoring import stage_backup, swap_in_staged
+from hive.node.inventory.restoring import stage_backup, swap_in_staged
 from hive.wire.ids import DeltaId
 
 from .clients import Answer, answer_of

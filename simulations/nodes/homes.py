@@ -18,8 +18,8 @@ from hive.moving.switch import Switch
 from hive.moving.transfer import transfer
 from hive.node.config import NodeConfig
 from hive.node.home import PLACE_META, first_settings, initialise
+from hive.node.inventory.restoring import stage_backup, swap_in_staged
 from hive.node.issuer.enrolment import join
-from hive.node.storage.restoring import stage_backup, swap_in_staged
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import ALL_ACTIONS
 

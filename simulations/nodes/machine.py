@@ -13,9 +13,9 @@ import trio
 from hive.api.service import Api
 from hive.errors import HiveError, TransportError
 from hive.node import clocks, config
-from hive.node.monitoring.logs import Log
 from hive.node.network.sockets import SOCKETS
 from hive.node.node import Node, running
+from hive.node.reporting.logs import Log
 from hive.wire.clock import Now, WallUs
 
 from .disk import SimulatedHome

@@ -10,9 +10,9 @@ import trio
 from hive.federation.invites import OrgInvite, checkpoint_of, read_token
 from hive.node.config import NodeConfig
 from hive.node.home import PLACE_META, first_settings, initialise
-from hive.node.identity.placement import CELL, ZONE
 from hive.node.issuer.enrolment import join
 from hive.node.orgs.joining import OrgJoin
+from hive.node.placement import CELL, ZONE
 from hive.protocol.ports import PutMeta
 from hive.trust.identity.issuing import NodePlace
 

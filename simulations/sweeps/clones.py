@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from hive.node.identity.seals import heads_signed_by, seal_of
+from hive.node.trust.seals import heads_signed_by, seal_of
 from hive.protocol.commands import AdmitRecords
 from hive.protocol.peer import Peer
 from hive.protocol.seals.head_collection import CollectedHeads, CollectHeads

@@ -14,7 +14,7 @@ from typing import Final
 
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.reissue import reissue_draft
-from hive.node.identity.seals import heads_signed_by, seal_of
+from hive.node.trust.seals import heads_signed_by, seal_of
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords, Answer, Author
 from hive.protocol.ports import Write, all_cut_offs

@@ -13,8 +13,8 @@ from click.testing import CliRunner
 from cli.main import main
 from hive.node import clocks
 from hive.node.home import Home
-from hive.node.monitoring.logs import Log
 from hive.node.node import running
+from hive.node.reporting.logs import Log
 from hive.server.control import serve
 from tests.node.node_world import Skew, address, eventually
 

@@ -224,7 +224,7 @@ def test_an_advertised_name_is_followed_and_survives_a_dns_outage(world, monkeyp
 
     monkeypatch.setattr(trio.socket, "getaddrinfo", resolve)
     monkeypatch.setattr("hive.node.identity.addresses.RESOLVE_INTERVAL_S", 0)
-    monkeypatch.setattr("hive.node.network.listener.WATCH_INTERVAL_S", 0.05)
+    monkeypatch.setattr("hive.node.listener.WATCH_INTERVAL_S", 0.05)
     world.start("--advertise hive.test:9000")
     assert world.ask("acme", "invite two")["addresses"] == ["hive.test:9000", "127.0.0.2:9000"]
     hosts[0], node = "127.0.0.3", world.nodes["acme"]

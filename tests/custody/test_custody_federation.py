@@ -21,9 +21,9 @@ from hive.federation.file import read_federation
 from hive.node import clocks
 from hive.node.first_node import open_founder
 from hive.node.home import Home, initialise
-from hive.node.identity import signing
 from hive.node.issuer.enrolment import join
 from hive.node.monitoring.prometheus import exposition
+from hive.node.trust import signing
 from simulations.benchmarks.fixtures.softhsm import PIN, URI
 from tests.cli.shell import done, typed
 from tests.custody.key_stores import secret_file

@@ -79,7 +79,7 @@ def test_calls_that_differ_between_systems_are_made_in_one_place():
     }
     with_fallback = {
         "cli/common/builds.py",
-        "hive/node/monitoring/log_files.py",
+        "hive/node/reporting/log_files.py",
         "hive/transport/tls/contexts.py",
         "simulations/engine/runs/provenance.py",
     }

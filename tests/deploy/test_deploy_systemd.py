@@ -15,8 +15,8 @@ from hive import connect
 from hive.custody.passphrase import Passphrase, from_environment
 from hive.errors import ConfigError
 from hive.node.home import initialise
-from hive.node.monitoring.logs import Log
-from hive.node.monitoring.systemd import notify
+from hive.node.reporting.logs import Log
+from hive.node.reporting.systemd import notify
 from tests.compatibility.release import eventually
 from tests.deploy.deploy_world import DEPLOY, HIVE, PATIENCE_S, output, service, tool
 

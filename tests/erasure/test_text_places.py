@@ -4,8 +4,8 @@ import pytest
 
 from hive.errors import NotFound, Refused
 from hive.memory.parts import PARTS_FIELD, parts_prefix
+from hive.node.inventory.restoring import stage_backup, swap_in_staged
 from hive.node.inventory.text_places import PLACES
-from hive.node.storage.restoring import stage_backup, swap_in_staged
 from hive.protocol.erasure.receipts import Progress
 from tests.node.api.offline import LAPTOP, disconnect, reconnect, run, set_policy, states, texts
 

@@ -10,7 +10,7 @@ from hive.federation.requests import GRANT
 from hive.federation.rights import CoOwnership
 from hive.importers.marks import Marks, marks_file
 from hive.importers.model import Item, destination
-from hive.node.storage.restoring import stage_backup, swap_in_staged
+from hive.node.inventory.restoring import stage_backup, swap_in_staged
 
 NAMES = ("acme-1", "acme-2", "bell-1")
 

@@ -22,8 +22,8 @@ from hive.federation.ceremony import combine_ceremony, propose_founding, sign_ce
 from hive.node import clocks
 from hive.node.first_node import initialise_member
 from hive.node.home import Home
-from hive.node.monitoring.logs import Log
 from hive.node.node import Node, running
+from hive.node.reporting.logs import Log
 from hive.testbed.loopback import free_addresses
 from hive.wire.clock import MonotonicUs, Now, WallUs
 

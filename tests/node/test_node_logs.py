@@ -10,7 +10,7 @@ import pytest
 from node_world import Skew, found, living, run
 
 from hive.errors import Refused
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
 from hive.protocol import refusals
 from hive.protocol.events import MemberNews, RefusedNews
 from hive.protocol.refusals import Refusal

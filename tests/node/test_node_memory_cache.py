@@ -5,7 +5,7 @@ from node_world import living, run
 
 from hive import initialise
 from hive.node.home import Home
-from hive.node.memories.memory_cache import MemoryCache
+from hive.node.presentation.memory_cache import MemoryCache
 
 
 @pytest.fixture

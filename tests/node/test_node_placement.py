@@ -12,8 +12,8 @@ from node_world import Living, Realm, address, federation, found, living, run, s
 from hive.errors import ConfigError, NotPermitted
 from hive.node import clocks
 from hive.node.home import Home, Made
-from hive.node.identity.placement import FURTHER_CELLS, NEWCOMERS_MAX, cell_for, require_place
 from hive.node.issuer.enrolment import enrol, join
+from hive.node.placement import FURTHER_CELLS, NEWCOMERS_MAX, cell_for, require_place
 from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.identity.invite import EnrolmentRequest, prove_possession, read_invite
 from hive.trust.identity.issuing import NodePlace, issue_node

@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from hive.errors import HiveError
-from hive.node.storage.restoring import stage_backup, swap_in_staged
+from hive.node.inventory.restoring import stage_backup, swap_in_staged
 from hive.trust.records import DAY_MS
 from simulations.nodes import homes, operators
 
@@ -103,7 +103,7 @@ def test_a_restore_in_place_keeps_the_revocations_and_needs_no_confirmation(
         for name in ("bell-1", "acme-1"):
             await world.stop(name)
         home, said = world.machines["acme-1"].home, []
-        monkeypatch.setattr("hive.node.storage.restoring.Home", lambda path: home)
+        monkeypatch.setattr("hive.node.inventory.restoring.Home", lambda path: home)
         stage_backup(home.path, tmp_path / "monday", said.append)
         swap_in_staged(home.path)
         await world.restart("acme-1")

@@ -19,7 +19,7 @@ from node_world import Realm, Skew, eventually, found
 import hive
 from hive.client.client import Client
 from hive.errors import StateError
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
 from hive.transport.datagrams.events import VersionsApart
 from hive.wire.version import OWN, Versions
 

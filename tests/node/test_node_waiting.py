@@ -3,7 +3,7 @@
 import trio
 from trio.testing import MockClock
 
-from hive.node.runtime.waiting import Failures, delays_s, until
+from hive.node.concurrency.waiting import Failures, delays_s, until
 
 
 def test_pauses_double_up_to_the_longest_and_start_again_after_a_success():

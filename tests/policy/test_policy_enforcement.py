@@ -6,7 +6,7 @@ import pytest
 
 from hive.memory.deltas.log import State
 from hive.node.facades.diagnostics.policy import handovers
-from hive.node.identity.seals import heads_signed_by, seal_of
+from hive.node.trust.seals import heads_signed_by, seal_of
 from hive.policy.actions import VOTE
 from hive.policy.rules import CapabilityRules
 from hive.protocol.commands import AdmitRecords

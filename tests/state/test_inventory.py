@@ -12,8 +12,8 @@ from hive.node.inventory import text_places
 from hive.node.inventory.declarations import INVENTORY
 from hive.node.inventory.files import undeclared_files
 from hive.node.inventory.items import Erasure
+from hive.node.inventory.restoring import stage_backup, swap_in_staged
 from hive.node.inventory.stored import is_declared_meta, undeclared_in
-from hive.node.storage.restoring import stage_backup, swap_in_staged
 from hive.protocol.ports import PutMeta
 from hive.store.lmdb.store import LmdbStore
 

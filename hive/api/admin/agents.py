@@ -18,7 +18,6 @@ from hive.errors import ConfigError, StateError
 from hive.node import clocks, config
 from hive.node.credentials.public_key import parse_public_key
 from hive.node.home import AGENT_PREFIX, make_pair, require_names
-from hive.node.identity import signing
 from hive.node.identity.agent_table import CLIENT, AgentFilter, AgentRow, assertions_of
 from hive.node.identity.agents import NewAgent, require_hours
 from hive.node.identity.records import agent_renewal
@@ -26,6 +25,7 @@ from hive.node.issuer.client import not_granted_error
 from hive.node.issuer.enrolment import enrol
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.node.trust import signing
 from hive.trust.capability import ACTIONS, FOREVER_MS, Capability, without_assertions
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signed, parse_untrusted

@@ -38,11 +38,11 @@ from hive.memory.deltas.delta import PERMANENT_KINDS, Kind
 from hive.memory.deltas.log import Held, State
 from hive.node.approvals.pending_writes import request_approval
 from hive.node.erasure.split_items import with_whole_items
-from hive.node.identity import signing
 from hive.node.issuer.head_collector import WAIT_S
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.node.runtime.maintenance.replication_lag import replication_status
+from hive.node.trust import signing
 from hive.policy.actions import Party
 from hive.policy.decisions import DENY
 from hive.protocol.policy.proposals import departed_forget_orgs

@@ -22,9 +22,9 @@ from hive.federation.governance_files import (
     encode_line,
     roots_of,
 )
-from hive.node.identity import signing
+from hive.node.concurrency.waiting import until
 from hive.node.presentation.labels import NodeLabels
-from hive.node.runtime.waiting import until
+from hive.node.trust import signing
 from hive.protocol.consensus.application import Probe
 from hive.protocol.consensus.charter import RESET, SignedCharter, verify_charter
 from hive.protocol.consensus.entries import Certified, Voter

@@ -16,10 +16,9 @@ from hive.errors import ConfigError, NotPermitted, StateError
 from hive.federation.invites import WRITER, write_token
 from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, revoked_issuers
 from hive.node import clocks
+from hive.node.concurrency.committing import commit_in_order
 from hive.node.home import AGENT_PREFIX, NODE, require_agent_name, require_record_name
-from hive.node.identity import signing
 from hive.node.identity.agents import next_key_missing
-from hive.node.identity.placement import CELL, ZONE, require_place, require_region
 from hive.node.identity.records import upcoming_datagram_key
 from hive.node.identity.rotation import (
     Member,
@@ -28,11 +27,12 @@ from hive.node.identity.rotation import (
     record_begun,
     signed_by_issuer,
 )
-from hive.node.identity.seals import NOT_COLLECTED, heads_signed_by, require_room
 from hive.node.issuer.cosigning import end_of
 from hive.node.node import Node
+from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.node.presentation.views import View
-from hive.node.runtime.committing import commit_in_order
+from hive.node.trust import signing
+from hive.node.trust.seals import NOT_COLLECTED, heads_signed_by, require_room
 from hive.protocol.seals.head_collection import CollectedHeads
 from hive.trust.capability import CAPABILITY_COUNT_MAX, ISSUE_AGENT, without_assertions
 from hive.trust.crypto.armour import armour, unarmour

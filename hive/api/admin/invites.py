@@ -8,7 +8,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.errors import NotFound
 from hive.federation.invites import ORG
-from hive.node.runtime.committing import commit_in_order
+from hive.node.concurrency.committing import commit_in_order
 
 
 class OpenInvite(TypedDict):

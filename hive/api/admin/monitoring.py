@@ -22,9 +22,9 @@ from hive.node.monitoring import (
 )
 from hive.node.monitoring import status as reports
 from hive.node.monitoring.embedder import embedder_advice, embedder_findings
-from hive.node.monitoring.metrics import ARRIVAL_COUNT_MAX
 from hive.node.monitoring.writes import await_first_lease
 from hive.node.presentation.views import View
+from hive.node.reporting.metrics import ARRIVAL_COUNT_MAX
 from hive.node.runtime.maintenance.replication_lag import replication_status
 from hive.protocol.durability.commands import MeasureLag
 

@@ -45,14 +45,14 @@ from hive.memory.namespaces import COMMONS
 from hive.node import clocks
 from hive.node.home import require_org
 from hive.node.hosts.privacy import exposure_warnings
-from hive.node.identity import signing
-from hive.node.identity.placement import CELL, ZONE, require_place
 from hive.node.issuer.service import HOUR_MS, INVITE_HOURS_MAX
 from hive.node.monitoring.membership import departure_view
 from hive.node.node import Node
 from hive.node.orgs.exchange import Located
 from hive.node.orgs.ledger import now_ms
+from hive.node.placement import CELL, ZONE, require_place
 from hive.node.presentation.views import View
+from hive.node.trust import signing
 from hive.trust.capability import REGION_COUNT_MAX
 from hive.trust.identity.departures import departures
 from hive.trust.identity.invite import SECRET_BYTES, with_checkpoint

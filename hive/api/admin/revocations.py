@@ -23,8 +23,13 @@ from hive.federation.file import (
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.log import Head
 from hive.node import clocks
-from hive.node.identity import signing
-from hive.node.identity.seals import (
+from hive.node.issuer.head_collector import WAIT_S
+from hive.node.issuer.standby import STANDBY_META
+from hive.node.node import Node
+from hive.node.presentation.labels import NodeLabels
+from hive.node.presentation.views import View
+from hive.node.trust import signing
+from hive.node.trust.seals import (
     NOT_COLLECTED,
     all_heads,
     heads_signed_by,
@@ -32,11 +37,6 @@ from hive.node.identity.seals import (
     seal_of,
     sized,
 )
-from hive.node.issuer.head_collector import WAIT_S
-from hive.node.issuer.standby import STANDBY_META
-from hive.node.node import Node
-from hive.node.presentation.labels import NodeLabels
-from hive.node.presentation.views import View
 from hive.protocol.seals.head_collection import CollectedHeads
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signed, page_envelopes, sign_record

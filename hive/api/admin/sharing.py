@@ -23,13 +23,13 @@ from hive.federation.project_invites import ProjectInvite
 from hive.federation.requests import GRANT, PENDING, Vote, member, require_available
 from hive.federation.rights import CoOwnership
 from hive.memory.projects import ANNOUNCEMENTS, CONVERSATIONS, UNNAMED_ORG, Project
+from hive.node.concurrency.waiting import until
 from hive.node.home import require_record_name
 from hive.node.hosts.privacy import exposure_warnings
 from hive.node.hosts.project_table import Entry
-from hive.node.identity import signing
 from hive.node.node import Node
 from hive.node.presentation.views import View
-from hive.node.runtime.waiting import until
+from hive.node.trust import signing
 from hive.trust.capability import (
     ALL_ACTIONS,
     CAPABILITY_COUNT_MAX,

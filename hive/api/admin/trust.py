@@ -27,11 +27,11 @@ from hive.federation.file import lineage
 from hive.federation.renewal import revoked_issuers
 from hive.node import clocks
 from hive.node.home import ISSUER, NODE
-from hive.node.identity import signing
 from hive.node.identity.agent_table import NEVER_MS, AgentFilter
 from hive.node.issuer.head_collector import WAIT_S
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.presentation.views import View
+from hive.node.trust import signing
 from hive.protocol.ports import PutMeta
 from hive.trust.crypto.keys import ED25519, P256, SEED_BYTES, PublicKey
 from hive.trust.envelope import parse_untrusted

@@ -35,7 +35,7 @@ from hive.memory.proofs.bundle import (
 )
 from hive.memory.reissue import first_signed_ms, origins_of
 from hive.node.home import NODE
-from hive.node.identity import signing
+from hive.node.trust import signing
 from hive.policy.table import overlaps
 from hive.protocol.ports import StoreReader
 from hive.trust.capability import covers_namespace

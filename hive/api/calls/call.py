@@ -47,12 +47,12 @@ from hive.node.credentials.task_scope import TaskScope
 from hive.node.credentials.task_tokens import TaskTokens
 from hive.node.home import AGENT_PREFIX, ISSUER
 from hive.node.memories.admission import is_denial, require_admissible
-from hive.node.memories.memory_reader import MemoryReader
 from hive.node.monitoring.status import agent_remedy
 from hive.node.monitoring.writes import with_nodes
 from hive.node.node import Node
 from hive.node.outbox.reader import OutboxReader
 from hive.node.presentation.views import is_damaged
+from hive.node.storage.memory_reader import MemoryReader
 from hive.policy.model import CLIENT_CUSTODY
 from hive.protocol.commands import Answer, Author, Authored, Declined
 from hive.protocol.limits.bounded import BoundedMap

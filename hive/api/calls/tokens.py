@@ -19,7 +19,7 @@ from hive.api.calls.schema import ECHO_MAX, Invalid, compile_type
 from hive.custody.keyfile import remove_durably
 from hive.errors import NotFound, StateError, StoreError, Unauthenticated
 from hive.node import clocks
-from hive.node.storage.sqlite_file import SqliteFile
+from hive.node.concurrency.sqlite_file import SqliteFile
 from hive.protocol.limits.bounded import BoundedMap
 
 TABLE_FILE: Final = "tokens.sqlite"

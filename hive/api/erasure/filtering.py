@@ -25,8 +25,8 @@ from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.parts import listed_parts
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.node.erasure.split_items import Item, is_part, item_of
-from hive.node.memories.memory_reader import MemoryReader
 from hive.node.presentation import views
+from hive.node.storage.memory_reader import MemoryReader
 from hive.policy.actions import Action
 from hive.protocol.policy.queued_writes import Queued
 from hive.trust.capability import covers_namespace

@@ -65,9 +65,9 @@ from hive.memory.queries.filters import RecallFilter
 from hive.memory.scopes import id_of
 from hive.node import clocks
 from hive.node.erasure.split_items import Item, item_of
-from hive.node.memories.memory_reader import MemoryReader
 from hive.node.outbox.sender import OFFLINE_REFUSALS
 from hive.node.presentation import views
+from hive.node.storage.memory_reader import MemoryReader
 from hive.policy.actions import Action
 from hive.policy.decisions import ALLOW
 from hive.protocol.policy.queued_writes import Queued

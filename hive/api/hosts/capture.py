@@ -23,12 +23,12 @@ from hive.memory.conversations import MESSAGE_KIND
 from hive.memory.deltas.bodies import TEXT_BYTES_MAX, ForgetBody
 from hive.memory.deltas.delta import Header
 from hive.memory.projects import Project
+from hive.node.concurrency.committing import commit_in_order
 from hive.node.hosts import capture_history as history
 from hive.node.hosts import capture_marks
 from hive.node.hosts.masking import masked, masked_words, without_credentials
 from hive.node.hosts.privacy import require_private
 from hive.node.node import Node
-from hive.node.runtime.committing import commit_in_order
 from hive.wire.ids import DeltaId, Digest, RecordId
 
 _LOCK: Final = Digest(b"capture")

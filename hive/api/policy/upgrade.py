@@ -15,9 +15,9 @@ from hive.api.charters import draft_upgrade, org_names
 from hive.api.governance import decide, propose, read_index
 from hive.errors import ConfigError, NotPermitted, StateError
 from hive.federation.governance_files import CharterFile
-from hive.node.identity import signing
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, full_label
+from hive.node.trust import signing
 from hive.protocol.consensus.charter import verify_upgrade
 from hive.protocol.consensus.service import SubmitCharter
 from hive.protocol.consensus.upgrades import UPGRADE

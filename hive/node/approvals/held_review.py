@@ -53,14 +53,14 @@ from hive.memory.deltas.log import Held
 from hive.memory.reissue import origins_in
 from hive.node import clocks
 from hive.node.approvals.pending_writes import Proposing, request_approval, written_by
+from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.erasure.remains import remains_of, versions_of
 from hive.node.erasure.split_items import Memories
 from hive.node.facades.approvals import Approvals
 from hive.node.facades.history import History
 from hive.node.facades.retention import Retention
 from hive.node.identity.agents import Agents
-from hive.node.monitoring.logs import Log
-from hive.node.runtime.waiting import Failures, delays_s
+from hive.node.reporting.logs import Log
 from hive.policy.actions import Proposal, WriteRef
 from hive.protocol import refusals
 from hive.protocol.commands import Declined

@@ -14,7 +14,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
 from hive.protocol.limits.bounded import BoundedMap
 
 FILE: Final = "claims.jsonl"

@@ -24,11 +24,11 @@ from hive.memory.deltas.expiry import replaced_by
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import VERSION_KINDS
 from hive.memory.parts import is_adapter_namespace
+from hive.node.concurrency.pacing import paced_map
 from hive.node.coordination.outcomes import REMOVAL_REASON, is_removed, removal_target
 from hive.node.coordination.requests import Coordinating
 from hive.node.coordination.table import KeyTable, Value
 from hive.node.presentation import views
-from hive.node.runtime.pacing import paced_map
 from hive.policy.table import Coordinated
 from hive.protocol.ports import DropMeta, PutMeta, Row
 from hive.protocol.state.table_storage import table_name

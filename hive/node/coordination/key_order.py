@@ -28,13 +28,13 @@ from hive.memory.life_cycle import key_digest, without_displaced
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.reissue import origins_of
 from hive.node import clocks
+from hive.node.concurrency.pacing import paced_map
+from hive.node.concurrency.waiting import delays_s
 from hive.node.coordination.displaced import DisplacedVersions, Displacement, displacements
 from hive.node.coordination.requests import Coordinating
 from hive.node.coordination.table import KeyTable
 from hive.node.presentation import views
 from hive.node.runtime.followers.follower import StoreFollower
-from hive.node.runtime.pacing import paced_map
-from hive.node.runtime.waiting import delays_s
 from hive.policy.table import Coordinated, Period
 from hive.protocol.coordination.messages import Verb
 from hive.protocol.coordination.table import NO_VALUE

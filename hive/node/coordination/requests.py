@@ -12,7 +12,7 @@ from hive.node.facades.governance import Governance
 from hive.node.facades.history import History
 from hive.node.facades.rendering import Renderer
 from hive.node.facades.retention import Retention
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.policy.table import Period

@@ -13,10 +13,10 @@ from hive.memory.deltas.delta import Kind
 from hive.memory.reissue import reissue_draft
 from hive.node.config import NodeConfig
 from hive.node.facades.all import Facades
-from hive.node.identity import signing
 from hive.node.identity.agents import Agents
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
 from hive.node.runtime.driver import Driver
+from hive.node.trust import signing
 from hive.protocol.commands import Author, Authored
 from hive.protocol.ports import CutOff, all_cut_offs
 from hive.store.lmdb.store import LmdbStore

@@ -11,8 +11,8 @@ from hive.memory.deltas.log import Held
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.deltas.receipt import stored_receipt
 from hive.memory.proofs.fork import ForkProof
-from hive.node.memories.memory_cache import DecodedMemory
 from hive.node.presentation import views
+from hive.node.presentation.memory_cache import DecodedMemory
 from hive.node.presentation.views import View
 from hive.protocol.core import Core
 

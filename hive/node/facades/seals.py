@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hive.node.identity.seals import fitted, seal_in_slices
+from hive.node.trust.seals import fitted, seal_in_slices
 from hive.protocol.peer import Peer
 from hive.protocol.seals.head_collection import CollectedHeads
 from hive.trust.records import (

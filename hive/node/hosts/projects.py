@@ -22,6 +22,7 @@ from hive.errors import HiveError, StateError
 from hive.memory.deltas.delta import Header
 from hive.memory.deltas.log import State
 from hive.memory.projects import ANNOUNCEMENTS, CONVERSATIONS
+from hive.node.concurrency.committing import commit_in_order
 from hive.node.config import NodeConfig
 from hive.node.home import ORG, Home
 from hive.node.hosts.project_table import (
@@ -35,9 +36,8 @@ from hive.node.hosts.project_table import (
 )
 from hive.node.hosts.repositories import Repository
 from hive.node.identity.agents import Agents
-from hive.node.monitoring.logs import Log
 from hive.node.presentation import views
-from hive.node.runtime.committing import commit_in_order
+from hive.node.reporting.logs import Log
 from hive.protocol.core import OwnNode
 from hive.protocol.ports import PutMeta, noted
 from hive.protocol.state.access_policy import AccessPolicy

@@ -25,9 +25,9 @@ from hive.custody.signer import Signer
 from hive.lazy_dataclass import dataclass
 from hive.node.config import NodeConfig
 from hive.node.identity.records import peer_record
-from hive.node.monitoring.logs import Log
 from hive.node.network.peer_cache import RESOLVE_TIMEOUT_S
 from hive.node.network.sockets import SOCKETS, BoundCarrier
+from hive.node.reporting.logs import Log
 from hive.protocol.commands import Announce, Answer, Command
 from hive.protocol.core import OwnNode
 from hive.protocol.discovery.contact import ADDRESSES_MAX, Address

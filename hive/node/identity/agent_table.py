@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hive.lazy_dataclass import dataclass
-from hive.node.storage.sqlite_file import SqliteFile
+from hive.node.concurrency.sqlite_file import SqliteFile
 from hive.trust.records import AgentRecord
 from hive.wire.ids import Inception
 

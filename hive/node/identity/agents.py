@@ -24,7 +24,6 @@ from hive.errors import ConfigError, HiveError, StateError, StoreError
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.home import AGENT_PREFIX, require_agent_name
-from hive.node.identity import signing
 from hive.node.identity.agent_table import (
     CLIENT,
     DERIVED,
@@ -35,10 +34,11 @@ from hive.node.identity.agent_table import (
 )
 from hive.node.identity.records import agent_renewal, is_due
 from hive.node.identity.renewal import CHECK_INTERVAL_S, RecordRenewal
-from hive.node.identity.signers import Signers
 from hive.node.issuer.messages import RenewalLetter
 from hive.node.issuer.service import IssuerService
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
+from hive.node.trust import signing
+from hive.node.trust.signers import Signers
 from hive.protocol.core import Core
 from hive.trust.capability import Capability
 from hive.trust.crypto.keys import PublicKey

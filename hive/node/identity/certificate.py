@@ -7,9 +7,9 @@ from pathlib import Path
 from hive.custody.keyfile import write_private
 from hive.custody.signer import CustodyUnavailable
 from hive.errors import StoreError
-from hive.node.identity import signing
 from hive.node.issuer.service import IssuerService
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
+from hive.node.trust import signing
 from hive.protocol.core import Core
 from hive.trust.identity.tls import verify_leaf
 from hive.trust.records import IssuerRecord, NodeRecord

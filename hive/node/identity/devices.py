@@ -17,10 +17,10 @@ import trio
 from hive.custody.device import DeviceSigner, ask_for_secrets, device_at
 from hive.custody.signer import CustodyUnavailable
 from hive.errors import HiveError
-from hive.node.identity import signing
-from hive.node.identity.signers import Signers
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
 from hive.node.runtime.driver import Driver
+from hive.node.trust import signing
+from hive.node.trust.signers import Signers
 from hive.protocol.machine import Ticked
 
 RETRY_S: Final = 5.0

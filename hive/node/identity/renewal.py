@@ -26,8 +26,8 @@ from hive.federation.renewal import ending
 from hive.federation.rights import lacks_gains, with_gains
 from hive.federation.rotation import follow_rotations
 from hive.node import clocks
+from hive.node.concurrency.waiting import delays_s
 from hive.node.home import AGENT_PREFIX, ISSUER, ORG, ROOT
-from hive.node.identity import signing
 from hive.node.identity.records import (
     agent_renewal,
     agent_search,
@@ -35,11 +35,11 @@ from hive.node.identity.records import (
     is_due,
     node_renewal,
 )
-from hive.node.identity.signers import Signers
 from hive.node.issuer.messages import RenewalLetter
 from hive.node.issuer.schedule import due_renewal, verified_schedule
 from hive.node.issuer.standby import require_own_issuer_key
-from hive.node.runtime.waiting import delays_s
+from hive.node.trust import signing
+from hive.node.trust.signers import Signers
 from hive.protocol.core import Core
 from hive.protocol.ports import PutMeta
 from hive.trust.crypto.keys import SEED_BYTES, PublicKey

@@ -23,7 +23,6 @@ from hive.custody.file import FileKeyring
 from hive.errors import HiveError, NotPermitted
 from hive.node import clocks
 from hive.node.facades.network import Network
-from hive.node.identity import signing
 from hive.node.identity.records import (
     datagram_renewed,
 )
@@ -31,6 +30,7 @@ from hive.node.identity.rotation import Rotating, end_former_generations
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.messages import RENEW_AGENT, RenewalLetter, RenewalReply
 from hive.node.network.peer_cache import PeerCache
+from hive.node.trust import signing
 from hive.protocol.core import OwnNode
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import NodeRecord

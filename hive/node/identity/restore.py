@@ -17,8 +17,8 @@ from hive.custody.signer import CustodyUnavailable
 from hive.errors import HiveError, NotPermitted, TransportError
 from hive.federation.file import holds_root
 from hive.node import clocks
+from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.home import NODE, Home
-from hive.node.identity import signing
 from hive.node.identity.records import (
     REVOCATIONS_KEPT,
     FreshKeys,
@@ -33,7 +33,7 @@ from hive.node.issuer.messages import RenewalLetter, RenewalReply
 from hive.node.issuer.service import NO_INVITES
 from hive.node.orgs.ledger import NO_REQUESTS
 from hive.node.presentation.labels import full_label
-from hive.node.runtime.waiting import Failures, delays_s
+from hive.node.trust import signing
 from hive.protocol.ports import PutMeta
 from hive.protocol.state.confirmation import unconfirmed_mark
 from hive.trust.envelope import parse_untrusted

@@ -21,17 +21,17 @@ from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.facades.records import Records
 from hive.node.home import AGENT_PREFIX, NODE
-from hive.node.identity import signing
 from hive.node.identity.agents import Agents
-from hive.node.identity.seals import sized
 from hive.node.identity.services import IdentityServices
 from hive.node.identity.sessions import Sessions
-from hive.node.identity.signers import Signers
 from hive.node.issuer.client import ask_for_renewal, not_granted_error
 from hive.node.issuer.cosigning import end_of
 from hive.node.issuer.messages import RenewalReply, RotationLetter
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
 from hive.node.runtime.driver import Driver
+from hive.node.trust import signing
+from hive.node.trust.seals import sized
+from hive.node.trust.signers import Signers
 from hive.protocol.core import OwnNode
 from hive.protocol.peer import Peer
 from hive.protocol.ports import PutMeta, StoreReader, noted

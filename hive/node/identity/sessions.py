@@ -18,9 +18,9 @@ from hive.custody.signer import CustodyUnavailable
 from hive.errors import StateError
 from hive.node import clocks
 from hive.node.home import AGENT_PREFIX, SESSION_PREFIX, make_pair
-from hive.node.identity import signing
-from hive.node.identity.signers import Signers
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
+from hive.node.trust import signing
+from hive.node.trust.signers import Signers
 from hive.protocol.attestation.record_sync import RecordSync
 from hive.protocol.core import Core
 from hive.trust.crypto.keys import SEED_BYTES

@@ -10,7 +10,7 @@ from typing import Final
 
 from hive.errors import NotPermitted
 from hive.federation.file import issuers_of
-from hive.node.identity.signers import Signers
+from hive.node.trust.signers import Signers
 from hive.trust.envelope import Signed
 from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord
 from hive.trust.verification.state import TrustState

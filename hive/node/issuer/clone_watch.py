@@ -14,14 +14,14 @@ from typing import Final
 import trio
 
 from hive.errors import HiveError, StateError
+from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.facades.all import Facades
-from hive.node.identity import signing
-from hive.node.identity.seals import sized
 from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.service import IssuerService
-from hive.node.monitoring.logs import Log
 from hive.node.presentation.labels import full_label
-from hive.node.runtime.waiting import Failures, delays_s
+from hive.node.reporting.logs import Log
+from hive.node.trust import signing
+from hive.node.trust.seals import sized
 from hive.trust.envelope import page_envelopes, sign_record
 from hive.trust.identity.clones import clones_in, keeping, kept_by, sources_of
 from hive.trust.records import NodeRecord, RevocationRecord

@@ -14,9 +14,9 @@ from typing import Final, cast
 from hive.custody.file import StoredKey
 from hive.errors import NotPermitted, StateError
 from hive.node import clocks
-from hive.node.identity.seals import NOT_COLLECTED, heads_to_seal, require_room, seal_of
 from hive.node.issuer.messages import RenewalReply, RotationLetter
 from hive.node.issuer.service import REVIVAL_HINT, IssuerService
+from hive.node.trust.seals import NOT_COLLECTED, heads_to_seal, require_room, seal_of
 from hive.protocol.seals.head_collection import CollectedHeads
 from hive.trust.crypto.keys import is_sound, verify
 from hive.trust.envelope import Signature, Signed, countersign, parse_body_untrusted, sign_record

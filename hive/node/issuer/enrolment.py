@@ -38,9 +38,9 @@ from hive.node.home import (
     make_pair,
     settle,
 )
-from hive.node.identity.placement import CELL, ZONE, require_place
 from hive.node.issuer.client import exchange, proxy_hint
 from hive.node.issuer.messages import EnrolmentLetter, EnrolmentReply
+from hive.node.placement import CELL, ZONE, require_place
 from hive.protocol.consensus.history.checkpoint import start_from
 from hive.protocol.policy.vouching import ENFORCES_POLICIES, READS_NEW_FORMATS
 from hive.transport.tls.proxy import Proxy

@@ -13,9 +13,9 @@ import trio
 
 from hive.errors import HiveError
 from hive.federation.file import what_rests_under
+from hive.node.concurrency.waiting import until
 from hive.node.facades.all import Facades
 from hive.node.issuer.client import upload_pages
-from hive.node.runtime.waiting import until
 from hive.transport.tls.proxy import Proxy
 from hive.trust.seals.head_tree import HeadPage
 from hive.wire.ids import RecordId

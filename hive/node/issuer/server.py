@@ -8,9 +8,8 @@ from typing import Final
 import trio
 
 from hive.errors import MalformedFrame
+from hive.node.concurrency.committing import commit_in_order
 from hive.node.facades.all import Facades
-from hive.node.identity import signing
-from hive.node.identity.seals import sized
 from hive.node.issuer.cosigning import countersigned, extend_seal, member_to_seal, revocation_in
 from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.messages import (
@@ -24,8 +23,9 @@ from hive.node.issuer.messages import (
     RotationLetter,
 )
 from hive.node.issuer.service import IssuerService
-from hive.node.monitoring.logs import Log
-from hive.node.runtime.committing import commit_in_order
+from hive.node.reporting.logs import Log
+from hive.node.trust import signing
+from hive.node.trust.seals import sized
 from hive.protocol.limits.bounded import BoundedMap
 from hive.store.lmdb.store import LmdbStore
 from hive.transport.frames import FrameStream

@@ -24,9 +24,6 @@ from hive.errors import HiveError, MalformedFrame, NotPermitted, StateError
 from hive.federation.file import current_orgs, what_rests_under
 from hive.node import clocks
 from hive.node.home import require_record_name
-from hive.node.identity import signing
-from hive.node.identity.placement import ZONE, cell_for, require_place
-from hive.node.identity.signers import Signers
 from hive.node.issuer.agent_signer import ended_issuer, require_same_parent
 from hive.node.issuer.co_owners import with_co_owners
 from hive.node.issuer.messages import (
@@ -43,6 +40,9 @@ from hive.node.issuer.messages import (
 )
 from hive.node.issuer.rate_limit import IssuanceLimit, IssuanceLimitConfig
 from hive.node.issuer.use_tags import last_use, with_use
+from hive.node.placement import ZONE, cell_for, require_place
+from hive.node.trust import signing
+from hive.node.trust.signers import Signers
 from hive.protocol.consensus.roster import NodeRoster
 from hive.protocol.core import OwnNode
 from hive.protocol.policy.vouching import Vouching

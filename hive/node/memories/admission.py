@@ -16,11 +16,11 @@ from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.delta import ACTION_OF, PARENT_COUNT_MAX, Kind
 from hive.memory.deltas.expiry import expires_at_ms, expiry_in
 from hive.node import clocks
+from hive.node.concurrency.pacing import paced_map
 from hive.node.config import NodeConfig
 from hive.node.facades.all import Facades
 from hive.node.memories.screening import credential_warning, refuses_credentials
 from hive.node.runtime.driver import Driver
-from hive.node.runtime.pacing import paced_map
 from hive.policy.decisions import ALLOW, DENY, Decision
 from hive.protocol.events import RefusedNews
 from hive.protocol.limits.quota import size_of_draft

@@ -10,8 +10,8 @@ from dataclasses import replace
 
 from hive.memory.deltas.log import Held, State
 from hive.memory.queries.ranking import Page
-from hive.node.memories.memory_cache import DecodedMemory
 from hive.node.presentation import views
+from hive.node.presentation.memory_cache import DecodedMemory
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.indexer import Indexer
 from hive.node.runtime.followers.vectoriser import Vectoriser

@@ -7,12 +7,12 @@ from ipaddress import ip_address
 from typing import Final
 
 from hive.node import clocks
-from hive.node.monitoring.logs import UPGRADE_HINT, described
 from hive.node.network.fallback import UDP
 from hive.node.network.reachability import isolation
 from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
 from hive.node.presentation.views import View
+from hive.node.reporting.logs import UPGRADE_HINT, described
 from hive.transport.addresses import is_numeric
 from hive.transport.datagrams.udp import UdpConfig
 from hive.trust.records import NodeRecord

@@ -16,12 +16,12 @@ from typing import Final
 from hive.memory.deltas.log import Head
 from hive.memory.namespaces import is_namespace
 from hive.node import clocks
+from hive.node.concurrency.waiting import until
 from hive.node.monitoring.lost_voters import lease_remedy
 from hive.node.node import Node
 from hive.node.presentation.labels import NAME_COUNT_MAX as NAME_COUNT_MAX
 from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.presentation.views import View
-from hive.node.runtime.waiting import until
 from hive.protocol import refusals
 from hive.protocol.authoring import PARKED_US_MAX
 from hive.protocol.refusals import Fault, Reason, Refusal

@@ -24,9 +24,9 @@ import trio
 
 from hive.errors import TransportError
 from hive.node import clocks
-from hive.node.monitoring.logs import Log
 from hive.node.network.datagrams import Datagrams
 from hive.node.network.reachability import isolation, source_for
+from hive.node.reporting.logs import Log
 from hive.protocol import events as ev
 from hive.protocol.limits.bounded import BoundedMap
 from hive.transport.addresses import Address, format_address

@@ -13,7 +13,7 @@ import trio
 from hive.errors import HiveError
 from hive.node import clocks
 from hive.node.facades.all import Facades
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
 from hive.protocol.connections.new_peers import DONE, FIRST_CATCH_UP_META, PENDING
 from hive.protocol.ports import PutMeta
 from hive.store.lmdb.store import LmdbStore

@@ -16,10 +16,10 @@ from typing import Final
 import trio
 
 from hive.errors import ConfigError
+from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.facades.network import Network
 from hive.node.home import Home
-from hive.node.monitoring.logs import Log
-from hive.node.runtime.waiting import Failures, delays_s
+from hive.node.reporting.logs import Log
 from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.limits.bounded import in_turn
 from hive.protocol.peer import Peer

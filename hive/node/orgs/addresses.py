@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from hive.node.concurrency.committing import commit_in_order
 from hive.node.facades.all import Facades
 from hive.node.network.peer_cache import PeerCache
-from hive.node.runtime.committing import commit_in_order
 from hive.protocol.limits.bounded import in_turn
 from hive.protocol.ports import PutMeta
 from hive.store.lmdb.store import LmdbStore

@@ -15,10 +15,10 @@ from typing import Final
 import trio
 
 from hive.errors import HiveError
+from hive.node.concurrency.committing import commit_in_order
 from hive.node.facades.departure import DepartureState
-from hive.node.monitoring.logs import Log
 from hive.node.orgs.exchange import RequestExchange
-from hive.node.runtime.committing import commit_in_order
+from hive.node.reporting.logs import Log
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.ports import PutMeta
 from hive.store.lmdb.store import LmdbStore

@@ -20,7 +20,6 @@ from hive.lazy_dataclass import dataclass
 from hive.node.facades.all import Facades
 from hive.node.issuer.client import exchange
 from hive.node.issuer.messages import EnrolmentReply
-from hive.node.monitoring.logs import Log
 from hive.node.orgs.addresses import MemberAddresses
 from hive.node.orgs.ledger import RequestLedger, now_ms
 from hive.node.orgs.messages import (
@@ -33,6 +32,7 @@ from hive.node.orgs.messages import (
     RenewalQuery,
     message_subject,
 )
+from hive.node.reporting.logs import Log
 from hive.transport.addresses import format_address
 from hive.transport.tls.proxy import Proxy
 from hive.trust.crypto.keys import verify

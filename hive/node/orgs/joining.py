@@ -25,10 +25,10 @@ from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.first_node import settle_first_node
 from hive.node.home import AGENT_PREFIX, Home, Made, require_org
-from hive.node.identity.placement import require_place, require_region
 from hive.node.issuer.enrolment import ask_inviter, joining_keyring, joining_proxy
 from hive.node.orgs.ledger import now_ms
 from hive.node.orgs.messages import TO_INVITER, TO_JOINER, JoinMessage
+from hive.node.placement import require_place, require_region
 from hive.protocol.consensus.history.checkpoint import start_from
 from hive.trust.crypto.boxes import NONCE_BYTES
 from hive.trust.identity.invite import open_message, require_unexpired, seal_message

@@ -28,11 +28,11 @@ from hive.federation.requests import RENEW, ROOT, Request, Tally, Vote
 from hive.federation.unattended import due_orgs, holders_of, is_root_due, root_quorum
 from hive.node import clocks
 from hive.node.facades.all import Facades
-from hive.node.monitoring.logs import Log
 from hive.node.orgs.exchange import RequestExchange
 from hive.node.orgs.ledger import now_ms
 from hive.node.orgs.messages import RENEWAL_BATCH_MAX, RenewalAnswer, RenewalQuery
 from hive.node.orgs.root_signer import RootSigner
+from hive.node.reporting.logs import Log
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.limits.bounded import BoundedMap
 from hive.trust.verification.chain import Chain

@@ -25,8 +25,8 @@ from hive.federation.file import Founded
 from hive.federation.requests import ROOT, Request, Tally, Vote
 from hive.federation.unattended import holders_of, require_plain_renewal
 from hive.node import clocks
-from hive.node.identity import signing
-from hive.node.runtime.committing import commit_in_order
+from hive.node.concurrency.committing import commit_in_order
+from hive.node.trust import signing
 from hive.protocol.ports import PutMeta
 from hive.protocol.state.confirmation import Confirmation
 from hive.store.lmdb.store import LmdbStore

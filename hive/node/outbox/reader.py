@@ -15,12 +15,12 @@ from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life, key_digest, validity_at
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.queries.ranking import Candidate
+from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.split_items import Item, item_of
-from hive.node.memories.memory_reader import MemoryReader, Rank, Reading, Select, Window
 from hive.node.outbox.families import Families
 from hive.node.outbox.queue import Outbox
 from hive.node.presentation.views import View
-from hive.node.runtime.pacing import paced_map
+from hive.node.storage.memory_reader import MemoryReader, Rank, Reading, Select, Window
 from hive.protocol.commands import Hit, Recall, Recalled
 from hive.protocol.policy.queued_writes import Queued
 from hive.search.backend import Query, key_order, key_order_end

@@ -1,1 +1,1 @@
-"""The store's services, its restore from a backup, and the SQLite files beside it."""
+"""The services that maintain and search the store, and how a call reads from them."""

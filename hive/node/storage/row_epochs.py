@@ -18,7 +18,7 @@ import trio
 
 from hive.errors import StoreError
 from hive.node import clocks
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
 from hive.protocol.ports import PutMeta, noted
 from hive.store.lmdb.store import LmdbStore
 

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from hive.node.erasure.eraser import Eraser
-    from hive.node.memories.embedding import Embedding
     from hive.node.memories.recall import Recaller
+    from hive.node.runtime.embedding import Embedding
     from hive.node.runtime.followers.vectoriser import Vectoriser
     from hive.node.runtime.maintenance.postgres_follower import PostgresFollower
     from hive.node.runtime.maintenance.scrubber import Scrubber

@@ -16,11 +16,11 @@ import trio
 
 from hive.errors import HiveError, NotPermitted, ResourceError, TransportError
 from hive.node import clocks
-from hive.node.identity import signing
 from hive.node.identity.agent_table import DERIVED
 from hive.node.identity.agents import URGENT_MS, Agents, NewAgent, shared_origin
 from hive.node.issuer.service import UNCONFIRMED, IssuerService
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
+from hive.node.trust import signing
 from hive.node.workloads.messages import AgentCapReached, WorkloadReply
 from hive.node.workloads.rule_store import RuleStore
 from hive.node.workloads.rules import RULE_COUNT_MAX, Rule

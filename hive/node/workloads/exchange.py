@@ -16,9 +16,9 @@ from hive.errors import (
 )
 from hive.node import clocks
 from hive.node.facades.records import Records
-from hive.node.identity.signers import Signers
 from hive.node.issuer.client import exchange
 from hive.node.issuer.service import DEVICE_UNAVAILABLE, IssuerService
+from hive.node.trust.signers import Signers
 from hive.node.workloads.messages import AgentCapReached, RuleSet, WorkloadReply, WorkloadRequest
 from hive.node.workloads.rule_store import RuleStore
 from hive.node.workloads.rules import Rule

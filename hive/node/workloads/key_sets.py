@@ -20,7 +20,7 @@ import trio
 
 from hive.errors import ResourceError
 from hive.node import clocks
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
 from hive.node.workloads.rules import Rule, is_protected_url
 from hive.protocol.ports import PutMeta
 from hive.store.lmdb.store import LmdbStore

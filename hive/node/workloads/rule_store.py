@@ -17,9 +17,9 @@ from hive.custody.derived import SHARED_SEED
 from hive.custody.file import FileKeyring, StoredKey
 from hive.errors import ConfigError, MalformedFrame, NotPermitted, StateError
 from hive.node import clocks
-from hive.node.identity import signing
-from hive.node.identity.signers import Signers
 from hive.node.issuer.service import IssuerService
+from hive.node.trust import signing
+from hive.node.trust.signers import Signers
 from hive.node.workloads.messages import RuleSet
 from hive.node.workloads.rules import Rule
 from hive.protocol.ports import PutMeta, noted

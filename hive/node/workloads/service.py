@@ -16,11 +16,11 @@ import trio
 from hive.custody.file import FileKeyring
 from hive.errors import HiveError, TransportError
 from hive.node.facades.records import Records
-from hive.node.identity import signing
 from hive.node.identity.agents import Agents
-from hive.node.identity.signers import Signers
 from hive.node.issuer.service import IssuerService
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
+from hive.node.trust import signing
+from hive.node.trust.signers import Signers
 from hive.node.workloads.enrolment import WorkloadEnrolment
 from hive.node.workloads.exchange import DEADLINE_S, WorkloadExchange
 from hive.node.workloads.rule_store import RuleStore

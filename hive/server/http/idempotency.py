@@ -25,7 +25,7 @@ from hive.api.calls.pacing import encode_result
 from hive.api.errors import to_problem
 from hive.errors import ConfigError, HiveError, LocalError, Refused, StateError, StoreError
 from hive.node import clocks
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
 from hive.protocol.refusals import APPROVAL_REQUIRED
 from hive.server.http.problems import JSON, PROBLEM_JSON, Rejected
 

@@ -28,8 +28,8 @@ from hive.api.service import Api
 from hive.errors import ConfigError, TransportError
 from hive.node import clocks
 from hive.node.config import NodeConfig
-from hive.node.monitoring.logs import Log
 from hive.node.node import Node
+from hive.node.reporting.logs import Log
 from hive.server.control import BACKLOG_COUNT, DESCRIPTOR_SHARE, LAST_ANSWERS_S
 from hive.server.http.app import open_app
 from hive.server.http.connection import Connection, server_class

@@ -34,8 +34,8 @@ from hive.client.client import Client, connect
 from hive.errors import HiveError
 from hive.node import clocks, config
 from hive.node.home import Home
-from hive.node.monitoring.logs import Log
 from hive.node.node import Node, running
+from hive.node.reporting.logs import Log
 from hive.protocol import events as ev
 from hive.transport.datagrams.events import Outgoing, Transmit
 from hive.transport.datagrams.packets import PAYLOAD_BYTES_MAX

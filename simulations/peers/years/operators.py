@@ -12,7 +12,7 @@ from typing import Final, TypeAlias, TypeVar
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import ForgetBody, MemoryBody
 from hive.memory.deltas.delta import Kind
-from hive.node.identity.seals import heads_signed_by, seal_of
+from hive.node.trust.seals import heads_signed_by, seal_of
 from hive.policy.actions import PROPOSE, VOTE
 from hive.protocol.commands import AdmitRecords, Answer, Author, Authored, Command, RecordsTaken
 from hive.protocol.consensus.service import Decided, Propose

@@ -13,7 +13,7 @@ from hive.memory.deltas.delta import Kind
 from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.home import Home, initialise
-from hive.node.identity.seals import heads_signed_by, seal_of
+from hive.node.trust.seals import heads_signed_by, seal_of
 from hive.protocol.commands import Author
 from hive.protocol.ports import all_cut_offs
 from hive.trust.envelope import sign_record

@@ -21,8 +21,8 @@ from hive.client.remote import Remote
 from hive.custody.signer import CustodyUnavailable
 from hive.errors import HiveError, NotPermitted, Refused, StoreError
 from hive.node.home import Home, initialise
-from hive.node.monitoring.logs import Log
 from hive.node.node import running
+from hive.node.reporting.logs import Log
 from hive.protocol.ports import Write
 from hive.server import control
 from hive.store.errors import StoreFull

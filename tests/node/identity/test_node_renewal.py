@@ -27,11 +27,10 @@ from hive.custody.passphrase import from_unlock_file
 from hive.errors import NotPermitted
 from hive.federation.file import founded_of
 from hive.federation.renewal import renewed_issuer
-from hive.node import clocks
+from hive.node import clocks, listener
 from hive.node.home import Home, initialise
 from hive.node.identity.records import agent_renewal
 from hive.node.monitoring.prometheus import exposition
-from hive.node.network import listener
 from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import IssuerRecord

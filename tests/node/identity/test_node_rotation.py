@@ -17,11 +17,11 @@ from hive.api.admin import identities
 from hive.errors import NotPermitted, Refused, StateError, TransportError
 from hive.node import clocks
 from hive.node.home import Home, initialise
-from hive.node.identity import seals
 from hive.node.identity.rotation import member
 from hive.node.issuer.cosigning import LATE_MS_MAX, countersigned, end_of
 from hive.node.issuer.enrolment import join
 from hive.node.issuer.messages import RenewalReply, RotationLetter
+from hive.node.trust import seals
 from hive.transport.addresses import format_address
 from hive.transport.stream_config import StreamConfig
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, Capability

@@ -11,8 +11,8 @@ from node_world import address, eventually, federation, found, living, run, unti
 
 from hive.memory.deltas.delta import Header, parse_delta_untrusted
 from hive.node.home import Home
-from hive.node.identity.seals import seal_of
 from hive.node.issuer.enrolment import join
+from hive.node.trust.seals import seal_of
 from hive.protocol.seals import head_collection
 from hive.trust.envelope import parse_untrusted
 from tests.cli.shell import Laptop

@@ -15,8 +15,8 @@ from hive.federation.seal_files import without_pages
 from hive.memory.proofs.bundle import verify_bundle
 from hive.node.first_node import open_founder
 from hive.node.home import Home, initialise
-from hive.node.identity import seals, signing
 from hive.node.issuer.enrolment import join
+from hive.node.trust import seals, signing
 from hive.trust.records import PagedRevocation, RevocationRecord
 from hive.wire.version import NEW_FORMATS
 

@@ -10,8 +10,7 @@ from pathlib import Path
 import pytest
 from node_world import Living, Skew, federation, found, living, run, settled, until
 
-from hive.node import clocks
-from hive.node.network import listener
+from hive.node import clocks, listener
 from hive.node.network.links import LinkConfig
 from hive.wire.clock import MILLISECOND_US
 

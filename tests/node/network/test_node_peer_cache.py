@@ -16,10 +16,11 @@ from node_world import Living, Skew, living, run, settled, until
 from node_world import found as founded
 
 from hive.errors import ConfigError
+from hive.node import listener
 from hive.node.home import Home
-from hive.node.monitoring.logs import Log
-from hive.node.network import listener, peer_cache
+from hive.node.network import peer_cache
 from hive.node.network.peer_cache import ADDRESSES_PER_NAME_MAX, PEERS_MAX, PeerCache, parsed
+from hive.node.reporting.logs import Log
 from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.discovery.records import PeerRecord, open_untrusted
 from hive.protocol.events import Endpoint

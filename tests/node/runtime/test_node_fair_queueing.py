@@ -15,8 +15,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hive.node import clocks
-from hive.node.monitoring.logs import Log
-from hive.node.monitoring.metrics import Metrics
+from hive.node.reporting.logs import Log
+from hive.node.reporting.metrics import Metrics
 from hive.node.runtime.driver import QUEUE_COUNT_MAX, Driver
 from hive.node.runtime.followers.indexer import Indexer
 from hive.node.runtime.workers import Verifiers

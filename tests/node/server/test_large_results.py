@@ -44,7 +44,7 @@ def work(ids, monkeypatch):
 
         return wrapper
 
-    monkeypatch.setattr("hive.node.runtime.pacing.SLICE_S", 0)
+    monkeypatch.setattr("hive.node.concurrency.pacing.SLICE_S", 0)
     monkeypatch.setattr(pacing, "TEXT_SLICE", 12 * SIZE)
     monkeypatch.setattr("hive.node.runtime.driver.YIELD_AFTER_US", 0)
     encode = counted(pacing.encode_json, lambda text: len(text) // SIZE)

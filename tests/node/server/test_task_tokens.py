@@ -9,7 +9,7 @@ from hive import ConfigError, NotFound, NotPermitted, Unauthenticated, connect
 from hive.api.registry import operations
 from hive.memory.deltas.tasks import task_markers, task_of
 from hive.node.credentials.task_scope import ALWAYS_PERMITTED
-from hive.node.identity.placement import CELL
+from hive.node.placement import CELL
 from hive.trust.capability import ACTIONS, RECALL
 
 EVERY_ACTION = [name for name in ACTIONS if name != "issue_agent"]

@@ -9,7 +9,7 @@ from hive.memory.deltas.bodies import MemoryBody
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.memory.proofs.fork import fork_proof
-from hive.node.identity.seals import all_heads, seal_of
+from hive.node.trust.seals import all_heads, seal_of
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords, Author
 from hive.protocol.connections.pins import Pin

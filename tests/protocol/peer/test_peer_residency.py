@@ -9,8 +9,8 @@ import io
 
 import pytest
 
-from hive.node.identity.seals import heads_signed_by, seal_of
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
+from hive.node.trust.seals import heads_signed_by, seal_of
 from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords, Authored, Recalled

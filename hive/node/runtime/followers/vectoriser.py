@@ -37,11 +37,11 @@ import trio
 from hive.errors import HiveError
 from hive.memory.deltas.authority import org_in
 from hive.memory.deltas.log import Held
-from hive.node.memories.embedding import Embedding
-from hive.node.monitoring.logs import Log
+from hive.node.concurrency.waiting import Failures, delays_s
+from hive.node.reporting.logs import Log
+from hive.node.runtime.embedding import Embedding
 from hive.node.runtime.followers.follower import StoreFollower
 from hive.node.runtime.followers.indexer import GATHER_S, RETRIES, Indexer
-from hive.node.runtime.waiting import Failures, delays_s
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.ports import StoreReader
 from hive.search.backend import Entry, Query, SearchBackend

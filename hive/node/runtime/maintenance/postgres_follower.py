@@ -17,12 +17,12 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from hive.errors import HiveError, StoreError
+from hive.node.concurrency.waiting import delays_s
 from hive.node.config import NodeConfig
 from hive.node.home import Home
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.follower import StoreFollower
 from hive.node.runtime.followers.indexer import is_made_from
-from hive.node.runtime.waiting import delays_s
 from hive.protocol.durability.commands import BackendCommitted
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.ports import PutMeta

@@ -25,8 +25,8 @@ from hive.errors import (
 )
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
+from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.runtime.driver import Driver
-from hive.node.runtime.waiting import Failures, delays_s
 from hive.protocol.persistence.damage import DAMAGE_COUNT_MAX, Damage, find_damage
 from hive.protocol.ports import PutMeta
 from hive.protocol.recovery.repair import Repair, RepairProgress

@@ -16,9 +16,9 @@ import trio
 
 from hive.errors import HiveError
 from hive.lazy_dataclass import dataclass
+from hive.node.concurrency.waiting import delays_s
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.follower import StoreFollower
-from hive.node.runtime.waiting import delays_s
 from hive.protocol.aggregates.holder import Compute, Computed
 from hive.protocol.aggregates.messages import Figures
 from hive.protocol.limits.backoff import Delays

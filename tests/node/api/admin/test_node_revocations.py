@@ -21,7 +21,7 @@ from hive.node.identity.records import (
     new_identity_request,
     node_renewal,
 )
-from hive.node.identity.seals import seal_of
+from hive.node.trust.seals import seal_of
 from hive.protocol.refusals import REASONS
 from hive.store.memory_store import MemoryStore
 from hive.trust.envelope import sign_record

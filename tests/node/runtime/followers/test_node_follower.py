@@ -5,9 +5,9 @@ import trio
 import trio.testing
 
 from hive.errors import StoreError
+from hive.node.concurrency.waiting import delays_s
 from hive.node.runtime.followers import follower
 from hive.node.runtime.followers.follower import Followers, StoreFollower
-from hive.node.runtime.waiting import delays_s
 from hive.protocol.ports import DropBody, Truncate
 from hive.store.memory_store import MemoryStore
 from tests.docs.docs_pages import ROOT, blocks

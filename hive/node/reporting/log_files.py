@@ -6,7 +6,7 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
 
 
 class LogFiles:

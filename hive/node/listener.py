@@ -8,6 +8,7 @@ import trio
 
 from hive.errors import HiveError
 from hive.node import clocks
+from hive.node.concurrency.waiting import Failures
 from hive.node.facades.all import Facades
 from hive.node.facades.governance import Governance
 from hive.node.facades.network import Network
@@ -27,7 +28,6 @@ from hive.node.network.presets import datagram_config, link_config, stream_confi
 from hive.node.network.sockets import SOCKETS, BoundCarrier
 from hive.node.network.trust_lookup import TrustLookup
 from hive.node.runtime.maintenance.replication_lag import sample_lag
-from hive.node.runtime.waiting import Failures
 from hive.node.storage.services import StorageServices
 from hive.node.workloads.messages import WorkloadRequest
 from hive.node.workloads.service import Workloads

@@ -9,7 +9,7 @@ from __future__ import annotations
 import socket
 from typing import Final
 
-from hive.node.monitoring.logs import Log
+from hive.node.reporting.logs import Log
 
 SEND_TIMEOUT_S: Final = 5
 

@@ -20,11 +20,11 @@ from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import Life
 from hive.memory.queries.filters import RecallFilter
 from hive.node import clocks
+from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.split_items import Item, Memories, pieces_of
 from hive.node.facades.rendering import Renderer
 from hive.node.facades.retention import Retention
 from hive.node.presentation.views import View
-from hive.node.runtime.pacing import paced_map
 from hive.node.storage.services import StorageServices
 from hive.protocol.commands import Recall, Recalled
 from hive.protocol.core import OwnNode

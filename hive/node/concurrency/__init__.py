@@ -1,0 +1,1 @@
+"""Helpers that keep waits, long loops and disk writes from blocking the event loop."""
