@@ -84,7 +84,7 @@ class FleetWorld(World):
             if card.introduction.place != peer.hierarchy.place:
                 self._perform(node, peer.membership.tell(Joined(card.introduction), now))
         if contacts:
-            self._perform(node, peer.neighbours.complete(contacts[0], now))
+            self._perform(node, peer.directories.main.join(contacts[0].peer, now))
         self.arm(node, peer.deadline)
 
     def _ports(self, node: Node) -> PeerPorts:
