@@ -98,7 +98,7 @@ def test_a_node_that_has_joined_starts_whatever_became_of_its_invite(skew, invit
 
 def test_a_folder_that_does_not_fit_is_unchanged_and_spends_no_use(invited, started):
     for home in ("other", "lost-settings", "lost-store"):
-        initialise(home)
+        initialise(home, upgraded=True)
     shutil.rmtree("lost-store/store")
     prepare("lost-store")
     prepare("lost-settings")

@@ -236,7 +236,7 @@ def test_a_bearer_token_cannot_name_a_module(tmp_path):
 
 @slow
 def test_a_node_serves_without_its_token_and_recovers(softhsm, skew):
-    initialise("home", custody=softhsm, listen=address())
+    initialise("home", custody=softhsm, listen=address(), upgraded=True)
     (token,) = Path("tokens").iterdir()
 
     async def run():
@@ -268,7 +268,7 @@ def test_a_node_serves_without_its_token_and_recovers(softhsm, skew):
 
 @slow
 def test_a_node_writes_while_vault_hangs(vault_server):
-    initialise("home", custody=vault_server.uri + "&timeout=5")
+    initialise("home", custody=vault_server.uri + "&timeout=5", upgraded=True)
 
     async def issue(home):
         with pytest.raises(CustodyUnavailable, match=r"no response within 5 s|busy"):

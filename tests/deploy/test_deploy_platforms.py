@@ -48,7 +48,7 @@ main()
 
 @pytest.fixture
 def laptop(tmp_path):
-    initialise(tmp_path / "node", listen="127.0.0.1:0")
+    initialise(tmp_path / "node", listen="127.0.0.1:0", upgraded=True)
     return Laptop(tmp_path / "node")
 
 

@@ -19,7 +19,7 @@ KEPT, DROPPED = "# Rivers\n\nOtters live here.\n", "\n# Seas\n\nA walrus was see
 
 @pytest.fixture
 def home(tmp_path):
-    return Home(initialise(tmp_path / "home", listen="127.0.0.1:0").path)
+    return Home(initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True).path)
 
 
 async def commit(node):

@@ -156,7 +156,7 @@ def test_dense_json_is_decoded_through_a_window(monkeypatch):
 def test_a_file_that_an_earlier_release_imported_is_neither_duplicated_nor_revived(
     parsed, tmp_path
 ):
-    initialise(tmp_path / "home")
+    initialise(tmp_path / "home", upgraded=True)
     with connect(tmp_path / "home") as client, Marks(tmp_path / "marks") as marks:
         content = lines({"text": "a", "yard": "east"}, {"text": "b", "yard": "west"})
         earlier = parsed("a.jsonl", content)
@@ -177,7 +177,7 @@ def test_a_file_that_an_earlier_release_imported_is_neither_duplicated_nor_reviv
 def test_an_import_whose_links_would_be_refused_writes_no_memory(parsed, tmp_path):
     relation = {"source": "ann", "relationship": "keeps", "target": "bees"}
     export = {"results": [{"id": "1", "memory": "Keeps bees"}], "relations": [relation]}
-    initialise(tmp_path / "home")
+    initialise(tmp_path / "home", upgraded=True)
     with connect(tmp_path / "home") as client, Marks(tmp_path / "marks") as marks:
         client.agent_issue(
             name="scribe", capabilities=[{"prefix": "home", "actions": ["remember"]}]
@@ -193,7 +193,7 @@ def test_an_import_that_exceeds_a_quota_writes_none_of_its_batches(parsed, tmp_p
         records = ({"text": f"{n} {'x' * 2_500}", "indexed": False} for n in range(count))
         return [parsed("a.jsonl", lines(*records))]
 
-    initialise(tmp_path / "home")
+    initialise(tmp_path / "home", upgraded=True)
     config.amend(tmp_path / "home" / "config.toml", quota_namespace_mib_max=1)
     with connect(tmp_path / "home") as client, Marks(tmp_path / "marks") as marks:
         with pytest.raises(Refused, match="over_quota"):

@@ -30,7 +30,7 @@ def server(monkeypatch):
 
 @pytest.fixture
 def home(tmp_path):
-    return Home(initialise(tmp_path / "home", listen="127.0.0.1:0").path)
+    return Home(initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True).path)
 
 
 @pytest.fixture(params=["embedded", pytest.param("postgres", marks=pytest.mark.slow)])

@@ -10,7 +10,7 @@ from hive.node.presentation.memory_cache import MemoryCache
 
 @pytest.fixture
 def home(tmp_path):
-    initialise(tmp_path / "home", listen="127.0.0.1:0")
+    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
     return Home(tmp_path / "home")
 
 

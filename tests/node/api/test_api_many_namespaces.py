@@ -11,7 +11,7 @@ COUNT = 4 * FEW_NAMESPACES
 
 
 def test_a_recall_in_one_namespace_finds_evidence_in_others_without_listing_all(tmp_path):
-    initialise(tmp_path / "home")
+    initialise(tmp_path / "home", upgraded=True)
 
     async def main():
         async with living(Home(tmp_path / "home"), is_online=False) as one:

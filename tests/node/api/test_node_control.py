@@ -41,7 +41,7 @@ def test_a_bug_in_an_operation_is_reported_and_logged_and_the_node_keeps_running
 ) -> None:
     for handler in (defective, unspeakable):
         monkeypatch.setitem(DECLARED, handler.__name__, Operation(handler.__name__, handler))
-    initialise(tmp_path / "home", listen="127.0.0.1:0")
+    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
     home, lines = Home(tmp_path / "home"), io.StringIO()
 
     async def main() -> list[dict[str, Any]]:
@@ -83,7 +83,7 @@ def test_a_refusal_survives_pickling() -> None:
 def test_a_write_in_progress_is_answered_when_the_node_stops(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0")
+    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
     home = Home(tmp_path / "home")
     answers: list[dict[str, Any]] = []
 

@@ -33,7 +33,7 @@ def now_ms():
 
 @pytest.fixture
 def home(tmp_path):
-    return Home(initialise(tmp_path / "laptop", listen="127.0.0.1:0").path)
+    return Home(initialise(tmp_path / "laptop", listen="127.0.0.1:0", upgraded=True).path)
 
 
 async def eventually_returns(node, check, verb, **arguments):

@@ -45,7 +45,7 @@ async def names(one, **filters):
 
 @pytest.fixture
 def home(tmp_path):
-    initialise(tmp_path / "home")
+    initialise(tmp_path / "home", upgraded=True)
     return Home(tmp_path / "home")
 
 

@@ -181,7 +181,7 @@ def test_doctor_reports_an_expiring_org_and_root(tmp_path: Path, skew: Skew) -> 
 
 
 def test_a_laptop_that_cannot_renew_its_root_says_why(tmp_path: Path, skew: Skew) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0")
+    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
     home = Home(tmp_path / "home")
     (home.keys / ".root.key.new").mkdir()  # where the next key would be written
 
@@ -284,7 +284,7 @@ def test_a_laptop_that_slept_for_a_day_writes_again_within_seconds(
     tmp_path: Path, skew: Skew
 ) -> None:
     """Its records expired meanwhile, and the regular renewal check runs only once a minute."""
-    initialise(tmp_path / "home", listen="127.0.0.1:0")
+    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
 
     async def main() -> None:
         async with living(Home(tmp_path / "home")) as node:

@@ -19,7 +19,7 @@ DAY_MS = 24 * HOUR_MS
 
 @pytest.fixture
 def laptop(tmp_path: Path, skew: Skew) -> Laptop:
-    initialise(tmp_path / "home", listen=address())
+    initialise(tmp_path / "home", listen=address(), upgraded=True)
     return Laptop(tmp_path / "home")
 
 

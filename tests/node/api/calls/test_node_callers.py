@@ -30,7 +30,7 @@ SERVED_AGAIN_US = 5 * SECOND_US
 
 @pytest.fixture
 def node(tmp_path: Path, start: Callable[..., Process]) -> Process:
-    initialise(tmp_path / "home", listen="127.0.0.1:0")
+    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
     return start(Home(tmp_path / "home"))
 
 
@@ -225,7 +225,7 @@ def test_a_node_at_its_connection_limit_can_still_be_stopped(
 def test_local_clients_cannot_exhaust_the_nodes_file_descriptors(
     tmp_path: Path, start: Callable[..., Process], crowd: ExitStack
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0")
+    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
     node = start(Home(tmp_path / "home"), descriptor_count_max=DESCRIPTOR_COUNT)
     first = crowd.enter_context(node.client())
     for _ in range(DESCRIPTOR_COUNT):
