@@ -92,4 +92,4 @@ class FleetWorld(World):
 
     def _replace_dht(self, peer: Peer, node: Node) -> None:
         table = TableDiscovery(peer, self._config.discovery, self._published)
-        peer.directories.main.discovery = table
+        peer.discovery = peer.directories.main.discovery = table
