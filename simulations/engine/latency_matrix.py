@@ -45,8 +45,8 @@ class _Row(NamedTuple):
 def parse_round_trips(text: str) -> RoundTrips:
     """Parses a matrix. Raises `ConfigError`, with the line, if it is invalid."""
     header, rows = _header_and_rows(text)
-    if not 1 < len(rows) <= MATRIX_SITES_MAX:
-        raise ConfigError(_NOT_SQUARE, hint=f"give it 2 to {MATRIX_SITES_MAX} rows")
+    if not 0 < len(rows) <= MATRIX_SITES_MAX:
+        raise ConfigError(_NOT_SQUARE, hint=f"give each region a row, at most {MATRIX_SITES_MAX}")
     labels: list[str] = []
     if all(_is_name(row.cells[0]) for row in rows):
         labels = [row.cells.pop(0).casefold() for row in rows]

@@ -305,7 +305,7 @@ def test_a_matrix_has_a_site_for_each_cluster_that_a_setting_asks_for(tmp_path: 
     (tmp_path / "trips.tsv").write_text("0 90 90\n90 0 90\n90 90 0\n")
     placed = parse(SMALL.replace("[world]", '[world]\nmatrix = "trips.tsv"'), "m", tmp_path)
     with pytest.raises(ConfigError, match="3 sites for 4 clusters"):
-        with_settings(placed, {"clusters": "4"})
+        with_settings(placed, {"clusters": "4", "regions": '["eu", "us"]'})
 
 
 def test_a_measured_matrix_is_where_latencies_come_from(tmp_path: Path) -> None:
