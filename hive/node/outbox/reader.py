@@ -208,6 +208,7 @@ class OutboxReader(MemoryReader):
         view, own = super().memory_view(held, content), self._node.own
         if queued := self.writes.get(held.delta.id):
             view |= {"foreign": False, "writer_name": own.name, "region": own.region}
+            view["writer_org_name"] = view["org_name"]
             view |= {"time_attested_by": "nobody", "disputed_by": [], "confirmed_by": []}
             view |= _mark(queued)
         return view
