@@ -8,8 +8,7 @@ from __future__ import annotations
 import tempfile
 from pathlib import Path
 
-from hive.client.client import connect
-from hive.node.home import initialise
+from hive import connect, initialise
 
 NOTES = (
     "Water boils at 100 °C at sea level, and at 68 °C on top of Mount Everest.",
@@ -22,7 +21,7 @@ def main() -> None:
     """Remembers, recalls after a restart, and forgets."""
     with tempfile.TemporaryDirectory() as folder:
         home = Path(folder) / "home"
-        made = initialise(home, name="laptop", org_name="home", agent_name="scribe")
+        made = initialise(home, name="laptop", org_name="home", agent_name="scribe", upgraded=True)
         print(f"federation {made.federation[:16]}…, agent {made.agent}")
 
         with connect(home) as hive:

@@ -3,16 +3,10 @@
 Run it: python examples/disputed_finding.py
 """
 
-import subprocess
-import tempfile
-from contextlib import ExitStack
-from pathlib import Path
+from local_federation import federation
 
-import two_organisations
+from hive import Client
 
-from hive import Client, connect
-
-PLACES = {"acme": "eu-west", "bell": "us-east", "corp": "ap-south"}
 SHARED = "commons/plant"
 
 
@@ -48,21 +42,9 @@ def talk(acme: Client, bell: Client, corp: Client) -> None:
     assert (affected["id"], source["id"], source["state"]) == (decision, finding, "invalidated")
 
 
-def stop(node: subprocess.Popen[str]) -> None:
-    node.terminate()
-    node.communicate(timeout=30)
-
-
 def main() -> None:
-    """Founds the federation and starts its nodes with the functions of two_organisations.py."""
-    with tempfile.TemporaryDirectory() as name, ExitStack() as stack:
-        folder, clients = Path(name), list[Client]()
-        (folder / "federation").write_bytes(two_organisations.found(folder, PLACES))
-        for org in PLACES:
-            known = [each.status()["node"]["address"] for each in clients]
-            stack.callback(stop, two_organisations.start(folder, org, *known, places=PLACES))
-            clients.append(stack.enter_context(connect(folder / org)))
-        talk(*clients)
+    with federation("acme", "bell", "corp") as (acme, bell, corp):
+        talk(acme.client, bell.client, corp.client)
 
 
 if __name__ == "__main__":

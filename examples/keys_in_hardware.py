@@ -8,10 +8,8 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-import hive
+from hive import Refused, connect, initialise
 from hive.custody.device import unlock
-from hive.errors import Refused
-from hive.node.home import initialise
 
 TOKEN, PIN = "pkcs11:token=acme?module-name=softhsm2", "example-pin"
 
@@ -24,8 +22,8 @@ with tempfile.TemporaryDirectory() as temporary:
     subprocess.run(create.split(), check=True, capture_output=True)
 
     unlock(TOKEN, PIN)
-    initialise(folder / "home", org_name="acme", custody=TOKEN)
-    with hive.connect(folder / "home") as memory:
+    initialise(folder / "home", org_name="acme", custody=TOKEN, upgraded=True)
+    with connect(folder / "home") as memory:
         memory.call(
             "policy_propose", source='namespace = "acme/ledger"\ncustody = ["pkcs11"]', approve=True
         )

@@ -8,16 +8,14 @@ from __future__ import annotations
 import tempfile
 from pathlib import Path
 
-from hive.client.client import connect
-from hive.errors import NotPermitted, Refused
-from hive.node.home import initialise
+from hive import NotPermitted, Refused, connect, initialise
 
 
 def main() -> None:
     """Issues an agent with one capability, then tries operations outside it."""
     with tempfile.TemporaryDirectory() as folder:
         home = Path(folder) / "home"
-        initialise(home, org_name="press", agent_name="editor")
+        initialise(home, org_name="press", agent_name="editor", upgraded=True)
         with connect(home) as hive:
             corner = {"prefix": "press/weather", "actions": ["remember", "recall"]}
             hive.call("agent_issue", name="forecaster", capabilities=[corner], hours=1)

@@ -3,18 +3,9 @@
 It needs the extra `privacy`. Run it: python examples/private_statistics.py
 """
 
-from __future__ import annotations
+from local_federation import federation, wait_for
 
-import subprocess
-import sys
-import tempfile
-import time
-from contextlib import ExitStack
-from pathlib import Path
-
-from two_organisations import found, start
-
-from hive import BudgetSpent, Client, connect
+from hive import BudgetSpent, Client
 
 NAMESPACE = "acme/incidents"
 FAILURES = {"pump": 150, "valve": 60, "seal": 5}
@@ -52,24 +43,10 @@ def share(acme: Client, bell: Client) -> None:
 
 
 def main() -> None:
-    """Founds a federation with a governance log, and runs both nodes for the example."""
-    with tempfile.TemporaryDirectory() as name, ExitStack() as stack:
-        folder = Path(name)
-        (folder / "federation").write_bytes(found(folder))
-        stack.callback(stack.enter_context(start(folder, "acme")).terminate)
-        acme = stack.enter_context(connect(folder / "acme"))
-        address = acme.status()["node"]["address"]
-        stack.callback(stack.enter_context(start(folder, "bell", address)).terminate)
-        bell = stack.enter_context(connect(folder / "bell"))
-        enable = (
-            "governance enable --home acme --voter acme-1 --dir acme-founder --dir bell-founder"
-        )
-        subprocess.run([sys.executable, "-m", "hive.cli", *enable.split()], cwd=folder, check=True)
-        give_up_at = time.perf_counter() + 60
-        while not bell.call("governance_status")["available"]:
-            assert time.perf_counter() < give_up_at, "bell did not reach the governance log"
-            time.sleep(0.1)
-        share(acme, bell)
+    with federation("acme", "bell") as (acme, bell):
+        acme.run("governance enable")
+        wait_for("the governance log", lambda: bell.client.call("governance_status")["available"])
+        share(acme.client, bell.client)
 
 
 if __name__ == "__main__":

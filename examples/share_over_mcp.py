@@ -6,16 +6,12 @@ Run it: python examples/share_over_mcp.py
 from __future__ import annotations
 
 import sys
-import tempfile
-from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
 import anyio
+from local_federation import federation
 from mcp import Client, StdioServerParameters
-from two_organisations import found, start
-
-from hive import connect
 
 FINDING = "Seals from batch 4471 crack below -10 °C."
 
@@ -33,9 +29,9 @@ async def use(agent: Client, tool: str, **arguments: Any) -> Any:
     return result.structured_content
 
 
-async def share(folder: Path) -> None:
+async def share(acme_home: Path, bell_home: Path) -> None:
     """bell gets acme's shared finding, but not its private note, and cannot delete the finding."""
-    async with agent_of(folder / "acme") as acme, agent_of(folder / "bell") as bell:
+    async with agent_of(acme_home) as acme, agent_of(bell_home) as bell:
         await use(acme, "memory_store", content="We pay 4 EUR for seals.", namespace="acme/prices")
         made = await use(acme, "memory_store", content=FINDING, namespace="commons/safety")
         with anyio.fail_after(60):
@@ -55,15 +51,8 @@ async def share(folder: Path) -> None:
 
 
 def main() -> None:
-    """Founds the federation, runs both nodes for the example and stops them."""
-    with tempfile.TemporaryDirectory() as name, ExitStack() as nodes:
-        folder = Path(name)
-        (folder / "federation").write_bytes(found(folder))
-        nodes.callback(nodes.enter_context(start(folder, "acme")).terminate)
-        with connect(folder / "acme") as operator:
-            address = operator.status()["node"]["address"]
-        nodes.callback(nodes.enter_context(start(folder, "bell", address)).terminate)
-        anyio.run(share, folder)
+    with federation("acme", "bell") as (acme, bell):
+        anyio.run(share, acme.home, bell.home)
 
 
 if __name__ == "__main__":

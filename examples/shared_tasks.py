@@ -3,18 +3,15 @@
 Run it: python examples/shared_tasks.py
 """
 
-import tempfile
 import time
 from collections import Counter, deque
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-from hive import Client, Conflict, NotFound
-from hive.errors import Refused, ResourceError, TransportError
-from hive.testbed.federation import Federation, enable_governance
-from hive.testbed.member import Member
-from hive.testbed.task_sharing import NAMESPACE, coordinate, orderer
+from local_federation import Node, federation, wait_for
 
+from hive import Client, Conflict, NotFound, Refused, ResourceError, TransportError, connect
+
+NAMESPACE = "commons/tasks"
 TASKS = [f"task/{number}" for number in range(300)]
 completed: list[tuple[str, str]] = []
 
@@ -30,10 +27,10 @@ def attempt(hive: Client, task: str, worker: str) -> None:
         completed.append((task, worker))
 
 
-def work(node: Member) -> None:
+def work(node: Node) -> None:
     left = deque(TASKS)
-    with node.connection() as hive:
-        while left and node.pid:
+    with connect(node.home, opens_store=False) as hive:
+        while left and node.process.poll() is None:
             try:
                 attempt(hive, left[0], node.org)
                 left.popleft()
@@ -42,35 +39,43 @@ def work(node: Member) -> None:
                 time.sleep(0.1 / len(left))
 
 
-def share(federation: Federation, pool: ThreadPoolExecutor) -> None:
-    nodes = federation.members
+def coordinate(nodes: list[Node]) -> None:
+    """Makes all three nodes voters and issuers, so that any one can fail, and approves a policy."""
+    first, *others = clients = [node.client for node in nodes]
+    wait_for("peers", lambda: all(each.status()["peers"]["connected"] == 2 for each in clients))
+    roles = " ".join(f"--voter {node.org}-1 --issuer {node.org}" for node in nodes)
+    nodes[0].run(f"governance enable {roles}")
+    wait_for("voters", lambda: all(each.call("governance_status")["available"] for each in clients))
+    policy = f'namespace = "{NAMESPACE}"\ncoordinated = true'
+    action = first.call("policy_propose", source=policy, approve=True)["id"]
+    for each in others:
+        each.call("policy_approve", id=action)
+    wait_for(
+        "the policy",
+        lambda: all(each.call("policy_action", id=action)["state"] == "active" for each in clients),
+    )
+
+
+def share(nodes: list[Node], pool: ThreadPoolExecutor) -> None:
     workers = [pool.submit(work, node) for node in nodes]
-    federation.wait(lambda _: len(completed) >= 100, nodes[:1], "to complete 100 tasks", 90)
-    (killed := orderer(federation)).kill()
-    print(f"killed {killed.name}, which ordered the claims")
+    wait_for("100 completed tasks", lambda: len(completed) >= 100)
+    orderer = nodes[0].client.call("governance_status")["orderers"][NAMESPACE][0]
+    running = {f"{node.org}-1": node for node in nodes}
+    running.pop(orderer).process.kill()
+    print(f"killed {orderer}, which ordered the claims")
     for each in workers:
         each.result(timeout=180)
-    with federation.others(killed)[0].connection() as hive:
-        results = {task: hive.get(key=task, namespace=NAMESPACE)["text"] for task in TASKS}
+    hive = next(iter(running.values())).client
+    results = {task: hive.get(key=task, namespace=NAMESPACE)["text"] for task in TASKS}
     assert len(dict(completed)) == len(completed)
     assert dict(completed).items() <= results.items()
     print(f"{len(results)} tasks, each completed once: {dict(Counter(results.values()))}")
 
 
 def main() -> None:
-    with tempfile.TemporaryDirectory() as folder, ThreadPoolExecutor() as pool:
-        federation = Federation(Path(folder))
-        federation.found()
-        try:
-            federation.start(nodes := federation.enrol_first_nodes())
-            federation.wait(
-                lambda x: x.call("status")["peers"]["connected"] == 2, nodes, "peers", 60
-            )
-            enable_governance(federation)
-            coordinate(federation, 60)  # the owners approve a policy with `coordinated = true`
-            share(federation, pool)
-        finally:
-            federation.stop()
+    with ThreadPoolExecutor() as pool, federation("acme", "bell", "corp") as nodes:
+        coordinate(nodes)
+        share(nodes, pool)
 
 
 if __name__ == "__main__":

@@ -10,11 +10,9 @@ import contextlib
 import tempfile
 from pathlib import Path
 
-from hive.client.client import connect
-from hive.errors import MalformedFrame
+from hive import MalformedFrame, connect, initialise
 from hive.memory.proofs.bundle import verify_bundle
 from hive.node import clocks
-from hive.node.home import initialise
 from hive.wire.ids import Digest
 
 
@@ -22,7 +20,7 @@ def main() -> None:
     """One party exports; another, who knows only the federation's id, verifies."""
     with tempfile.TemporaryDirectory() as folder:
         home = Path(folder) / "home"
-        made = initialise(home, org_name="clinic")
+        made = initialise(home, org_name="clinic", upgraded=True)
         with connect(home) as hive:
             hive.remember("Batch 7 was kept at 4 °C from Monday to Friday.", source="sensor 12")
             hive.remember("Batch 7 was released on Saturday.", source="release desk")

@@ -26,6 +26,7 @@ TIERS = dict.fromkeys(SLOW, pytest.mark.slow) | dict.fromkeys(
 EXAMPLES = [
     pytest.param(path, marks=TIERS.get(path.stem, ()))
     for path in sorted(ROOT.glob("examples/*.py"))
+    if path.stem != "local_federation"  # the others import it
 ]
 
 

@@ -12,8 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from examples import two_organisations
-from hive import connect
+from examples.local_federation import federation
 from hive.testbed.loopback import free_addresses
 from tests.compatibility.release import PROTOCOL_7, running, since, unpack
 from tests.custody.key_stores import require
@@ -154,18 +153,9 @@ def test_adapters_on_two_nodes_lose_no_write_in_silence(python, tmp_path):
 
 
 def test_agents_of_two_organisations_share_a_finding(python, tmp_path):
-    (tmp_path / "federation").write_bytes(two_organisations.found(tmp_path))
-    nodes = [two_organisations.start(tmp_path, "acme")]
-    try:
-        with connect(tmp_path / "acme") as acme:
-            address = acme.status()["node"]["address"]
-        nodes.append(two_organisations.start(tmp_path, "bell", address))
-        example = ROOT / "examples/frameworks/shared_finding.py"
-        printed = run(python, example, "acme", "bell", cwd=tmp_path)
-    finally:
-        for node in nodes:
-            node.terminate()
-            node.communicate(timeout=60)
+    example = ROOT / "examples/frameworks/shared_finding.py"
+    with federation("acme", "bell") as (acme, bell):
+        printed = run(python, example, acme.home, bell.home, cwd=tmp_path)
     assert "acme reports: Seals of batch 41 crack" in printed
 
 
