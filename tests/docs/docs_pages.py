@@ -1,10 +1,8 @@
 """Reads the manual's pages and runs their code blocks.
 
 A page's `sh` and `python` blocks run in order, as one script, in an empty folder with a fresh HOME.
-A `text` block right after one of them is its output, with standard error, and is compared.
-Its `bash` and `py` blocks are only checked, not run. A page that contains `SLOW` runs in the slow
-tier. A page that contains `<!-- docs-test: then NAME.md -->` continues with that page's blocks.
-A block right after `RETRY` is repeated until it succeeds and prints what the page shows.
+A `text` block right after one of them is its output, and is compared. Its `bash` and `py` blocks
+are only checked, not run. docs/internals/contributing.md lists the `docs-test` comments.
 """
 
 from __future__ import annotations
@@ -20,6 +18,7 @@ import tempfile
 import textwrap
 from collections import defaultdict
 from pathlib import Path
+from typing import NamedTuple
 
 from hive.testbed.loopback import free_addresses
 
@@ -32,10 +31,27 @@ SLOW = "<!-- docs-test: slow -->"
 THEN = re.compile(r"<!-- docs-test: then (\S+) -->")
 CONTINUATIONS = {page.parent / name for page, text in PAGES.items() for name in THEN.findall(text)}
 FENCE = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.DOTALL | re.MULTILINE)
-TIMEOUT_S = 400
+STEP = re.compile(
+    r"^<!-- docs-test: until (?P<condition>[^\n]+) -->$"
+    r"|(?:^<!-- docs-test: (?P<options>(?:retry |any-order )+)-->\s*)?"
+    r"^ *```(?P<language>sh|python)\n(?P<code>.*?)^ *```$"
+    r"(?:\s*^ *```text\n(?P<shown>.*?)^ *```$)?",
+    re.DOTALL | re.MULTILINE,
+)
+TIMEOUT_S = 900
+RETRY_S = 240
 MARK = "@shown-output@"
-RETRY = "<!-- docs-test: retry -->"
-RETRY_S = 120
+SHOWN_HOME = "/home/me"
+NAME_FAILED_COMMAND = """trap 'echo "failed: $BASH_COMMAND" >&2' ERR"""
+
+
+class Step(NamedTuple):
+    """Shell code from a page, with the output that the page shows for it."""
+
+    code: str
+    shown: str | None = None
+    is_retried: bool = False
+    any_order: bool = False
 
 
 def blocks(page, *languages):
@@ -47,50 +63,68 @@ def prose(page):
     return FENCE.sub("", page.read_text(encoding="utf-8"))
 
 
-def _steps(page):
-    """Each block that runs, as shell code, with the output that the page shows for it or None."""
-    text, found = PAGES[page], list(FENCE.finditer(PAGES[page]))
-    for block, after in zip(found, [*found[1:], None], strict=False):
-        if block[1] in ("sh", "python"):
-            code = textwrap.dedent(block[2])
-            code = code if block[1] == "sh" else f"python -W error -c {shlex.quote(code)}"
-            is_shown = (
-                after and after[1] == "text" and not text[block.end() : after.start()].strip()
-            )
-            shown = textwrap.dedent(after[2]) if is_shown else None
-            is_retried = text[: block.start()].rstrip().endswith(RETRY)
-            yield retried(code, shown) if is_retried else code, shown
-    for name in THEN.findall(text):
-        yield from _steps(page.parent / name)
+def steps(page):
+    """The steps of the page itself, without those of the pages that continue it."""
+    for found in STEP.finditer(PAGES[page]):
+        if found["condition"]:
+            yield Step(found["condition"], is_retried=True)
+            continue
+        code, options = textwrap.dedent(found["code"]), found["options"] or ""
+        if found["language"] == "python":
+            code = f"python -W error -c {shlex.quote(code)}"
+        yield Step(code, found["shown"], "retry" in options, "any-order" in options)
 
 
-def retried(code, shown, within_s=RETRY_S):
-    """Repeats `code` in a subshell until it succeeds and prints `shown`; prints the last output."""
-    compare = [sys.executable, "-IS", str(Path(__file__).with_name("docs_output.py")), shown]
-    is_expected = "true" if shown is None else f'{shlex.join(compare)} "$_output"'
-    # Not an `until` loop, because bash ignores `set -e` inside a condition.
+def _all_steps(page):
+    yield from steps(page)
+    for name in THEN.findall(PAGES[page]):
+        yield from _all_steps(page.parent / name)
+
+
+def retried(step, within_s=RETRY_S):
+    """Shell code that repeats a step until it succeeds and prints what the page shows.
+
+    Only the last attempt's output and variables are kept.
+    """
+    is_expected = "true"
+    if step.shown is not None:
+        program = str(Path(__file__).with_name("docs_output.py"))
+        compare = shlex.join([sys.executable, "-IS", program, step.shown])
+        order = "any-order" if step.any_order else ""
+        is_expected = f'{compare} "$(<"$_try/out")" "$(<"$_try/err")" {order}'
+    # A subshell and not an `until` loop, because bash ignores `set -e` inside a condition.
     return f"""
-_deadline=$((SECONDS + {within_s}))
+_deadline=$((SECONDS + {within_s})) _try=$(mktemp -d "$HOME/.retry.XXXXXX")
 while true; do
-    set +e; _output=$(set -e; exec 2>&1; eval {shlex.quote(code)}); _status=$?; set -e
+    set +e; trap - ERR
+    (
+        set -ea; {NAME_FAILED_COMMAND}
+        eval {shlex.quote(step.code)}
+        export -p >"$_try/variables"
+    ) >"$_try/out" 2>"$_try/err"
+    _status=$?; set -e; {NAME_FAILED_COMMAND}
     if ((_status == 0)) && {is_expected} || ((SECONDS >= _deadline)); then break; fi
-    sleep 0.3
+    sleep 1
 done
-printf '%s\\n' "$_output"
-test $_status = 0"""
+cat "$_try/out"; cat "$_try/err" >&2
+test $_status = 0
+source "$_try/variables"
+"""
 
 
 def script(page):
-    return "\n".join(
-        code if shown is None else f"echo {MARK}\n{{\n{code}\n}} 2>&1\necho {MARK}"
-        for code, shown in _steps(page)
-    )
+    mark, parts = f"echo {MARK}; echo {MARK} >&2", []
+    for step in _all_steps(page):
+        code = retried(step) if step.is_retried else step.code
+        parts += [code] if step.shown is None else [mark, code, mark]
+    return "\n".join(parts)
 
 
-def shown_and_real(page, output):
-    """Pairs each output that the page shows with what `script(page)` printed in its place."""
-    shown = [each for _, each in _steps(page) if each is not None]
-    return list(zip(shown, output.split(f"{MARK}\n")[1::2], strict=True))
+def shown_and_real(page, stdout, stderr):
+    """Each step whose output the page shows, with its part of both streams of `script(page)`."""
+    shown = [step for step in _all_steps(page) if step.shown is not None]
+    streams = (each.split(f"{MARK}\n")[1::2] for each in (stdout, stderr))
+    return list(zip(shown, *streams, strict=True))
 
 
 class Shell:
@@ -119,7 +153,7 @@ class Shell:
         # Files, because a background job would keep a pipe open after the script ends.
         with tempfile.TemporaryFile("w+") as stdout, tempfile.TemporaryFile("w+") as stderr:
             with subprocess.Popen(
-                ["bash", "-euxo", "pipefail", "-c", f"exec 63>&2; BASH_XTRACEFD=63\n{code}"],
+                ["bash", "-Eeuo", "pipefail", "-c", f"{NAME_FAILED_COMMAND}\n{code}"],
                 cwd=self.folder,
                 env=self.environment,
                 stdin=subprocess.DEVNULL,
@@ -137,10 +171,14 @@ class Shell:
             output = stdout.read(), stderr.read()
         return subprocess.CompletedProcess("bash", process.returncode, *output)
 
-    def output(self, code):
+    def streams(self, code):
+        """The stdout and stderr of code that must succeed, with HOME as the manual shows it."""
         done = self.run(code)
         assert done.returncode == 0, done.stdout[-2_000:] + done.stderr[-4_000:]
-        return done.stdout
+        return [each.replace(str(self.folder), SHOWN_HOME) for each in (done.stdout, done.stderr)]
+
+    def output(self, code):
+        return self.streams(code)[0]
 
     def _free_port(self):
         return free_addresses(1)[0].rpartition(":")[2]

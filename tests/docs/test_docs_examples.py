@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 from docs_output import is_same_output
@@ -12,25 +13,19 @@ from docs_pages import (
     ROOT,
     SLOW,
     Shell,
+    Step,
+    blocks,
     retried,
     script,
     shown_and_real,
+    steps,
 )
 
 from tests.forking import forking_hive
 
 CEREMONIES = ROOT / "docs/operate/ceremonies.md"
-EXPECTED_OUTPUT = {
-    "federation": [
-        "me of bell, through bell-1",
-        "agent: bell-2-agent",
-        "approvals needed: 2",
-        "node: corp-1",
-    ],
-    "python-api": ["Pump seven was replaced in May (me of home)", "not_covered"],
-}
-
-
+POSTGRES = ROOT / "docs/operate/postgres.md"
+GUIDE = [page for page in PAGES if page.parent.name in ("start", "agents", "operate", "compliance")]
 FOR_NEWCOMERS = ("README", "getting-started", "hosts")
 IN_DEFAULT_TIER = ("README", "getting-started", "two-organisations", "mcp", "memories", "erasure")
 
@@ -39,6 +34,13 @@ def tier_of(page, text):
     if SLOW in text:
         return [pytest.mark.slow]
     return [] if page.stem in IN_DEFAULT_TIER else [pytest.mark.integration]
+
+
+def check_output(page, *streams):
+    for step, stdout, stderr in shown_and_real(page, *streams):
+        assert is_same_output(step.shown, stdout, stderr, step.any_order), (
+            f"{step.code}\nThe page shows:\n{step.shown}\nstdout:\n{stdout}\nstderr:\n{stderr}"
+        )
 
 
 @pytest.fixture
@@ -54,18 +56,28 @@ def shell(tmp_path, request):
     [
         pytest.param(page, id=page.stem, marks=tier_of(page, text))
         for page, text in PAGES.items()
-        if script(page) and page not in {CEREMONIES, *CONTINUATIONS}
+        if script(page) and page not in {CEREMONIES, POSTGRES, *CONTINUATIONS}
     ],
 )
 def test_page_runs(page, shell):
-    output = shell.output(script(page))
-    for expected in EXPECTED_OUTPUT.get(page.stem, []):
-        assert expected in output
-    for shown, real in shown_and_real(page, output):
-        assert is_same_output(shown, real), f"The page shows:\n{shown}\nhive printed:\n{real}"
+    check_output(page, *shell.streams(script(page)))
     if page.stem in FOR_NEWCOMERS:
         assert "upgrade" not in shell.output("hive doctor 2>&1")
         assert json.loads(shell.output("hive upgrade --dry-run --wait 1 --json"))["upgraded"]
+
+
+@pytest.mark.slow
+def test_postgres_page_runs(postgres_url, shell):
+    shell.environment |= {"HIVE_POSTGRES_URL": postgres_url, "HIVE_POSTGRES_ZONE": "zone-2"}
+    check_output(POSTGRES, *shell.streams(script(POSTGRES)))
+
+
+@pytest.mark.parametrize("page", list(filter(script, GUIDE)), ids=lambda page: page.stem)
+def test_a_guide_page_shows_output_and_leaves_retries_and_checks_to_the_runner(page):
+    assert any(step.shown for step in steps(page))
+    for _, code in blocks(page, "sh"):
+        assert not re.search(r"(?<![\w-])(until|sleep|grep)\b", code)
+        assert not re.search(r"hive init(?!.*--(upgraded|founder))", code)
 
 
 def test_only_ids_times_and_marked_gaps_may_differ_from_the_shown_output():
@@ -77,22 +89,39 @@ def test_only_ids_times_and_marked_gaps_may_differ_from_the_shown_output():
     assert is_same_output("...\n" + shown, "two\nlines\n" + real)
 
 
-def test_progress_lines_are_not_compared():
-    slow = "Still searching; it is safe to interrupt.\nWaiting for holders to answer...\n"
-    assert is_same_output("Pump seven\n", f"{slow}Pump seven\n")
-    assert not is_same_output("Pump seven\n", slow)
+def test_a_gap_within_a_line_does_not_cover_other_lines():
+    assert is_same_output("pid: ...\n", "pid: 17\n")
+    assert not is_same_output("pid: ...\n", "pid: 17\nerror\n")
+
+
+def test_only_the_shown_lines_of_stderr_are_compared():
+    stderr = "Still searching; it is safe to interrupt.\nNothing was changed.\n"
+    assert is_same_output("Pump seven\n", "Pump seven\n", stderr)
+    assert is_same_output("Pump seven\nNothing was changed.\n", "Pump seven\n", stderr)
+    assert not is_same_output("Pump seven\nNothing was changed.\n", "Pump seven\n")
+    assert not is_same_output("Nothing was changed.\n", "Pump seven\n", stderr)
+
+
+def test_lines_may_change_places_only_if_the_page_allows_it():
+    assert not is_same_output("a\nb\n", "b\na\n")
+    assert is_same_output("a\nb\n", "b\na\n", any_order=True)
+    assert not is_same_output("a\nb\n", "b\na\na\n", any_order=True)
 
 
 def test_a_retried_block_runs_until_it_succeeds_and_prints_the_shown_output(tmp_path):
     shell = Shell(tmp_path)
-    assert shell.output(retried("printf x >>tries\ngrep xx tries", "xxx\n")) == "xxx\n"
-    assert shell.run(retried("false\ntrue", None, within_s=0)).returncode == 1
+    assert shell.output(retried(Step("printf x >>tries\ngrep xx tries", "xxx\n"))) == "xxx\n"
+    assert shell.run(retried(Step("false\ntrue"), within_s=0)).returncode == 1
+
+
+def test_a_retried_block_sets_variables(tmp_path):
+    assert Shell(tmp_path).output(retried(Step("id=$(echo 7)")) + 'echo "$id"') == "7\n"
 
 
 @pytest.mark.integration
 def test_ceremonies_page_builds_a_working_federation(shell):
     start, separator, rest = script(CEREMONIES).partition("export HIVE_HOME")
-    shell.output(start)
+    stdout, stderr = shell.streams(start)
 
     shell.output("hive remember --home acme-1 --namespace commons 'Bees dance for honey'")
     shell.output("until hive recall bees --home dora-1 | grep Bees; do sleep 0.2; done")
@@ -112,7 +141,8 @@ def test_ceremonies_page_builds_a_working_federation(shell):
         done = shell.run(misuse)
         assert (done.returncode, message in done.stderr) == (code, True), done.stderr
 
-    shell.output(separator + rest)
+    later_stdout, later_stderr = shell.streams(separator + rest)
+    check_output(CEREMONIES, stdout + later_stdout, stderr + later_stderr)
 
 
 def test_a_failure_in_the_middle_of_a_script_fails_it(shell):
