@@ -5,6 +5,7 @@ fail when a dependency is undeclared or its newest allowed version does not work
 """
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -18,6 +19,7 @@ import trio
 from mcp import Client, StdioServerParameters
 
 from hive.search.embedders.static import StaticEmbedder
+from tests.docs.docs_pages import Shell, Step, retried
 
 pytestmark = pytest.mark.slow
 
@@ -27,11 +29,15 @@ PACKAGES = {"hive": "hive", "cli": "hive/cli", "simulations": "hive/simulations"
 NOT_SHIPPED = ("simulations/results/", "hive/client/pyproject")
 
 
-def run(*command, cwd=None):
+def completed(*command, cwd=None):
     env = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
     done = subprocess.run(command, cwd=cwd, env=env, capture_output=True, text=True, timeout=900)
     assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+    return done
+
+
+def run(*command, cwd=None):
+    return completed(*command, cwd=cwd).stdout
 
 
 @pytest.fixture(scope="module")
@@ -86,14 +92,19 @@ def test_wheel_holds_every_source_and_data_file(repository, wheel):
 
 def test_demo_passes_from_a_wheel_and_keeps_a_working_federation(install, wheel, tmp_path):
     hive, kept = install(wheel), tmp_path / "kept"
-    run(hive, "demo", "--keep", kept, cwd=tmp_path)
+    told = completed(hive, "demo", "--keep", kept, cwd=tmp_path).stderr
     homes = list(kept.glob("*-[12]"))
     with ExitStack() as stack:
         for home in homes:
             stack.callback(run, hive, "down", "--home", home)
         assert len(homes) == 6
-        hits = run(hive, "recall", "temporary directory", "--home", kept / "corp-1", cwd=tmp_path)
-        assert "temporary" in hits.lower()
+        *suggested, recall = re.findall(r"(?m)^  (hive .*)", told)
+        shell = Shell(tmp_path, str(hive.parent))
+        for command in suggested:
+            shell.output(retried(Step(command)))
+        hits = shell.output(retried(Step(recall, "...\nPump seven was replaced in May\n...")))
+        assert "Pump seven" in hits
+        assert "weak match" not in hits
 
 
 @pytest.mark.release

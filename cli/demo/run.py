@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -34,9 +35,9 @@ from .summary import as_data, as_text
 TEXT_COUNT: Final = 3_000
 NEXT_STEPS: Final = """
 Next, with `hive` on your PATH (after the README's installation: source .venv/bin/activate):
-  hive init                                         # a memory of your own
+  hive init --upgraded                              # a memory of your own
   hive remember "Pump seven was replaced in May"
-  hive recall "which pump is new?"
+  hive recall "when was pump seven replaced?"
   hive demo --keep federation                       # this federation, left running"""
 
 
@@ -111,15 +112,16 @@ def _folder(keep: Path | None) -> Iterator[Path]:
 
 
 def _print_usage(stage: Stage, federation: Federation) -> None:
-    homes = " ".join(str(member.home) for member in federation)
+    homes = {member.name: shlex.quote(str(member.home)) for member in federation}
+    pumps = "--namespace commons/pumps"
     stage.console.print("\nThe federation is still running. Try:")
     for line in (
-        f"hive status --home {federation['bell-2'].home}",
-        f"hive peers --home {federation['bell-2'].home}",
-        f'hive recall "temporary directory" --home {federation["corp-1"].home}',
-        f'hive remember "otters hold hands" --namespace commons --home {federation["acme-1"].home}',
+        f"hive status --home {homes['bell-2']}",
+        f"hive peers --home {homes['bell-2']}",
+        f'hive remember "Pump seven was replaced in May" {pumps} --home {homes["acme-1"]}',
+        f'hive recall "when was pump seven replaced?" {pumps} --home {homes["corp-1"]}',
     ):
         stage.console.print(f"  {line}", markup=False, soft_wrap=True)
     stage.console.print("Stop it:")
-    line = f"  for home in {homes}; do hive down --home $home; done"
+    line = f'  for home in {" ".join(homes.values())}; do hive down --home "$home"; done'
     stage.console.print(line, markup=False, soft_wrap=True)

@@ -15,6 +15,7 @@ import pytest
 
 from cli.demo import attacking, crashing, joining, run
 from cli.demo.corpus import texts
+from cli.demo.run import NEXT_STEPS
 from cli.demo.stage import Stage, percentile, require
 from cli.demo.summary import as_data, as_text
 from hive.node.home import initialise
@@ -22,6 +23,18 @@ from hive.testbed import loopback
 from hive.testbed.federation import Federation
 from hive.testbed.loopback import free_addresses
 from hive.testbed.member import DemoFailed, Member
+from tests.docs.docs_pages import Shell
+from tests.forking import forking_hive
+
+
+def test_the_suggested_commands_give_a_strong_match_on_the_current_formats(tmp_path):
+    *commands, _demo = (line for line in NEXT_STEPS.splitlines() if line.startswith("  hive "))
+    shell = Shell(tmp_path, str(forking_hive().parent))
+    printed = "".join(shell.streams("\n".join(commands)))
+    assert "Pump seven was replaced in May" in printed
+    assert "weak match" not in printed
+    assert "may not know" not in printed
+    assert "hive upgrade" not in printed
 
 
 @pytest.mark.parametrize(
