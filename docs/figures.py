@@ -50,10 +50,16 @@ def _saved_values(path: Path) -> dict[str, Any]:
             figure["value"],
             figure["goal"],
         )
-    for name, nested in list(values.items()):
+    return _flattened(values)
+
+
+def _flattened(values: dict[str, Any]) -> dict[str, Any]:
+    """Adds nested values under their keys joined by spaces."""
+    flat = dict(values)
+    for name, nested in values.items():
         if isinstance(nested, dict):
-            values |= {f"{name} {key}": value for key, value in nested.items()}
-    return values
+            flat |= {f"{name} {key}": value for key, value in _flattened(nested).items()}
+    return flat
 
 
 def tables() -> list[dict[str, Any]]:

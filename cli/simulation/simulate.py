@@ -188,6 +188,9 @@ def fleet(
     Cells start converged and communicate through super-peer rings; the governance log is not
     simulated. The exit code is 1 if a ring did not form, a running peer was declared dead or, in
     runs of 40 seconds or more, a delta was missed.
+
+    The layout and the few writes are fixed. For delivery times in your own federation, run a
+    scenario with `--set level=fleet`.
     """
     expect_rows(rows)
     roster, runs, objects = (
@@ -207,6 +210,7 @@ def fleet(
         mode=objects.Mode(manner["mode"]),
         checkpoint=manner["checkpoint"],
     )
+    runs.require_room(config, how, module("sweeps.capacity").memory_bytes())
     with bar("peer-seconds", peers * seconds) as advance:
         report = runs.run_fleet(config, seed, seconds, how, on_progress=advance)
     if rows is not None:

@@ -1,1 +1,5 @@
-"""Large runs of whole peers, spread over worker processes."""
+"""Many whole peers in cells that start formed.
+
+`world` runs scenario files. `simulation` runs the fixed workload of `hive simulate fleet`, with
+less memory for each peer and over several processes.
+"""

@@ -91,6 +91,8 @@ class FleetReport:
         if self.is_apart:
             rings = f"isolated cells, {self.peers_at_once} peers at a time"
         missed = "were in flight at the end" if self.is_cut_short else "missed"
+        near = _deliveries_text(self.delivered_count, self.delivery_p50_ms, self.delivery_p99_ms)
+        far = _deliveries_text(self.across_count, self.across_p50_ms, self.across_p99_ms)
         return "\n".join(
             [
                 f"{self.peer_count} full peers, {self.seconds} virtual seconds, seed {self.seed}, "
@@ -104,13 +106,15 @@ class FleetReport:
                 f"{self.written_count} of {self.author_count} deltas written, {self.missed_count} "
                 f"deliveries {missed}, {self.repaired_count} by reconciliation; "
                 f"{self.false_death_count} false deaths",
-                f"in the cell {self.delivered_count}, p50 {self.delivery_p50_ms:.1f} ms, "
-                f"p99 {self.delivery_p99_ms:.1f} ms",
-                f"across cells {self.across_count}, p50 {self.across_p50_ms:.1f} ms, p99 "
-                f"{self.across_p99_ms:.1f} ms; {self.unasked_count} unsolicited",
+                f"in the cell {near}",
+                f"across cells {far}; {self.unasked_count} unsolicited",
                 f"history {self.digest}",
             ]
         )
+
+
+def _deliveries_text(count: int, p50_ms: float, p99_ms: float) -> str:
+    return f"{count}, p50 {p50_ms:.1f} ms, p99 {p99_ms:.1f} ms" if count else "0"
 
 
 def report_of(

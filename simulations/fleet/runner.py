@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
+from typing import Final
 
 from hive.errors import ConfigError, StateError
 from hive.wire.clock import SECOND_US
@@ -23,6 +24,9 @@ from .message_modes import Mode
 from .report import FleetReport, report_of
 from .roster import FleetConfig
 from .shards import FleetPart, Shard, ShardResult, lookahead_us, run_share, split
+
+PEER_BYTES: Final = 180_000
+"""The measured memory of one peer."""
 
 Progress = Callable[[int], object]
 """A callback that receives the number of peer-seconds simulated since its last call."""
@@ -52,6 +56,23 @@ class RunOptions:
             )
 
 
+def _peers_at_once(config: FleetConfig, options: RunOptions) -> int:
+    held = -(-options.portion_peers // config.cell_size) * config.cell_size
+    return min(config.peer_count, options.worker_count * held) if held else config.peer_count
+
+
+def require_room(config: FleetConfig, options: RunOptions, memory_bytes: int) -> None:
+    """Raises `ConfigError` unless the peers that run at the same time fit in this much memory."""
+    count = _peers_at_once(config, options)
+    if count * PEER_BYTES > memory_bytes:
+        raise ConfigError(
+            f"{count:,} peers need about {count * PEER_BYTES / 1e9:,.1f} GB of memory, and this "
+            f"machine has {memory_bytes / 1e9:,.1f} GB",
+            hint=f"isolate the cells with --apart {config.cell_size}, "
+            "or use `hive simulate kernel`",
+        )
+
+
 def run_fleet(
     config: FleetConfig,
     seed: int,
@@ -64,8 +85,6 @@ def run_fleet(
     config = replace(config, is_apart=options.portion_peers > 0)
     if config.is_apart:
         shares, results = _run_apart(config, (seed, seconds), options, on_progress)
-        held = -(-options.portion_peers // config.cell_size) * config.cell_size
-        at_once = min(config.peer_count, options.worker_count * held)
     else:
         cells = split(config, options.worker_count)
         shares = [Shard(config, seed, seconds, options.mode, at, c) for at, c in enumerate(cells)]
@@ -75,7 +94,7 @@ def run_fleet(
             raise StateError(
                 f"seed {seed}: {error}", hint="use fewer peers to reduce memory use"
             ) from None
-        at_once = config.peer_count
+    at_once = _peers_at_once(config, options)
     wall_s = time.perf_counter() - began
     return report_of(shares[0], results, options.worker_count, at_once, wall_s)
 

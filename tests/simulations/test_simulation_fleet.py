@@ -134,6 +134,17 @@ def test_a_fleet_whose_cells_talk_has_no_checkpoint(tmp_path: Path) -> None:
         RunOptions(checkpoint=tmp_path / "fleet.jsonl")
 
 
+def test_a_fleet_that_exceeds_the_memory_is_refused_unless_its_cells_run_apart() -> None:
+    config = FleetConfig(peer_count=100_000)
+    with pytest.raises(ConfigError, match="100,000 peers need about"):
+        runner.require_room(config, RunOptions(), 10**9)
+    runner.require_room(config, RunOptions(portion_peers=125), 10**9)
+
+
+def test_no_delivery_time_is_printed_without_a_delivery() -> None:
+    assert "p50" not in run_fleet(FleetConfig(peer_count=2, cell_size=2), 1, 1).text()
+
+
 class Dying:
     """A part of the world whose process ends in its second window."""
 
