@@ -34,6 +34,7 @@ HOST: Final = "corp"
 SHORT_LIFE_MS: Final = 2_500
 LONG_LIFE_MS: Final = 3_600_000
 VERDICT_S: Final = PATIENCE_S
+RESEND_S: Final = 10.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,13 +82,20 @@ async def _attack(stage: Stage, federation: Federation) -> None:
         stage.say(f"corp-rogue, enrolled by invite, is connected to {VICTIM}")
         lasting = puppet(issuer, key, "rogue", COMMONS, LONG_LIFE_MS)
         brief = puppet(issuer, key, "brief", COMMONS, SHORT_LIFE_MS)
-        intruder.show_records(lasting.record, brief.record)
         first = _of(intruder, brief, f"{COMMONS}/rogue", "said while the agent's record was valid")
-        intruder.send(first)
-        await _until_held(victim, first)
+
+        def send_control() -> None:
+            intruder.show_records(lasting.record, brief.record)
+            intruder.send(first)
+
+        if not await _send_until(send_control, lambda: victim.held(first.id.hex()) is not None):
+            raise victim.failure("did not admit the intruder's control delta")
         stage.good("control: a valid delta is admitted before its agent's record expires")
         await _until_expired(brief)
-        for attack in _attacks(federation, intruder, lasting, brief, first):
+        attacks = await trio.to_thread.run_sync(
+            _attacks, federation, intruder, lasting, brief, first
+        )
+        for attack in attacks:
             await _try(stage, federation, intruder, attack)
         health = next(
             each["health_permille"]
@@ -169,14 +177,19 @@ def _other_federation(federation: Federation) -> FederationId:
     return founded.state.federation
 
 
-async def _until_held(victim: Member, delta: Delta) -> None:
-    async def is_held() -> bool:
-        return await trio.to_thread.run_sync(victim.held, delta.id.hex()) is not None
+async def _send_until(send: Callable[[], None], has_arrived: Callable[[], bool]) -> bool:
+    """Repeats `send` until its frames have arrived. Returns False after `VERDICT_S`.
 
+    On a busy machine the victim can declare the intruder dead and close the stream. The frames in
+    it are lost, and replication does not repeat them, because they are in no store.
+    """
     with trio.move_on_after(VERDICT_S):
-        await until(is_held)
-        return
-    raise victim.failure("did not admit the intruder's control delta")
+        while True:
+            send()
+            with trio.move_on_after(RESEND_S):
+                await until(partial(trio.to_thread.run_sync, has_arrived))
+                return True
+    return False
 
 
 async def _until_expired(brief: Puppet) -> None:
@@ -186,22 +199,20 @@ async def _until_expired(brief: Puppet) -> None:
 
 
 async def _try(stage: Stage, federation: Federation, intruder: Intruder, attack: Attack) -> None:
-    """Sends one hand-made delta; the victim's counter for the reason must rise by one."""
+    """Sends one hand-made delta; the victim's counter for the expected reason must rise.
+
+    Other counters may rise too, such as `no_session` while the intruder reconnects.
+    """
     victim = federation[VICTIM]
     step = REASONS[attack.reason].step
     before, rows = _refused(victim), victim.call("status")["store"]["last_row"]
     delta = attack.make()
-    intruder.send(delta)
 
-    async def is_judged() -> bool:
-        return await trio.to_thread.run_sync(_refused, victim) != before
+    def risen() -> list[str]:
+        return [code for code, count in _refused(victim).items() if count > before[code]]
 
-    with trio.move_on_after(VERDICT_S):
-        await until(is_judged)
-    after_it = _refused(victim)
-    risen = {code: count - before[code] for code, count in after_it.items() if count > before[code]}
-    if risen != {attack.reason: 1}:
-        raise victim.failure(f"answered {attack.name!r} with {risen or 'silence'}")
+    if not await _send_until(partial(intruder.send, delta), lambda: attack.reason in risen()):
+        raise victim.failure(f"answered {attack.name!r} with {risen() or 'silence'}")
     grown = victim.call("status")["store"]["last_row"] - rows
     holders = [member.name for member in federation if member.held(delta.id.hex()) is not None]
     require(not grown and not holders, f"{attack.name}: stored by {holders or VICTIM}")

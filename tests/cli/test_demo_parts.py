@@ -12,6 +12,7 @@ import sys
 from pathlib import Path
 
 import pytest
+import trio
 
 from cli.demo import attacking, crashing, joining, run
 from cli.demo.corpus import texts
@@ -123,6 +124,14 @@ def test_failure_exits_1_and_leaves_no_folder(
     said = json.loads(capsys.readouterr().out)
     assert (said["is_good"], said["failure"]) == (False, "the founders fell out")
     assert list(tmp_path.iterdir()) == []
+
+
+def test_a_lost_attack_is_sent_again_until_the_deadline(monkeypatch):
+    monkeypatch.setattr(attacking, "RESEND_S", 0.05)
+    sent = []
+    assert trio.run(attacking._send_until, lambda: sent.append("frame"), lambda: len(sent) >= 2)
+    monkeypatch.setattr(attacking, "VERDICT_S", 0.1)
+    assert not trio.run(attacking._send_until, lambda: None, lambda: False)
 
 
 def test_each_attack_is_refused_by_a_different_ingress_step() -> None:
