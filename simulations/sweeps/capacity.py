@@ -21,7 +21,7 @@ NODE_BYTES: Final = {"peers": 300_000, "fleet": 600_000}
 CONTACT_BYTES: Final = {"peers": 10_000, "fleet": 5_000}
 """For each other node that a node knows."""
 DHT_CONTACT_COUNT: Final = 300
-COPY_BYTES: Final = 4_000
+COPY_BYTES: Final = 6_000
 """For one memory at one holder."""
 FAULT_BYTES: Final = 1_000
 CONTAINER_LIMITS: Final = (
