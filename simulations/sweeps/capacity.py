@@ -23,6 +23,8 @@ CONTACT_BYTES: Final = {"peers": 10_000, "fleet": 5_000}
 DHT_CONTACT_COUNT: Final = 300
 COPY_BYTES: Final = 6_000
 """For one memory at one holder."""
+AGENT_BYTES: Final = 1_000
+"""For one agent of `[agents]` at one node."""
 FAULT_BYTES: Final = 1_000
 CONTAINER_LIMITS: Final = (
     Path("/sys/fs/cgroup/memory.max"),
@@ -75,7 +77,8 @@ def _workload_bytes(scenario: Scenario) -> int:
     private_holder_count = sum(size * size for size in sizes) / world.nodes
     copy_count = shared_count * world.nodes + private_count * private_holder_count
     fault_count = sum(event.per_hour for event in scenario.events) * world.nodes * inject_s / 3_600
-    return round(copy_count * COPY_BYTES + fault_count * FAULT_BYTES)
+    agent_bytes = agents.population * world.nodes * AGENT_BYTES
+    return round(copy_count * COPY_BYTES + agent_bytes + fault_count * FAULT_BYTES)
 
 
 def _alternative(scenario: Scenario, room: int) -> str:
