@@ -52,7 +52,8 @@ def at_most(session: Session, flag: str, value: int, limit_flag: str, limit: int
     return min(value, limit)
 
 
-def warn_of_ignored_settings(scenario: str, grid: Sequence[tuple[str, tuple[str, ...]]]) -> None:
+def warn_of_settings(scenario: str, grid: Sequence[tuple[str, tuple[str, ...]]]) -> None:
+    """Warns of settings that have no effect, or that make the figures misleading."""
     parser, keys = module("sweeps.scenario"), [key for key, _ in grid]
     base, cells = parser.load(scenario), product(*(values for _, values in grid))
     chosen = [parser.with_settings(base, dict(zip(keys, cell, strict=True))) for cell in cells]
@@ -60,6 +61,9 @@ def warn_of_ignored_settings(scenario: str, grid: Sequence[tuple[str, tuple[str,
         parser.require_effect(keys, chosen)
     except ConfigError as error:
         warn(f"{error}; {error.hint}")
+    warnings_of = module("sweeps.plausibility").warnings_of
+    for warning in dict.fromkeys(text for each in chosen for text in warnings_of(each)):
+        warn(warning)
 
 
 seed_option: Final = click.option(

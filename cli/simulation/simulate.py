@@ -29,7 +29,7 @@ from .options import (
     rows_option,
     seed_option,
     set_option,
-    warn_of_ignored_settings,
+    warn_of_settings,
     workers_option,
 )
 from .reports import compare, grid_of, measure, report
@@ -74,7 +74,7 @@ def run(
     parser, trials = module("sweeps.scenario"), module("sweeps.trial")
     single = {key: values[0] for key, values in grid_of(settings, is_single=True)}
     chosen = parser.with_settings(parser.load(scenario), single)
-    warn_of_ignored_settings(scenario, [(key, (value,)) for key, value in single.items()])
+    warn_of_settings(scenario, [(key, (value,)) for key, value in single.items()])
     case = trials.case_of(chosen, seed)
     if case_file is not None:
         expect_case(case_file)

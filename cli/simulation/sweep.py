@@ -19,7 +19,7 @@ from .options import (
     module,
     require_coverage_option,
     set_option,
-    warn_of_ignored_settings,
+    warn_of_settings,
     workers_option,
 )
 from .reports import grid_of, range_of, write_report, written_text
@@ -100,7 +100,7 @@ def sweep(
     if scheduler and engine == "dask":
         warn_ignored("with --scheduler: the sweep uses all of its workers", "--workers")
     sweeps, grid = module("sweeps.sweep"), grid_of(settings)
-    warn_of_ignored_settings(scenario, grid)
+    warn_of_settings(scenario, grid)
     config = sweeps.SweepConfig(
         **range_of(seeds), grid=grid, worker_count=workers, twice_every=twice_every
     )

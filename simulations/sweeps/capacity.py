@@ -86,4 +86,5 @@ def _alternative(scenario: Scenario, room: int) -> str:
         return "run it as a fleet, with --set level=fleet"
     if PROCESS_BYTES + _network_bytes(scenario, "fleet") <= room:
         return "every level stores each write: use fewer writes, or a shorter phases.inject_s"
-    return "use level=fleet with fewer nodes or more cells, or else `hive simulate kernel`"
+    level = "" if scenario.world.level == "fleet" else "level=fleet with "
+    return f"use {level}fewer nodes or more cells, or else `hive simulate kernel`"

@@ -545,7 +545,7 @@ def _with_matrix(file: _File, scenario: Scenario, folder: Path) -> Scenario:
         try:
             source, table = world.matrix, decode(table, (folder / table).read_bytes())
         except ConfigError as error:
-            raise file.wrong(str(error), "world", "matrix", hint="save it as UTF-8") from None
+            raise file.wrong(str(error), "world", "matrix", hint="save it as UTF-8 CSV") from None
         except (OSError, ValueError):
             said, hint = f"no matrix file {table}", f"put it in {folder} or use an absolute path"
             raise file.wrong(said, "world", "matrix", hint=hint) from None
@@ -608,6 +608,9 @@ def with_settings(scenario: Scenario, settings: Mapping[str, str]) -> Scenario:
     for key, value in settings.items():
         section, leaf = _place_of(key)
         _table_at(data, section)[leaf] = _value(value)
+    for event, table in zip(scenario.events, data.get("events", ()), strict=True):
+        if event.per_hour and table["per_hour"] == 0:
+            table["share"] = 0  # without a rate, the event would hit all of its nodes at once
     if ("world", "org_sizes") not in map(_place_of, settings):
         data["world"]["org_sizes"] = _scaled(scenario.world.org_sizes, data["world"]["nodes"])
     changed = of_plain(data, scenario.name, Path())

@@ -89,6 +89,8 @@ FEDERATION_COUNT: Final = 8
 
 SPARE_IDENTITY_COUNT: Final = 8
 """Room in a node quota for the new identities that nodes get after disk faults."""
+START_GAP_US: Final = SECOND_US // 10
+"""The time between the starts of two peers."""
 SEED_END: Final = 1 << 64
 
 _SEED_HINT: Final = "use an unsigned 64-bit integer"
@@ -241,7 +243,7 @@ def case_of(scenario: Scenario, seed: int) -> Case:
     key = _key(seed)
     scenario = with_drawn_shape(scenario, key)
     require_room(scenario)
-    world, phases = scenario.world, scenario.phases
+    world = scenario.world
     if scenario.clients.length:
         draw = draw_fault_script if scenario.clients.coordinated else draw_script
         draw = draw_revocation_script if scenario.clients.revocations else draw
@@ -249,14 +251,9 @@ def case_of(scenario: Scenario, seed: int) -> Case:
         draw = draw_capture_script if scenario.clients.captures else draw
         script = draw(key, scenario.clients)
         return Case(scenario=scenario, seed=seed, faults=(), deeds=(), script=script)
-    first = phases.warm_s * SECOND_US
-    last = first + phases.inject_s * SECOND_US
-    topology, issuers = topology_of(scenario, seed), org_numbers(world, key)
-    for place in places(world, key, topology):
-        topology.add(place)
-    scope = FaultScope(topology, world.nodes, first, last, tuple(issuers))
+    scope = fault_scope(scenario, seed)
     races = scenario.governance.races
-    planted = race_faults(race_of(key, races), world.nodes, last) if races else []
+    planted = race_faults(race_of(key, races), world.nodes, scope.until_us) if races else []
     planted += region_loss(scenario.agents, scope, seed)
     planted += planned_faults(key, scenario.events, scope, world.orgs)
     return Case(
@@ -268,11 +265,22 @@ def case_of(scenario: Scenario, seed: int) -> Case:
             scenario.users,
             world.orgs,
             world.nodes,
-            (first, last),
+            (scope.from_us, scope.until_us),
             bound=tuple(prefix for prefix, _ in scenario.residency),
-            issuers=issuers,
+            issuers=scope.orgs,
         ),
     )
+
+
+def fault_scope(scenario: Scenario, seed: int) -> FaultScope:
+    """The placed nodes that faults can hit, and the times of the inject phase."""
+    world, phases, key = scenario.world, scenario.phases, _key(seed)
+    from_us = phases.warm_s * SECOND_US
+    until_us = from_us + phases.inject_s * SECOND_US
+    topology = topology_of(scenario, seed)
+    for place in places(world, key, topology):
+        topology.add(place)
+    return FaultScope(topology, world.nodes, from_us, until_us, tuple(org_numbers(world, key)))
 
 
 def _key(seed: int) -> bytes:
@@ -492,7 +500,7 @@ class Trial:
             self.world.start_joined([x for x in self.world.nodes if x.number not in absent])
             return
         for node in self.world.nodes:
-            self._run_until(node.number * SECOND_US // 10)
+            self._run_until(node.number * START_GAP_US)
             if node.number not in absent:
                 earlier = [other for other in self.world.nodes[: node.number] if other.is_up]
                 known = [other.identity.endpoint for other in stream.sample(earlier, 3)]

@@ -12,7 +12,8 @@ from simulations.engine.measurements import Measurements, WriteResult, text_rows
 from simulations.nodes.runner import run_checked
 from simulations.peers.world.workload import Remember
 from simulations.sweeps import capacity
-from simulations.sweeps.scenario import load, parse, with_settings
+from simulations.sweeps.plausibility import warnings_of
+from simulations.sweeps.scenario import load, names, parse, with_settings
 from simulations.sweeps.shapes import first_nodes, org_numbers
 from simulations.sweeps.trial import Trial, case_of, parse_case, run
 from tests.simulations.tiny_world import simulate
@@ -110,6 +111,41 @@ def test_a_wrong_plan_is_refused_before_it_runs(text, said):
         case_of(parse(text, "test"), 0)
 
 
+@pytest.mark.parametrize("keys", [{"fault": "outage", "for_s": 5}, {"fault": "replacement"}])
+def test_setting_a_rate_to_zero_turns_the_event_off(keys):
+    scenario = parse(event(per_hour=60, **keys), "test")
+    assert case_of(scenario, 0).faults
+    assert not case_of(with_settings(scenario, {"events.1.per_hour": "0"}), 0).faults
+
+
+@pytest.mark.parametrize(
+    ("text", "said", "remedy"),
+    [
+        ("[world]\nnodes = 400", "warm_s to at least 55", {"warm_s": "55"}),
+        ("[world]\nnodes = 400", "take 40 s to start", {"level": "fleet"}),
+        ('[world]\nmatrix = "0 .1 .2\\n.1 0 .3\\n.2 .3 0"', "is 0.3 ms", {"matrix": ""}),
+        (event(fault="replacement", per_hour=0.05), "1 of 320 seeds", {"inject_s": "14400"}),
+        (event(fault="outage", per_hour=8, region="ap"), "1 of 10 seeds", {"events.1.share": "0"}),
+    ],
+)
+def test_a_misleading_plan_gets_a_warning(text, said, remedy):
+    scenario = parse(text, "test")
+    (warning,) = warnings_of(scenario)
+    assert said in warning
+    assert not list(warnings_of(with_settings(scenario, remedy)))
+
+
+def test_no_built_in_scenario_gets_a_warning():
+    assert not [warning for name in names() for warning in warnings_of(load(name))]
+
+
+def test_a_warning_does_not_stop_a_run_or_enter_its_json(tmp_path):
+    (tmp_path / "rare.toml").write_text(THREE + event(fault="replacement", per_hour=0.05))
+    result = simulate("run", tmp_path / "rare.toml", "--set", "nodes=1", "--json")
+    assert "event 1 (replacement) happens in only" in result.stderr
+    assert json.loads(result.stdout)["faults"] == {}
+
+
 def test_whole_nodes_name_what_they_cannot_model():
     with pytest.raises(ConfigError, match=r"cannot model users\.write_rate, protocol\.fanout$"):
         with_settings(load("life-cycle"), {"fanout": "3", "write_rate": "1"})
@@ -121,6 +157,7 @@ def test_whole_nodes_name_what_they_cannot_model():
         ({"nodes": "1200", "cells": "10"}, 1, "--set level=fleet"),
         ({"nodes": "900", "cells": "10"}, 1, "--set level=fleet"),
         ({"nodes": "90000"}, 1, "hive simulate kernel"),
+        ({"nodes": "90000", "level": "fleet"}, 1, "use fewer nodes"),
         ({"writes": "1000000000"}, 1, "fewer writes"),
         ({}, 100, "--workers"),
     ],

@@ -68,7 +68,7 @@ def planned_faults(
         if not event.share:
             continue
         stream = Stream(seed, f"event {number}")
-        nodes = sorted(stream.sample(nodes, max(1, round(event.share * len(nodes)))))
+        nodes = sorted(stream.sample(nodes, _selected_count(event, nodes)))
         from_us = scope.from_us + event.at_s * SECOND_US
         if not event.per_hour:
             yield from _faults(event, tuple(nodes), from_us, scope)
@@ -79,6 +79,16 @@ def planned_faults(
         first_us = from_us + gap_us * stream.below(MILLION) // MILLION
         for at_us in range(first_us, scope.until_us, gap_us):
             yield from _faults(event, (nodes[stream.below(len(nodes))],), at_us, scope)
+
+
+def expected_count(event: PlannedEvent, scope: FaultScope, orgs: Sequence[str]) -> float:
+    """The mean number of faults in one run, for an event with a rate."""
+    hours = (scope.until_us - scope.from_us - event.at_s * SECOND_US) / HOUR_US
+    return event.per_hour * hours * _selected_count(event, _matching(event, scope, orgs))
+
+
+def _selected_count(event: PlannedEvent, nodes: Sequence[int]) -> int:
+    return max(1, round(event.share * len(nodes))) if event.share and nodes else 0
 
 
 def _matching(event: PlannedEvent, scope: FaultScope, orgs: Sequence[str]) -> list[int]:
