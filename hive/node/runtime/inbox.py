@@ -76,6 +76,8 @@ REQUEST_LIFE_US: Final = {
 """For each governance request, the time after which its sender has given up or asked again."""
 COPY_DISTANCE_MAX: Final = 16
 """How many of a lane's newest events are searched for a copy of a request."""
+CLOSED_BACKLOG_COUNT_MAX: Final = 32
+"""The most frames of a closed stream that stay queued once its peer has connected again."""
 RELAYED_BYTES_MAX: Final = 32 * 1024 * 1024
 RELAYED_FRAME_BYTES_MIN: Final = 16 * 1024
 """A relayed frame counts as at least this size, so at most 2,048 are queued."""
@@ -209,7 +211,23 @@ class Inbox:
         for lane in (*self._relayed_by(event.peer), *consensus):
             while lane and lane.events:
                 self._append(key, *self._removed(lane, lane.events.popleft()))
-        self._append(key, event).barrier_count += 1
+        direct = self._append(key, event)
+        direct.barrier_count += 1
+        if isinstance(event, StreamOpened):
+            self._drop_old_backlog(direct)
+
+    def _drop_old_backlog(self, lane: _Lane) -> None:
+        """A reopened stream's leases wait behind the closed one's frames, so few of those stay.
+
+        A closing stream can always lose its last frames, and the peer now reconciles again.
+        """
+        tail = [lane.events.pop() for _ in range(len(lane.events) - CLOSED_BACKLOG_COUNT_MAX)]
+        for queued in reversed(tail):
+            if isinstance(queued[0], FrameReceived):
+                self._removed(lane, queued)
+                self.dropped_count += 1
+            else:
+                lane.events.append(queued)
 
     def _relayed_by(self, sender: PeerId) -> list[_Lane]:
         return [lane for lane in self._relayed if lane.key[0] == sender]

@@ -6,6 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hive.node.runtime.inbox import (
+    CLOSED_BACKLOG_COUNT_MAX,
     DATAGRAMS_OF_PEER_MAX,
     OWN_IN_A_ROW,
     QUESTION_LIFE_US,
@@ -137,7 +138,12 @@ def test_an_overloaded_node_drops_only_stale_discovery_requests() -> None:
     assert DiscoveryConfig().rto_max_us <= QUESTION_LIFE_US
 
 
-@given(st.lists(st.tuples(st.sampled_from([FLOODER, HONEST]), st.sampled_from("ofc"))))
+@given(
+    st.lists(
+        st.tuples(st.sampled_from([FLOODER, HONEST]), st.sampled_from("ofc")),
+        max_size=CLOSED_BACKLOG_COUNT_MAX,
+    )
+)
 def test_the_events_of_one_stream_keep_their_order_and_none_is_lost(
     said: list[tuple[PeerId, str]],
 ) -> None:
@@ -199,3 +205,16 @@ def test_expired_and_retransmitted_governance_requests_are_dropped() -> None:
         inbox.put(wanted)
     assert drained(inbox) == [wanted]
     assert inbox.bytes_count == 0
+
+
+def test_a_lease_does_not_wait_for_the_whole_backlog_of_a_replaced_stream() -> None:
+    inbox, lease = Inbox(), FrameReceived(HONEST, Read(1).to_body())
+    backlog = [FrameReceived(HONEST, number.to_bytes(2)) for number in range(1_000)]
+    for event in (*backlog, StreamClosed(HONEST)):
+        inbox.put(event)
+    assert len(inbox) == 1_001, "a peer that stays away cannot send them again"
+    inbox.put(StreamOpened(HONEST))
+    inbox.put(lease)
+    kept = backlog[:CLOSED_BACKLOG_COUNT_MAX]
+    assert drained(inbox) == [*kept, StreamClosed(HONEST), StreamOpened(HONEST), lease]
+    assert (len(inbox), inbox.bytes_count) == (0, 0)
