@@ -21,6 +21,7 @@ from hive.protocol.consensus.roster import RosterEntry
 from hive.protocol.membership.place import Place
 from hive.trust.records import NodeRecord
 from hive.wire.clock import SECOND_US
+from hive.wire.ids import PeerId
 
 START_US: Final = 10 * SECOND_US
 """How long a starting node has to find its peers before it warns about them."""
@@ -65,8 +66,13 @@ def _is_watching(node: Node) -> bool:
     return node.driver.datagrams is not None and not is_removed(node)
 
 
+def _has_live_link(node: Node, peer: PeerId) -> bool:
+    """The link to a frozen process stays open after failure detection has declared it dead."""
+    return node.network.is_connected(peer) and state_of(node, peer) != "dead"
+
+
 def _is_absent(node: Node, entry: RosterEntry, now_ms: int, *, is_voter: bool) -> bool:
-    if entry.is_removed or node.network.is_connected(entry.peer):
+    if entry.is_removed or _has_live_link(node, entry.peer):
         return False
     if (state := state_of(node, entry.peer)) in ("alive", "suspect"):
         return False
@@ -98,9 +104,7 @@ def lost_voters(node: Node) -> list[Voter]:
         each
         for each in log.voters
         if each.peer in log.configuration.electorate
-        and not (
-            log.is_voting if each.peer == node.own.peer else node.network.is_connected(each.peer)
-        )
+        and not (log.is_voting if each.peer == node.own.peer else _has_live_link(node, each.peer))
     ]
 
 

@@ -99,6 +99,18 @@ def test_a_lost_voter_is_reported_while_the_others_still_have_a_quorum(in_world)
         assert "voter_lost" not in await findings(world, "acme-2")
 
 
+def test_a_dead_voter_is_reported_although_its_link_is_still_open(in_world, monkeypatch):
+    @partial(in_world, setup=coordinate_with_three_voters)
+    async def _(world):
+        await world.crash("cora-1")
+        await world.advance(35)
+        with monkeypatch.context() as frozen:
+            frozen.setattr(type(world.node("acme-1").network), "is_connected", lambda *_: True)
+            found = await findings(world, "acme-1")
+        assert found["voter_lost"]["detail"] == "cora-1; 2 of 3 voters left"
+        assert found["nodes_absent"]["detail"] == "cora/cora-1"
+
+
 def test_a_nearly_full_quota_is_reported(in_world, monkeypatch):
     monkeypatch.setattr(fleet, "QUOTA_WARNING_PERCENT", 3)
 

@@ -25,9 +25,7 @@ class Diagnostics:
         epochs = "policy epochs and leases" if has_policies else view.epochs.name
         return {
             "step 7 (epochs and lease)": epochs,
-            "step 8 (freshness)": (
-                "statements from the issuers listed in the root, no governance log"
-            ),
+            "step 8 (freshness)": ("statements from the issuers listed in the root"),
             "step 12 (law)": "policies" if has_policies else core.access.rules.settings.name,
             "step 13 (durability)": view.durability.name,
             "time": "attested by admitting node",
