@@ -17,7 +17,7 @@ from .scenario import NODE_COUNT_MAX, Scenario
 from .shapes import org_numbers
 
 PROCESS_BYTES: Final = 90_000_000
-NODE_BYTES: Final = {"peers": 300_000, "fleet": 600_000}
+NODE_BYTES: Final = {"peers": 300_000, "fleet": 750_000}
 CONTACT_BYTES: Final = {"peers": 10_000, "fleet": 5_000}
 """For each other node that a node knows."""
 DHT_CONTACT_COUNT: Final = 300

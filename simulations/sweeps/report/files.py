@@ -159,6 +159,15 @@ def _fleet(documents: Sequence[Document]) -> tuple[str, str]:
     return result, "" if fleet.is_good else failure
 
 
+def _levels(documents: Sequence[Document]) -> tuple[str, str]:
+    (saved,) = documents
+    medians = (
+        f"{level} {number(saved[level]['delivery']['p50_ms'])} ms"
+        for level in ("real", "peers", "fleet")
+    )
+    return f"Delivery to all holders (p50): {', '.join(medians)}.", ""
+
+
 def _benchmark(documents: Sequence[Document]) -> tuple[str, str]:
     missed = sum(not each["goal_met"] for each in documents)
     runs = counted(len(documents), "run")
@@ -170,6 +179,7 @@ _KINDS: Final[tuple[tuple[set[str], str, Callable[[Sequence[Document]], tuple[st
     ({"scenario", "seed", "violations"}, "hive simulate run", _run),
     ({"rows", "findings"}, "hive simulate sweep", _sweep),
     ({"peer_count", "is_apart"}, "hive simulate fleet", _fleet),
+    ({"real", "peers", "fleet"}, "pytest tests/network/test_network_levels.py", _levels),
     ({"goal_met"}, "hive bench", _benchmark),
 )
 """The keys that identify each command's output."""
