@@ -276,6 +276,7 @@ class Assembly:
             seed,
             wanted=lambda: self.replication.disseminator,
             orgs_sought=lambda regions: self.replication.holder_links.orgs_sought(regions),
+            make_discovery=ports.make_discovery,
         )
         self.discovery = self.directories.main.discovery
         self.membership = MembershipService(

@@ -14,6 +14,7 @@ from hive.protocol.connections.providers import ProviderConfig
 from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.core import CustodyPort
 from hive.protocol.discovery.config import DiscoveryConfig
+from hive.protocol.discovery.kademlia import Discovery
 from hive.protocol.dissemination.config import DisseminationConfig
 from hive.protocol.erasure.expiry import ExpiryConfig
 from hive.protocol.erasure.receipts import Progress
@@ -95,3 +96,5 @@ class PeerPorts:
     """Whether a query waits for the search index to load or catch up. Long scans then slow down."""
     is_past_window: Callable[[str, int], bool] = lambda namespace, at_ms: False
     """Whether the offline window has ended, by that time, for others' entries in a namespace."""
+    make_discovery: Callable[..., Discovery] = Discovery
+    """Builds the machine of the global DHT. A simulated fleet supplies one without traffic."""

@@ -75,12 +75,13 @@ class Directories(Component):
         *,
         wanted: Callable[[], Wanted],
         orgs_sought: Callable[[tuple[str, ...]], tuple[Inception, ...]],
+        make_discovery: Callable[..., Discovery] = Discovery,
     ) -> None:
         super().__init__(core)
         self._handshakes, self._metering = handshakes, metering
         sets = [each for each in core.access.rules.region_sets("") if core.own.region in each]
         directories = [
-            Directory(core, config, handshakes, regions, seed, wanted, orgs_sought)
+            Directory(core, config, handshakes, regions, seed, wanted, orgs_sought, make_discovery)
             for regions in [(), *sets]
         ]
         self.by_tag = {each.scope.tag: each for each in directories}
@@ -150,6 +151,7 @@ class Directory:
         seed: bytes,
         wanted: Callable[[], Wanted],
         orgs_sought: Callable[[tuple[str, ...]], tuple[Inception, ...]],
+        make_discovery: Callable[..., Discovery] = Discovery,
     ) -> None:
         self._core = core
         self._handshakes = handshakes
@@ -160,7 +162,7 @@ class Directory:
         self.discovery = (
             ScopedDiscovery(*common, scope, self._contact)
             if regions
-            else Discovery(*common, self._contact)
+            else make_discovery(*common, self._contact)
         )
         self.providers = Providers(
             core, config.providers, handshakes, scope, self, wanted, orgs_sought

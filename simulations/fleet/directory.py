@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 from hive.protocol.discovery import events as ev
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.kademlia import Discovery
 from hive.protocol.discovery.records import SignedRecord, open_untrusted
-from hive.protocol.peer import Peer
 from hive.wire.clock import Now
 from hive.wire.ids import Inception
 
@@ -19,8 +17,8 @@ RecordTable: TypeAlias = dict[bytes, dict[Inception, ev.FoundRecord]]
 class TableDiscovery(Discovery):
     """A peer's access to the table. Partitions do not affect it, and records do not expire."""
 
-    def __init__(self, peer: Peer, config: DiscoveryConfig, records: RecordTable) -> None:
-        super().__init__(peer.core.own.peer, config, peer.handshakes.keys, peer.core.stream)
+    def __init__(self, records: RecordTable, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self._records = records
 
     def handle(self, event: ev.DiscoveryEvent, now: Now) -> list[ev.DiscoveryEffect]:

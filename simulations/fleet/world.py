@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 from hive.errors import ConfigError
@@ -17,7 +18,6 @@ from hive.protocol.config import PeerPorts
 from hive.protocol.membership.events import Joined
 from hive.protocol.membership.place import Place
 from hive.protocol.membership.view import View
-from hive.protocol.peer import Peer
 from hive.transport.datagrams.config import DatagramConfig
 
 from ..peers.world.nodes import Node
@@ -38,7 +38,6 @@ class FleetWorld(World):
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
         self.links = PlainLinks(self, DatagramConfig())
-        self.on_start.append(self._replace_dht)
         self._published: RecordTable = {}
         self._first_views: dict[int, View] = {}
         self._objects = Objects()
@@ -88,8 +87,8 @@ class FleetWorld(World):
         self.arm(node, peer.deadline)
 
     def _ports(self, node: Node) -> PeerPorts:
-        return replace(super()._ports(node), members=self._first_views.pop(node.number, None))
-
-    def _replace_dht(self, peer: Peer, node: Node) -> None:
-        table = TableDiscovery(peer, self._config.discovery, self._published)
-        peer.discovery = peer.directories.main.discovery = table
+        return replace(
+            super()._ports(node),
+            members=self._first_views.pop(node.number, None),
+            make_discovery=partial(TableDiscovery, self._published),
+        )
