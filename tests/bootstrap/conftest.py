@@ -76,7 +76,9 @@ class World:
             90,
         )
 
-    def start(self, options=""):
+    def start(self, options="", *, upgraded=True):
+        if upgraded:
+            options += " --upgraded"
         self.ask("acme", f"init --org acme --name acme-1 --listen {address()} {options}")
         self.up("acme")
 

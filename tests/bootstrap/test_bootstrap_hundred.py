@@ -28,7 +28,7 @@ def run(world, *lines):
 
 @pytest.fixture
 def hundred(world):
-    world.start("--upgraded")
+    world.start()
     world.ask("acme", "org export -o one.root")
     founded, records = read("one.root"), []
     for name in NAMES:

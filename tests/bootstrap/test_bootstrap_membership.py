@@ -57,7 +57,7 @@ def succeeds(world, home, line):
 
 @pytest.mark.integration
 def test_the_hint_of_an_unobtainable_assertion_works(world):
-    world.ask("acme", "init --org acme --region eu")
+    world.ask("acme", "init --upgraded --org acme --region eu")
     (warning,) = warnings_for(world, "acme", "acme/health")
     assert "hipaa=true, which no organisation" in warning
     world.ask("acme", "policy propose p.toml --approve")
@@ -110,7 +110,7 @@ def test_with_offline_keys_a_grant_takes_effect_at_the_issuers_renewal(world, tm
 
 @pytest.mark.slow
 def test_an_expelled_node_learns_it_after_a_restart_and_the_owners_forget_its_memories(world):
-    world.start()
+    world.start(upgraded=False)
     world.enrol("bell")
     join, fingerprint = world.apply("corp", "--share commons --share bell/joint", sponsor="bell")
     world.ask("acme", f"org approve corp --fingerprint {fingerprint}")
@@ -196,7 +196,6 @@ def test_certificates_and_reviews_name_a_former_member_instead_of_waiting_for_it
     world.settle()
     world.share("acme", "corp", "commons")
     world.share("corp", "acme", "commons")
-    succeeds(world, "acme", "upgrade --yes")
     theirs = world.ask("acme", "subject erase 'from corp' --yes")["case"]
     world.ask("acme", "org expel corp --yes")
     world.down("corp")

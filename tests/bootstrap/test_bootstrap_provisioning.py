@@ -30,7 +30,7 @@ def started(monkeypatch):
 
 @pytest.fixture
 def invited(world, started):
-    world.start("--upgraded")
+    world.start()
     world.ask("acme", "invite pod --writer --uses 2 --hours 1 -o pods.invite")
     return world
 

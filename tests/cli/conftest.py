@@ -47,5 +47,5 @@ def keyrings(tmp_path: Path) -> dict[str, FileKeyring]:
 def laptop(tmp_path: Path) -> Laptop:
     """An initialised single-node home."""
     laptop = Laptop(tmp_path / "home")
-    assert laptop.type("init").exit_code == 0
+    assert laptop.type("init", "--upgraded").exit_code == 0
     return laptop

@@ -65,7 +65,7 @@ def python(wheel, tmp_path_factory):
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
     home = tmp_path_factory.mktemp("node") / "home"
-    run(*HIVE, "init", "--home", home, "--listen", "127.0.0.1:0")
+    run(*HIVE, "init", "--upgraded", "--home", home, "--listen", "127.0.0.1:0")
     started = run(*HIVE, "up", "--detach", "--home", home, "--http", "127.0.0.1:0", "--json")
     yield home, json.loads(started)["http"]
     run(*HIVE, "down", "--home", home)
@@ -143,7 +143,7 @@ def test_adapters_on_two_nodes_lose_no_write_in_silence(python, tmp_path):
     one, two = tmp_path / "one", tmp_path / "two"
     first, second = free_addresses(2)
     try:
-        run(*HIVE, "init", "--home", one, "--org", "acme", "--listen", first, "--up")
+        run(*HIVE, "init", "--upgraded", "--home", one, "--org", "acme", "--listen", first, "--up")
         invite = run(*HIVE, "invite", "two", "--writer", "--home", one).strip()
         run(*HIVE, "join", invite, "--home", two, "--listen", second, "--up")
         run(python, Path(__file__).with_name("checks") / "two_nodes_checks.py", one, two)

@@ -63,7 +63,7 @@ class Space:
 @pytest.fixture(scope="module")
 def opened(tmp_path_factory):
     home = tmp_path_factory.mktemp("import") / "home"
-    run(home, "init")
+    run(home, "init", "--upgraded")
     with connect(home) as client:
         yield home, client
 
@@ -217,7 +217,7 @@ def test_a_jsonl_export_imports_again(space):
 
 @pytest.mark.integration
 def test_concurrent_commands_wait_for_the_store(tmp_path):
-    run(home := tmp_path / "home", "init")
+    run(home := tmp_path / "home", "init", "--upgraded")
     command = [sys.executable, "-m", "hive.cli", "remember", "--home", home]
     processes = [subprocess.Popen([*command, f"Fact {number}"]) for number in range(3)]
     assert [each.wait() for each in processes] == [0] * 3
@@ -225,7 +225,7 @@ def test_concurrent_commands_wait_for_the_store(tmp_path):
 
 
 def test_config_may_start_with_a_byte_order_mark(tmp_path):
-    run(home := tmp_path / "home", "init")
+    run(home := tmp_path / "home", "init", "--upgraded")
     (home / "config.toml").write_text((home / "config.toml").read_text(), "utf-8-sig")
     assert run(home, "log")["entries"] == []
 
@@ -237,7 +237,7 @@ def test_files_imported_by_the_release_are_repaired_not_duplicated(release, tmp_
     write("n/b.txt", "Shared.\n\nOwn.")
     write("n/c.jsonl", {"text": "Dated.", "source": "x", "created_at": "2024-05-01"})
     write("n/d.json", [{"text": "Raw."}])
-    for line in ("init", "import n", "import n/d.json"):
+    for line in ("init --upgraded", "import n", "import n/d.json"):
         release.hive(f"{line} --home h", cwd=tmp_path)
     (secret,) = (each for each in run("h", "log")["entries"] if "Secret" in each["text"])
     run("h", "forget", secret["id"])

@@ -33,10 +33,6 @@ def twenty(
                 done(f"governance enable --voter acme-1 {root}")
             made.start(*(made.first(org) for org in orgs[1:]))
             _await_nodes(made, has_log)
-            if has_log:
-                voter.call("upgrade")
-            else:
-                done(f"upgrade --yes {root}")
             for number in range(org_count, NODE_COUNT):
                 org = orgs[number % org_count]
                 made.start(made.invited(org, f"{org}-{number // org_count + 1}", writer=True))

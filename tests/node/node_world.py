@@ -18,12 +18,13 @@ from hive.api.service import Api
 from hive.custody.file import create_keyring
 from hive.custody.passphrase import make_unlock_file
 from hive.federation.cards import make_card, make_keys
-from hive.federation.ceremony import combine_ceremony, propose_founding, sign_ceremony
+from hive.federation.ceremony import propose_founding
 from hive.node import clocks
 from hive.node.first_node import initialise_member
 from hive.node.home import Home
 from hive.node.node import Node, running
 from hive.node.reporting.logs import Log
+from hive.testbed.federation import complete_founding
 from hive.testbed.loopback import free_addresses
 from hive.wire.clock import MonotonicUs, Now, WallUs
 
@@ -142,7 +143,12 @@ class Realm:
 
 
 def found(
-    folder: Path, orgs: tuple[str, ...] = ORGS, threshold: int = 2, node_quota: int = 64
+    folder: Path,
+    orgs: tuple[str, ...] = ORGS,
+    threshold: int = 2,
+    node_quota: int = 64,
+    *,
+    upgraded: bool = True,
 ) -> Realm:
     """A federation of these organisations with an m-of-n root."""
     now_ms = clocks.read().wall_us // 1_000
@@ -166,9 +172,8 @@ def found(
     proposal = propose_founding(
         cards, name="test", threshold=needed, now_ms=now_ms, freshness_threshold=needed
     )
-    signatures = [sign_ceremony(proposal, keyring) for keyring in rings]
     realm = Realm(folder)
-    realm.file.write_bytes(combine_ceremony(proposal, signatures, now_ms))
+    realm.file.write_bytes(complete_founding(proposal, rings, now_ms, upgraded=upgraded))
     return realm
 
 
@@ -229,16 +234,18 @@ async def federation(*homes: Home) -> AsyncIterator[list[Living]]:
 
 
 async def settled(nodes: list[Living]) -> None:
-    """Waits until all these nodes know each other and may write."""
+    """Waits until all these nodes know each other, may write, and have caught up."""
 
     def is_settled() -> bool:
         return all(
-            each.is_settled and len(each.node.peer.core.connected) >= len(nodes) - 1
+            each.is_settled
+            and len(each.node.peer.core.connected) >= len(nodes) - 1
+            and not each.node.networking.first_catch_up.is_pending()
             for each in nodes
         )
 
     try:
-        await until(is_settled, "everybody is connected and fresh")
+        await until(is_settled, "every node is connected, fresh and caught up")
     except AssertionError as error:
         raise AssertionError("; ".join(each.standing for each in nodes)) from error
 

@@ -44,7 +44,7 @@ def test_a_laptop_is_its_own_voter_and_its_log_verifies_offline(laptop, tmp_path
 
 def test_bad_charters_change_nothing(laptop, tmp_path):
     other, foreign, cut = Laptop(tmp_path / "other"), tmp_path / "foreign", tmp_path / "cut"
-    other.ask("init")
+    other.ask("init", "--upgraded")
     other.ask("governance", "enable", "-o", str(foreign))
     cut.write_bytes(foreign.read_bytes()[:200])
     for line, code, reason in (

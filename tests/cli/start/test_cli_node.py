@@ -34,7 +34,7 @@ def typed(home: Path, *words: str, folder: Path | None = None) -> subprocess.Com
 @pytest.fixture
 def home(tmp_path: Path) -> Iterator[Path]:
     home = tmp_path / "home"
-    assert typed(home, "init", "--listen", "127.0.0.1:0").returncode == 0
+    assert typed(home, "init", "--upgraded", "--listen", "127.0.0.1:0").returncode == 0
     yield home
     typed(home, "down")
 
@@ -94,7 +94,7 @@ def test_a_foreground_node_prints_its_addresses_and_exits_on_sigterm(home: Path)
 def test_a_port_in_use_is_reported_and_leaves_nothing_behind(home: Path, tmp_path: Path) -> None:
     up = json.loads(typed(home, "up", "--detach", "--json").stdout)
     other = tmp_path / "other"
-    assert typed(other, "init", "--listen", up["udp"]).returncode == 0
+    assert typed(other, "init", "--upgraded", "--listen", up["udp"]).returncode == 0
     failed = typed(other, "up", "--detach")
     assert failed.returncode != 0
     assert failed.stderr.startswith("error: ")
@@ -191,6 +191,16 @@ def test_a_clone_waiting_for_its_issuer_is_reported_as_offline(home: Path, tmp_p
 def test_a_command_works_with_stdin_and_stderr_closed(tmp_path: Path) -> None:
     """Some supervisors close them. A data file must not take over stderr's descriptor."""
     home = tmp_path / "home"
-    words = ["sh", "-c", 'exec "$@" <&- 2>&-', "sh", *HIVE, "init", "--home", str(home)]
+    words = [
+        "sh",
+        "-c",
+        'exec "$@" <&- 2>&-',
+        "sh",
+        *HIVE,
+        "init",
+        "--upgraded",
+        "--home",
+        str(home),
+    ]
     made = subprocess.run(words, stdout=subprocess.PIPE, timeout=TIMEOUT_S, check=False)
     assert (made.returncode, b"node: laptop" in made.stdout) == (0, True)

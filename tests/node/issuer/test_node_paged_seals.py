@@ -18,7 +18,6 @@ from hive.node.home import Home, initialise
 from hive.node.issuer.enrolment import join
 from hive.node.trust import seals, signing
 from hive.trust.records import PagedRevocation, RevocationRecord
-from hive.wire.version import NEW_FORMATS
 
 LOG_COUNT = 5
 
@@ -33,11 +32,6 @@ async def write_logs(one, prefix="commons"):
         (await one.call("remember", text="otter", namespace=f"{prefix}/{n}"))["id"]
         for n in range(LOG_COUNT)
     ]
-
-
-def upgrade(*nodes):
-    for each in nodes:
-        each.node.peer.core.formats.raise_to(NEW_FORMATS)
 
 
 def has_whole_seal(one) -> bool:
@@ -84,7 +78,6 @@ def test_the_issuer_takes_the_pages_of_another_nodes_rotation(tmp_path: Path):
                     (await two.call("remember", text="a", agent="scout", namespace=name))["id"]
                     for name in (f"commons/{n}" for n in range(LOG_COUNT))
                 ]
-                upgrade(one, two)
                 assert (await two.call("rotate", name="node"))["is_old_key_ended"]
                 await until(lambda: has_whole_seal(two), "the rotated node has the pages")
                 await until(lambda: all(map(one.holds, ids)), "the issuer's node has all")
@@ -103,7 +96,6 @@ def test_a_node_that_its_revocation_ends_still_hands_over_the_pages(tmp_path: Pa
             await settled([acme, bell])
             ids = await write_logs(acme)
             await until(lambda: all(map(bell.holds, ids)), "bell has the logs")
-            upgrade(acme, bell)
             made = await acme.call("propose_revocation", name="acme", kind=kind)
             assert made["sealed_chains"] == LOG_COUNT
             (late, *_) = await write_logs(acme)
