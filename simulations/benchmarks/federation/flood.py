@@ -110,7 +110,9 @@ def measure(writes_count: int = 300, rounds_count: int = 7) -> FloodReport:
     """Measures writes without and with a flood in turn, for several rounds."""
     cores = _halves()
     with _folder() as folder, _folder(MEMORY) as memory, ExitStack() as stack:
-        homes = found_homes(folder, ("acme", "bell"), elsewhere={"bell": memory / "bell"})
+        homes = found_homes(
+            folder, ("acme", "bell"), elsewhere={"bell": memory / "bell"}, upgraded=True
+        )
         for home, half in zip(homes, cores, strict=True):
             with _kept_to(half):
                 stack.enter_context(running(home.path))

@@ -113,7 +113,7 @@ def measure(link_count: int = GOAL_LINK_COUNT, query_count: int = 200) -> GraphR
     ):
         sqlite_import_s = _seconds(partial(_fill, baseline, links))
         home = Path(folder) / "home"
-        initialise(home, listen="127.0.0.1:0")
+        initialise(home, listen="127.0.0.1:0", upgraded=True)
         with running(home) as pid, connect(home) as hive:
             started_cpu_s = cpu_s(pid)
             import_s = _seconds(partial(_import, hive, links[: link_count // 2]))

@@ -9,24 +9,12 @@ paragraphs and about 1,180 distinct questions in each language; the multilingual
 sixth question. The n-grams leave out punctuation. Articles with the same title or a common
 paragraph, and Vietnamese ones with a common answer, are in the same half.
 
-These sets are harder than XQuAD, because their questions are short and many articles have similar
-subjects. Each line gives the questions, the default model's ratio to BM25, and the share of strong
-hits with and without an answer:
-
-- ARCD, training (ar): 691; 1.01; 82% / 12%.
-- ARCD, test: 699; 1.03; 81% / 13%.
-- mailong25/bert-vietnamese-question-answering, training (vi): 326; 1.00; 91% / 14%.
-- The same, development: 58; 1.03; 95% / 5%.
-- JSQuAD, test (ja): 4,408; 1.00; 92% / 4%.
-- JSQuAD, validation: 4,429; 1.01; 92% / 4%.
-- CMRC 2018, development (zh): 3,218; 1.01; 87% / 12%.
-- CMRC 2018, trial: 1,001; 1.01; 87% / 5%.
-- KorQuAD 1.0, development (ko): 5,764; 1.01; 93% / 11%.
+ARCD (ar), mailong25/bert-vietnamese-question-answering (vi), JSQuAD (ja), CMRC 2018 (zh) and
+KorQuAD 1.0 (ko) are harder than XQuAD, because their questions are short and many articles have
+similar subjects. The rules for strong hits were tuned on these sets and on XQuAD.
 
 A locale folder gives Debian's message catalogues, where the start of a message must find its
-rest. With the default model, all 14 languages reach 0.98 of BM25. At most 10% of the queries are
-strong among other programs' messages. A sample of 240 messages is noisy: another sample of one
-language can be as low as 0.92.
+rest. Its sample of 240 messages is noisy.
 """
 
 from __future__ import annotations

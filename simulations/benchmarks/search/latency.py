@@ -135,7 +135,7 @@ def measure(memories_count: int = 6_000, queries_count: int = 300) -> LatencyRep
     plain, after_write, baseline = list[float](), list[float](), list[float]()
     with tempfile.TemporaryDirectory(prefix="hive-bench-") as folder:
         home = Path(folder) / "home"
-        initialise(home, listen="127.0.0.1:0")
+        initialise(home, listen="127.0.0.1:0", upgraded=True)
         with (
             running(home) as pid,
             connect(home) as hive,

@@ -21,7 +21,7 @@ goals for calls are relative to release 0.2.
 
 The peers are optional. For chromadb, install version 1.5.9 in a virtual environment and set
 `HIVE_BENCH_CHROMADB_PYTHON` to its interpreter. For `--hypercore hypercore`, run `npm install
---prefix hypercore hypercore@11.37.1` with Node 22 or newer. The help of `hive bench latency` and
+--prefix hypercore hypercore@11.39.5` with Node 22 or newer. The help of `hive bench latency` and
 `hive bench replication` says how each peer is measured.
 """
 
@@ -39,7 +39,7 @@ from typing import Final, Literal
 
 from ..federation import replication, write_cost
 from ..fixtures.mcp_host import handshake_s
-from ..fixtures.program import programs, run
+from ..fixtures.program import init_home, programs
 from ..fixtures.serving import Sample, ServingNode
 from ..search.latency import BATCH_COUNT, chromadb_process, numbered_item
 from ..search.recall import memories
@@ -188,7 +188,7 @@ def _node_rows(
         chromadb = stack.enter_context(chromadb_process(str(folder / "chroma")))
         nodes = {}
         for name, program in compared.items():
-            run(program, folder / name, "init", "--listen", "127.0.0.1:0")
+            init_home(program, folder / name, "--listen", "127.0.0.1:0")
             nodes[name] = ServingNode(stack, program, folder / name)
         for first in range(0, memories_count, BATCH_COUNT):
             batch = texts[first : min(first + BATCH_COUNT, memories_count)]

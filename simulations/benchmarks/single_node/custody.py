@@ -58,7 +58,8 @@ def measure(write_count: int = 300, round_count: int = 30) -> CustodyReport:
         uri = stack.enter_context(temporary_token(folder))
         names, clients = ["file", "ed25519", "p256"], {}
         for name in names:
-            initialise(folder / name, custody="" if name == "file" else f"{uri}&algorithm={name}")
+            custody = "" if name == "file" else f"{uri}&algorithm={name}"
+            initialise(folder / name, custody=custody, upgraded=True)
             clients[name] = stack.enter_context(connect(folder / name))
             clients[name].remember("warm-up")
         rates: dict[str, list[float]] = {name: [] for name in names}

@@ -19,7 +19,7 @@ from hive.client.client import connect
 from hive.server.mcp.fitting import to_json
 
 from ..fixtures.mcp_host import connected, handshake_s
-from ..fixtures.program import programs, run
+from ..fixtures.program import init_home, programs, run
 
 LEAN_GOALS: Final = {"definitions": 6_000, "ten_hits": 1_600, "largest": 20_000}
 HANDSHAKE_GOAL: Final = 0.6
@@ -85,7 +85,7 @@ def measure(round_count: int = 7, *, baseline: Path | None = None) -> McpReport:
         started = []
         try:
             for name, program in compared.items():
-                run(program, homes[name], "init", "--listen", "127.0.0.1:0")
+                init_home(program, homes[name], "--listen", "127.0.0.1:0")
                 run(program, homes[name], "up", "--detach")
                 started.append(name)
             rounds = [

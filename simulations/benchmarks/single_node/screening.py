@@ -17,7 +17,7 @@ from hive.memory.credentials import credential_in
 from hive.memory.deltas.bodies import Content, body_for
 from hive.memory.deltas.delta import SALT_BYTES
 
-from ..fixtures.program import programs, run
+from ..fixtures.program import init_home, programs
 
 GOAL: Final = 0.03
 SENTENCE: Final = "The night shift replaced the seal of the pump after it cracked in the frost. "
@@ -53,7 +53,7 @@ def measure(memory_count: int = 512) -> ScreeningReport:
     """Writes through the embedded client, the cheapest route, then screens the same bodies."""
     added = {}
     with tempfile.TemporaryDirectory(prefix="hive-bench-") as folder:
-        run(programs(None)["hive"], home := Path(folder, "home"), "init")
+        init_home(programs(None)["hive"], home := Path(folder, "home"))
         with connect(home) as client:
             client.remember("3f9a1c77" * 5)  # loads the code and the patterns
             for name, (text, batch_count) in WORKLOADS.items():

@@ -22,7 +22,7 @@ from typing import Final
 from hive.errors import StateError
 from hive.testbed.loopback import free_addresses
 
-from ..fixtures.program import cpu_s, environment, programs, run
+from ..fixtures.program import cpu_s, environment, init_home, programs, run
 
 GOAL: Final = 0.7
 UP_GOAL: Final = 0.6
@@ -81,7 +81,7 @@ def measure(round_count: int = 9, *, baseline: Path | None = None) -> StartupRep
     compared = programs(baseline)
     with tempfile.TemporaryDirectory(prefix="hive-bench-") as folder:
         for name, program in compared.items():
-            run(program, Path(folder, name), "init")
+            init_home(program, Path(folder, name))
             run(program, Path(folder, name), "remember", MEMORY)
         medians = []
         for timed in (_recall_s, _up_s):
