@@ -156,7 +156,7 @@ def _members(cls):
     """The public names of a class, including those that its methods assign to `self`."""
     found = set()
     for base in (each for each in cls.__mro__ if each.__module__.startswith("hive")):
-        found |= {*vars(base), *vars(base).get("__annotations__", ())}
+        found |= {*vars(base), *inspect.get_annotations(base)}
         for method in filter(inspect.isfunction, vars(base).values()):
             code = inspect.unwrap(method).__code__
             if bytes([dis.opmap["STORE_ATTR"]]) in code.co_code[::2]:

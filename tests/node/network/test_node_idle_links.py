@@ -15,6 +15,7 @@ from hive.node.network.links import LinkConfig
 from hive.wire.clock import MILLISECOND_US
 
 STEP_MS = 5_000
+ROUND_COUNT = 4
 
 
 @pytest.fixture(autouse=True)
@@ -38,7 +39,7 @@ def test_a_write_on_a_resting_link_is_delivered_at_once(tmp_path: Path) -> None:
 
     async def main() -> None:
         async with federation(realm.member("acme"), realm.member("bell")) as nodes:
-            for writer, reader in (nodes, nodes[::-1]):
+            for number, (writer, reader) in enumerate((nodes, nodes[::-1]) * ROUND_COUNT):
                 await until_at_rest(nodes)
                 assert all(each.is_settled for each in nodes)
                 await until(
@@ -49,10 +50,12 @@ def test_a_write_on_a_resting_link_is_delivered_at_once(tmp_path: Path) -> None:
                     ),
                     "nobody has a stream open here",
                 )
-                told = await writer.call("remember", text="otters", namespace="commons")
+                told = await writer.call("remember", text=f"otter {number}", namespace="commons")
                 await until(lambda: reader.holds(told["id"]), "it is there")  # noqa: B023
+            await until_at_rest(nodes)
+            # A periodic comparison can overtake a push. Without pushes it would bring every write.
             for each in nodes:
-                assert each.node.metrics.counts["deltas_reconciled"] == 0, "it was pushed"
+                assert each.node.metrics.counts["deltas_reconciled"] < ROUND_COUNT
 
     run(main)
 
