@@ -178,3 +178,11 @@ DAMAGED_HINT = (
     "run `hive restore BACKUP`"
 )
 REBUILD_HINT = "stop the node with `hive down`, then run `hive repair` to rebuild the store"
+
+
+def extra_hint(extra: str) -> str:
+    """How to add an optional dependency, for both documented ways to install hive."""
+    return (
+        f"in a clone of hive, run `pip install '.[{extra}]'`, or "
+        f"`uv tool install --reinstall '.[{extra}]'` if uv installed hive"
+    )

@@ -27,8 +27,8 @@ PRIVATE_WAIT_S: Final = 12
 READY_WAIT_S: Final = 45
 COMPARE_WAIT_S: Final = 2
 OLD_FORMATS_COST: Final = (
-    "Note: this federation uses the old formats, so older releases can join, but a modified node "
-    "can backdate writes to avoid a policy, and the governance log is never pruned. "
+    "Note: this federation uses the old formats, so releases 0.1 and 0.2 can join, but a modified "
+    "node can backdate writes to avoid a policy, and the governance log is never pruned. "
     "`hive upgrade` switches."
 )
 _OVERRIDES: Final = ("HIVE_LISTEN", "HIVE_ALSO_LISTEN", "HIVE_UDP_PORT", "HIVE_TLS_PORT")

@@ -116,8 +116,8 @@ def _print_usage(stage: Stage, federation: Federation) -> None:
     pumps = "--namespace commons/pumps"
     stage.console.print("\nThe federation is still running. Try:")
     for line in (
-        f"hive status --home {homes['bell-2']}",
-        f"hive peers --home {homes['bell-2']}",
+        f"hive status --home {homes['bell-1']}",
+        f"hive peers --home {homes['bell-1']}",
         f'hive remember "Pump seven was replaced in May" {pumps} --home {homes["acme-1"]}',
         f'hive recall "when was pump seven replaced?" {pumps} --home {homes["corp-1"]}',
     ):

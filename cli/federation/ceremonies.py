@@ -296,7 +296,7 @@ def _combined_shown(text: bytes) -> dict[str, Any]:
 
 
 def _upgrade_shown(text: bytes) -> dict[str, Any]:
-    return {"upgraded": "older releases cannot join"} if has_upgrade(text) else {}
+    return {"upgraded": "releases 0.1 and 0.2 cannot join"} if has_upgrade(text) else {}
 
 
 def show_file(session: Session, path: Path) -> None:

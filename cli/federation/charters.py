@@ -109,7 +109,7 @@ def _describe(file: CharterFile) -> dict[str, Any]:
     what = {"action": charter.action, "federation": root.name, "drafted": moment(charter.at_ms)}
     signers = {"signed_by": file.signed.holders(root), "signatures_needed": root.threshold}
     if charter.action == UPGRADE_ACTION:
-        return {**what, "effect": "nodes of older releases are refused for good", **signers}
+        return {**what, "effect": "releases 0.1 and 0.2 are refused for good", **signers}
     return {
         **what,
         "after_entry": charter.index,

@@ -25,6 +25,10 @@ FEDERATION_BYTES_MAX = 8 * 1_024 * 1_024
 ACKNOWLEDGEMENT_BYTES_MAX = 16 * 1_024 * 1_024
 _REFUSED_SHOWN = 5
 _AUTHORS_SHOWN = 20
+_FILE_HINT = (
+    "use a file from `hive export --namespace NAME -o FILE.bundle` or `hive wait ID --json`; "
+    "a JSON Lines export has no proofs"
+)
 _REVOKED = (
     "Entries refused as `revoked` are not in a revocation's seal: they were unknown at the time, "
     "or their namespace had been retired. `hive policy show NAMESPACE` shows a retirement. In "
@@ -39,7 +43,7 @@ _REVOKED = (
 @click.argument(
     "file", type=click.Path(path_type=Path, dir_okay=False, exists=True, allow_dash=True)
 )
-@click.option("--root", "root", metavar="HEX", help="The digest of the root that you trust.")
+@click.option("--root", "root", metavar="HEX", help="The federation id that you trust.")
 @click.option(
     "--federation",
     type=OLD_FILE,
@@ -112,6 +116,8 @@ def verify(
     if not data["is_valid"] or (trusted is not None and not report.is_root_trusted):
         if revocations and any(each["reason"] == "revoked" for each in data["deltas"]):
             session.say(_REVOKED)
+        if trusted is not None and not report.is_root_trusted:
+            session.say("The bundle belongs to another federation, or lacks its first root.")
         session.say("The bundle does not verify.")
         click.get_current_context().exit(FAILED)
 
@@ -123,14 +129,14 @@ def _acknowledgement(content: bytes) -> Any:
     if len(content) > ACKNOWLEDGEMENT_BYTES_MAX:
         raise MalformedFrame(
             f"this is not a hive bundle, and exceeds {ACKNOWLEDGEMENT_BYTES_MAX:,} bytes of JSON",
-            hint="use a file from `hive export` or `hive wait ID --json`",
+            hint=_FILE_HINT,
         )
     try:
         return json.loads(content)
     except (ValueError, RecursionError) as error:
         raise MalformedFrame(
             f"this is neither a hive bundle nor one JSON acknowledgement: {error}",
-            hint="use a file from `hive export` or `hive wait ID --json`",
+            hint=_FILE_HINT,
         ) from None
 
 

@@ -74,7 +74,10 @@ def _network(found: _Report) -> _Rows:
 
 def _writes(found: _Report) -> _Rows:
     if writes := found.get("writes"):
-        yield "Writes", f"accepted in {_listed(writes['accepted_in'], 'no namespace')}"
+        if writes["accepted_in"] or writes["refused"]:
+            yield "Writes", f"accepted in {_listed(writes['accepted_in'], 'no namespace')}"
+        else:
+            yield "Writes", "not checked, because this node has no default agent"
         for each in writes["refused"]:
             cause = ": ".join(filter(None, (each["reason"], each["detail"])))
             yield "", f"refused in {each['namespace']} ({cause}); see `hive doctor`"

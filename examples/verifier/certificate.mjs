@@ -134,6 +134,7 @@ export function verifyCertificate(file, federation, nowMs) {
     problems,
     issued_by: issuer && nameOf(issuer),
     confirmed_by: [...new Set(nodes.filter(Boolean).map(nameOf))],
+    outstanding: entries.filter((entry) => !isConfirmed(entry)).map(({ receipts, ...entry }) => entry),
     not_covered: {
       former_members: certificate.former_members,
       retired_nodes: (certificate.retired_nodes ?? []).map((node) => `${node.org_name}/${node.name}`),

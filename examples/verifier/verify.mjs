@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { isBundle, verifyBundle } from "./bundle.mjs";
 import { verifyCertificate } from "./certificate.mjs";
-import { Malformed } from "./encoding.mjs";
+import { expect, Malformed } from "./encoding.mjs";
 import { escapeNonAscii } from "./json.mjs";
 
 const USAGE = `usage: node verify.mjs FILE ID [FILE ID ...]
@@ -12,6 +12,8 @@ ID is the federation id that you trust, in 64 hexadecimal digits.`;
 function verifyFile(path, federation) {
   try {
     const file = readFileSync(path);
+    const isOtherFormat = !isBundle(file) && file.toString("latin1", 0, 5) === "HIVE ";
+    expect(!isOtherFormat, "unsupported format: only version 1 bundles and erasure certificates are verified");
     const verify = isBundle(file) ? verifyBundle : verifyCertificate;
     return verify(file, federation, BigInt(Date.now()));
   } catch (error) {

@@ -18,15 +18,13 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
-from hive.errors import ConfigError, StateError
+from hive.errors import ConfigError, StateError, extra_hint
 
 try:
     import numba
     import numba.extending
 except ImportError:
-    raise ConfigError(
-        "the kernels need numba", hint="run `pip install '.[kernels]'` in hive's source directory"
-    ) from None
+    raise ConfigError("the kernels need numba", hint=extra_hint("kernels")) from None
 
 _SETTINGS: Any = numba.config
 IS_COMPILED = not _SETTINGS.DISABLE_JIT

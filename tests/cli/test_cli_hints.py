@@ -15,6 +15,7 @@ import click
 import pytest
 
 from cli.main import main
+from hive.errors import extra_hint
 from hive.node.config import NodeConfig
 from tests.architecture.source_tree import PRODUCT, sources
 
@@ -82,7 +83,9 @@ def unknown_packages(text: str) -> list[str]:
 
 
 def strings(node: ast.AST) -> Iterator[str]:
-    if isinstance(node, ast.JoinedStr):
+    if isinstance(node, ast.Call) and getattr(node.func, "id", "") == extra_hint.__name__:
+        yield extra_hint(node.args[0].value)
+    elif isinstance(node, ast.JoinedStr):
         yield "".join(v.value if isinstance(v, ast.Constant) else "{}" for v in node.values)
     elif isinstance(node, ast.Constant) and isinstance(node.value, str):
         yield node.value

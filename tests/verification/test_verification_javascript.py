@@ -86,3 +86,12 @@ def test_only_valid_bundles_and_complete_certificates_exit_with_zero(samples):
     assert run_verifier(folder / "gap.bundle").returncode == 2
     absent = run_verifier(folder / "absent", "0" * 64)
     assert (absent.returncode, json.loads(absent.stdout)["is_unreadable"]) == (1, True)
+
+
+def test_a_refusal_names_the_pending_holder_or_the_unsupported_format(samples, tmp_path):
+    folder, index = samples
+    name = "certificate-incomplete.json"
+    (entry,) = json.loads(run_verifier(folder / name, index[name]["root"]).stdout)["outstanding"]
+    assert list(entry["unconfirmed"].values()) == ["pending"]
+    (lineage := tmp_path / "lineage").write_bytes(b"HIVE LINEAGE 1\n\xff")
+    assert "unsupported format" in run_verifier(lineage, "0" * 64).stdout

@@ -32,7 +32,7 @@ FIRST_STATEMENT_LOOKS: Final = 50
 LOOK_S: Final = 0.01
 UPGRADE_ADVICE: Final = (
     "Every known node reads the formats of protocol 7. `hive upgrade` switches them on: they scale "
-    "further and stop backdating, and releases before that protocol can then no longer join."
+    "further and stop backdating, and releases 0.1 and 0.2 can then no longer join."
 )
 
 

@@ -229,7 +229,7 @@ def parse_bundle_untrusted(untrusted: bytes) -> Bundle:
     if untrusted[: len(MAGIC)] != MAGIC:
         raise MalformedFrame(
             "this is not a version 1 hive bundle",
-            hint="check that the file was created by `hive export`",
+            hint="use a bundle from `hive export`, or a report that was saved with `--json`",
         )
     body = untrusted[len(MAGIC) + DIGEST_BYTES :]
     if hashlib.sha256(body).digest() != untrusted[len(MAGIC) : len(MAGIC) + DIGEST_BYTES]:

@@ -6,7 +6,7 @@ import importlib.util
 import re
 from typing import Final
 
-from hive.errors import ConfigError
+from hive.errors import ConfigError, extra_hint
 
 # After an unescaped @ or / libpq takes part of the password for a host, and prints it in errors.
 _URL: Final = re.compile(r"postgres(?:ql)?://(?:[^@/\0]*@)?[^@\0]*")
@@ -28,5 +28,5 @@ def require_usable(url: str) -> None:
     if importlib.util.find_spec("psycopg") is None:
         raise ConfigError(
             "postgres_url is set, but psycopg is not installed",
-            hint="run `pip install '.[postgres]'` in hive's source directory",
+            hint=extra_hint("postgres"),
         )

@@ -13,7 +13,7 @@ from itertools import islice
 from queue import Empty, SimpleQueue
 from typing import Any, Final, Generic, TypeVar
 
-from hive.errors import ConfigError, StateError
+from hive.errors import ConfigError, StateError, extra_hint
 
 from .pool import Died
 
@@ -131,6 +131,6 @@ def _installed() -> Any:
     except ImportError:
         raise ConfigError(
             "the dask engine is not installed",
-            hint="run `pip install '.[dask]'` in hive's source directory",
+            hint=extra_hint("dask"),
         ) from None
     return distributed

@@ -166,7 +166,7 @@ def test_the_founders_can_sign_the_upgrade_in_the_same_round() -> None:
     typed(f"{PROPOSE} --upgraded")
     for name in ("acme", "bell"):
         signed = typed(f"found sign proposal --dir {name}-founder -o {name}.sig")
-        assert "older releases cannot join" in signed.stderr
+        assert "releases 0.1 and 0.2 cannot join" in signed.stderr
     Path("old.sig").write_text(Path("bell.sig").read_text().split("-----BEGIN HIVE UPGRADE")[0])
     assert "upgrade is not signed" in typed("found combine proposal acme.sig old.sig -o f").stderr
     assert typed("found combine proposal acme.sig bell.sig -o f").exit_code == 0

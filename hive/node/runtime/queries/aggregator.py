@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from hive.errors import HiveError
+from hive.errors import HiveError, extra_hint
 from hive.lazy_dataclass import dataclass
 from hive.node.concurrency.waiting import delays_s
 from hive.node.runtime.driver import Driver
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 READ_COUNT: Final = 512
 GATHER_S: Final = 1.0
 RETRIES: Final = delays_s(60, 240)
-INSTALL_HINT: Final = "install the extra on the holder, with `pip install '.[privacy]'`"
+INSTALL_HINT: Final = f"install the extra on the holder: {extra_hint('privacy')}"
 
 
 def has_opendp() -> bool:
