@@ -237,7 +237,7 @@ def test_files_imported_by_the_release_are_repaired_not_duplicated(release, tmp_
     write("n/b.txt", "Shared.\n\nOwn.")
     write("n/c.jsonl", {"text": "Dated.", "source": "x", "created_at": "2024-05-01"})
     write("n/d.json", [{"text": "Raw."}])
-    for line in ("init --upgraded", "import n", "import n/d.json"):
+    for line in ("init", "import n", "import n/d.json"):
         release.hive(f"{line} --home h", cwd=tmp_path)
     (secret,) = (each for each in run("h", "log")["entries"] if "Secret" in each["text"])
     run("h", "forget", secret["id"])
