@@ -24,7 +24,7 @@ from tests.compatibility import release as releases
 from tests.cpu_times import CpuTimes
 from tests.forking import forking_python
 from tests.postgres.postgres_world import sql
-from tests.tiers import RELEASE_CASES
+from tests.tiers import is_release_case
 
 # Every run draws the same examples, and none fails for being slow on a busy machine.
 settings.register_profile(
@@ -70,7 +70,7 @@ def pytest_configure(config):
 @pytest.hookimpl(tryfirst=True)  # before -m selects by the marks
 def pytest_collection_modifyitems(items):
     for item in items:
-        if item.name in RELEASE_CASES:
+        if is_release_case(item.name):
             item.add_marker(pytest.mark.release)
     items.sort(key=lambda item: item.path.name not in LONGEST_FILES)
 

@@ -2,17 +2,56 @@
 
 import pytest
 
-RELEASE_CASES = (
-    "test_an_exact_page_depends_only_on_the_visible_memories[shortlisted]",
-    "test_offsets_and_key_prefixes_follow_additions_and_forgets[shortlisted]",
-    "test_example_runs_and_cleans_up[shared_tasks]",
-    "test_interrupted_demo_ends_what_it_started[15]",
-    "test_released_example_runs_unchanged[dcc2cc0-share_over_mcp]",
-    "test_released_example_runs_unchanged[dcc2cc0-private_statistics]",
-    "test_the_adapters_read_and_delete_the_items_of_a_release[7acadb5]",
-    "test_released_adapters_work_with_the_current_node[7acadb5]",
-)
-"""Costly cases of tests whose other cases stay in every run of CI."""
+RELEASE_CASES = {
+    "test_a_dead_worker_is_reported_once_and_the_others_continue": ["fall-DaskPool"],
+    "test_a_federation_returns_after_every_record_has_expired": ["1", "2"],
+    "test_a_home_of_a_release_moves": ["dcc2cc0", "7acadb5", "a1652421"],
+    "test_a_lookup_finds_the_true_k_nearest_within_its_latency_bound": ["0-", "5-"],
+    "test_a_mutant_is_caught": [
+        "departures-",
+        "life-cycle-away seconds=8640000",
+        "backups_confirm",
+        "covers no void record",
+    ],
+    "test_a_namespace_that_nobody_in_a_cell_wants_does_not_enter_it": ["twin"],
+    "test_a_released_node_stays_a_full_member_after_hive_upgrade": ["a1652421"],
+    "test_a_restricted_namespace_is_found_within_its_set_and_named_nowhere_else": [
+        "eu-commons-",
+        "ap-",
+        "us-",
+    ],
+    "test_a_wrong_clock_loses_nothing_and_the_node_works_again": ["acme-2-730"],
+    "test_an_exact_page_depends_only_on_the_visible_memories": ["shortlisted"],
+    "test_answers_reveal_no_more_than_was_charged": ["public labels", "threshold"],
+    "test_every_key_keeps_its_value_when_its_coordination": ["moves"],
+    "test_example_runs_and_cleans_up": [
+        "shared_tasks",
+        "share_over_mcp",
+        "disputed_finding",
+        "private_statistics",
+    ],
+    "test_four_sybils_to_each_honest_node_withhold_nothing_for_long": ["covert flash"],
+    "test_no_version_revives_when_the_table_is_lost": ["True"],
+    "test_offsets_and_key_prefixes_follow_additions_and_forgets": ["shortlisted"],
+    "test_random_edits_give_the_same_memories_as_with_an_older_node": ["1"],
+    "test_released_adapters_work_with_the_current_node": ["7acadb5", "a1652421"],
+    "test_released_example_runs_unchanged": [
+        "dcc2cc0-share_over_mcp",
+        "dcc2cc0-private_statistics",
+        "7acadb5",
+    ],
+    "test_rolling_upgrade_replicates_both_ways": ["dcc2cc0", "7acadb5", "a1652421"],
+    "test_similar_meanings_are_close": ["multilingual"],
+    "test_sybils_around_a_key_block_under_one_percent_of_reads": ["150-"],
+    "test_the_adapters_read_and_delete_the_items_of_a_release": ["7acadb5", "a1652421"],
+    "test_the_founder_administers_the_federation_after_a_start_with_a_wrong_clock": ["60"],
+}
+"""By test, how the ids of its costly cases begin. Its other cases stay in every run of CI."""
+
+
+def is_release_case(name):
+    test, _, case = name.partition("[")
+    return case.startswith(tuple(RELEASE_CASES.get(test, ())))
 
 
 def first_by_default(count, cases):

@@ -35,6 +35,7 @@ def test_two_thousand_agents_of_three_organisations_write_survive_a_kill_and_rec
     assert resumed.largest_namespace_count == report.largest_namespace_count
 
 
+@pytest.mark.release
 def test_a_small_fleet_writes_survives_a_kill_and_recalls():
     report = fleet.measure(agent_count=60)
     assert (report.agent_count, report.largest_namespace_count) == (60, 20 + 1)

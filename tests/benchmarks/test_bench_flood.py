@@ -18,6 +18,7 @@ from simulations.benchmarks.fixtures.homes import running
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.release
 def test_writes_are_timed_in_quiet_and_while_another_organisation_floods() -> None:
     report = flood.measure(writes_count=20, rounds_count=2)
     assert report.flooded_count > 0

@@ -65,6 +65,7 @@ def test_random_messages_cover_every_type_and_fit_their_shapes() -> None:
     assert set(known) - {each[0] for each in labelled} == NOT_SENT_ALONE
 
 
+@pytest.mark.release
 def test_a_fuzzed_node_answers_raises_nothing_and_stays_in_its_bounds() -> None:
     report = fuzz.measure(datagrams_count=4_000, frames_count=800, seed=7)
     assert report.frames_sent == 800

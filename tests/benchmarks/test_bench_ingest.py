@@ -11,6 +11,7 @@ from simulations.benchmarks.single_node import ingest
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.release
 def test_every_row_of_the_ingest_benchmark_runs_and_is_reported():
     report = ingest.measure(deltas_count=320, rounds_count=1)
     assert len(report.rows) == 7 + len(ingest.REFUSED_STEPS) + len(ingest.RUNS)

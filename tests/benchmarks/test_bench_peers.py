@@ -9,6 +9,7 @@ from simulations.benchmarks.federation import peers
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.release
 def test_peers_of_two_cells_meet_in_a_ring_and_are_measured_by_part(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

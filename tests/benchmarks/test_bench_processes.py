@@ -9,6 +9,7 @@ from simulations.benchmarks.single_node import compare, startup
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_replication_counts_both_nodes_in_every_phase():
     report = replication.measure(single_count=100, batch_count=8, round_count=1, memory_count=0)
     assert list(report.costs) == list(replication.GOALS)
@@ -49,6 +50,7 @@ def test_a_wrong_baseline_is_refused_before_a_node_starts(tmp_path, monkeypatch,
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_a_baseline_that_recalls_nothing_gets_no_figure(tmp_path):
     with pytest.raises(StateError, match="old did not recall"):
         startup.measure(1, baseline=script(tmp_path / "old", "#!/bin/sh\necho recall\n"))

@@ -327,6 +327,7 @@ def test_offline_ceremonies_work_in_a_federation_started_with_init(world):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("version", ["release", "previous_release"])
+@pytest.mark.release
 def test_a_released_node_at_the_other_end(world, tmp_path, request, version):
     old = request.getfixturevalue(version)
     with federation(old, tmp_path) as nodes:

@@ -85,6 +85,7 @@ def test_one_start_with_the_clock_two_years_ahead_erases_nothing(machines, partn
     assert machines.ask("a", "confirm-clock")["jump_ms"] == 0
 
 
+@pytest.mark.release
 def test_the_lost_disk_recipe_while_the_partner_is_off_loses_nothing(machines, partner, tmp_path):
     add_policy(machines)
     keys = tmp_path / "a.keys", "--backup-passphrase-fd", "0"
@@ -132,6 +133,7 @@ def test_a_reboot_that_renumbers_the_disk_stops_no_write(machines, tmp_path):
     assert stored_place() != place  # the node did see another number
 
 
+@pytest.mark.release
 def test_a_founder_that_wrote_under_a_wrong_clock_resumes_as_the_voter(machines, partner):
     machines.ask("a", "down")
     machines.set_day(730)

@@ -22,6 +22,7 @@ def texts(machines, home):
     return sorted(each["text"] for each in machines.ask(home, "list")["memories"])
 
 
+@pytest.mark.release
 def test_a_laptop_writes_on_its_ninth_day_offline_with_and_without_its_node(machines):
     ask = machines.ask
     machines.add_writer("laptop", "acme-1", "--outbox")
@@ -84,6 +85,7 @@ def test_an_expired_organisation_founds_a_federation_and_its_other_node_follows(
             assert bell.upgrade_status()["upgraded"]
 
 
+@pytest.mark.release
 def test_an_organisation_joins_another_federation_but_not_another_organisation(machines, tmp_path):
     ask = machines.ask
     machines.add_org("bell-1", "bell", "acme-1")

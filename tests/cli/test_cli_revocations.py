@@ -38,6 +38,7 @@ def wait_until(condition):
     raise AssertionError("the condition did not hold in time")
 
 
+@pytest.mark.release
 def test_a_laptop_that_follows_a_move_does_not_bring_a_revoked_agent_back(machines, tmp_path):
     """Threat (insider or accident): Following a move from before a revocation.
     Defence: The revocations move first.
@@ -108,6 +109,7 @@ def test_a_restored_issuer_renews_nobody_until_its_revocations_are_confirmed(mac
     assert ask("acme-1", "confirm-revocations", "--yes")["orgs"] == ["bell"]
 
 
+@pytest.mark.release
 def test_a_renewal_by_a_removed_root_holder_costs_a_bystander_nothing(machines):
     ask = machines.ask
     machines.add_org("corp-1", "corp", "acme-1")
@@ -130,6 +132,7 @@ def test_a_renewal_by_a_removed_root_holder_costs_a_bystander_nothing(machines):
         assert machines.until(home, "get", id)["org_name"] == "corp"
 
 
+@pytest.mark.release
 def test_an_expelled_partner_that_stays_offline_reads_others_data_for_91_days(machines):
     ask = machines.ask
     machines.until("bell-1", "get", ask("acme-1", "remember", "Tender", "-n", "commons")["id"])

@@ -6,6 +6,7 @@ from tests.cli.machines import Machines
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_partners_work_together_after_their_records_and_then_the_root_expired(tmp_path):
     shared = ("--namespace", "commons", "--durability", "quorum:2")
     with Machines(tmp_path) as machines:

@@ -111,6 +111,7 @@ def test_a_memory_of_which_only_the_header_is_left_counts_as_lost(tmp_path: Path
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_failure_exits_1_and_leaves_no_folder(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
@@ -141,6 +142,7 @@ def test_each_attack_is_refused_by_a_different_ingress_step() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.release
 def test_interrupted_demo_ends_what_it_started(number: signal.Signals, tmp_path: Path) -> None:
     with subprocess.Popen(
         [sys.executable, "-P", "-m", "hive.cli", "demo"],

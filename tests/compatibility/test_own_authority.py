@@ -46,6 +46,7 @@ def test_a_partner_keeps_its_private_memory_without_the_founder(nodes):
 
 
 @pytest.mark.parametrize("release", [PROTOCOL_7], indirect=True)
+@pytest.mark.release
 def test_an_older_node_gets_lapsed_writes_once_it_is_upgraded(nodes, release, tmp_path):
     on_each(nodes, "a b b2", "down")
     nodes.set_day(91)

@@ -145,6 +145,7 @@ def test_a_released_node_votes_signs_receipts_and_answers_queries(
 
 
 @pytest.mark.parametrize("release", [PROTOCOL_6], indirect=True)
+@pytest.mark.release
 def test_a_released_node_carries_keys_and_expires_memories_once_upgraded(
     release, released_federation
 ):

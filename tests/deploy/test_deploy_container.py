@@ -40,6 +40,7 @@ def install(root):
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_the_commands_install_initialise_run_and_check_a_node(tmp_path, monkeypatch):
     monkeypatch.delenv("PYTHONPATH", raising=False)
     monkeypatch.chdir(tmp_path)

@@ -152,6 +152,7 @@ def test_adapters_on_two_nodes_lose_no_write_in_silence(python, tmp_path):
             subprocess.run([*HIVE, "down", "--home", home], capture_output=True)
 
 
+@pytest.mark.release
 def test_agents_of_two_organisations_share_a_finding(python, tmp_path):
     example = ROOT / "examples/frameworks/shared_finding.py"
     with federation("acme", "bell") as (acme, bell):
@@ -159,6 +160,7 @@ def test_agents_of_two_organisations_share_a_finding(python, tmp_path):
     assert "acme reports: Seals of batch 41 crack" in printed
 
 
+@pytest.mark.release
 def test_the_typescript_example_compiles_against_the_openapi_document(http, tmp_path, pytestconfig):
     require(pytestconfig, "npm")
     shutil.copytree(ROOT / "examples/typescript", tmp_path, dirs_exist_ok=True)

@@ -87,6 +87,7 @@ def test_a_private_memory_is_erased_on_time_while_the_founder_is_away(in_world):
         assert not has_body(world, "bell-1", written)
 
 
+@pytest.mark.release
 def test_a_node_that_is_reverted_to_before_a_wrong_start_rejoins(in_world):
     node = "acme-2"
 
@@ -126,6 +127,7 @@ def test_the_founder_administers_the_federation_after_a_start_with_a_wrong_clock
 
 
 @pytest.mark.integration
+@pytest.mark.release
 def test_a_clock_behind_the_last_root_renewal_does_not_replace_the_root(in_world):
     @in_world
     async def scenario(world):
@@ -140,6 +142,7 @@ def test_a_clock_behind_the_last_root_renewal_does_not_replace_the_root(in_world
         await world.call("bell-1", "remember", text="x", namespace="commons", durability="quorum:4")
 
 
+@pytest.mark.release
 def test_a_node_presents_its_current_record_after_its_clock_was_ahead_and_then_behind(in_world):
     @in_world
     async def scenario(world):

@@ -215,6 +215,7 @@ def test_a_setting_that_the_embedder_would_ignore_is_refused(name):
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_a_transformer_works_from_a_folder_and_behind_an_endpoint(home, server):
     hub = pytest.importorskip("huggingface_hub")
     for name in ("config.json", "tokenizer.json", "model.safetensors"):

@@ -74,6 +74,7 @@ def test_no_version_revives_when_the_table_is_lost(run, never_committed, is_coor
             assert "warnings" not in await call("get")
 
 
+@pytest.mark.release
 def test_no_version_revives_while_no_replica_answers_after_the_end(
     run, never_committed, monkeypatch
 ):

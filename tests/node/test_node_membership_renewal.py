@@ -89,6 +89,7 @@ def test_a_root_holder_reverted_to_before_a_renewal_signs_the_same_root(in_world
     in_world(scenario, names=NAMES)
 
 
+@pytest.mark.release
 def test_two_of_three_root_holders_renew_without_the_founder(in_world):
     async def scenario(world):
         await share_root(world, ["acme", "bell", "cora"], 2)
@@ -118,6 +119,7 @@ def test_one_of_two_root_holders_renews_organisations_but_not_the_root(in_world)
 
 
 @pytest.mark.parametrize("is_completed", [True, False])
+@pytest.mark.release
 def test_no_rival_root_is_signed_while_a_collector_is_cut_off(in_world, is_completed):
     async def scenario(world):
         await share_root(world, ["acme", "bell", "cora"], 2)
@@ -216,6 +218,7 @@ def test_a_revoked_node_gets_no_records(in_world):
             await ask(world.machines["bell-1"].listen, query)
 
 
+@pytest.mark.release
 def test_no_partner_is_renewed_until_another_organisation_confirms_the_time(in_world):
     @in_world
     async def scenario(world):

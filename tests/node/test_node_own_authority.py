@@ -146,6 +146,7 @@ def test_a_lapsed_organisation_enrols_rotates_and_revokes(run):
         assert "note by scribe" in await texts(world, "bell-2")
 
 
+@pytest.mark.release
 def test_a_policy_stays_in_force_without_the_voters_if_its_owner_chooses(run):
     rule = '@id("keep") forbid (principal, action == Hive::Action::"forget", resource);'
     no_forgets = f"rules = '{rule}'"
@@ -229,6 +230,7 @@ def test_the_issuer_sets_the_offline_recall_window(run):
         assert "`hive up`" in caught.value.hint
 
 
+@pytest.mark.release
 def test_a_policy_is_not_activated_while_its_only_owner_is_away(run):
     @run
     async def scenario(world):
@@ -277,6 +279,7 @@ def test_a_node_with_a_strict_interest_queries_its_own_organisation(run):
 
 
 @pytest.mark.parametrize("days", [100, 500])
+@pytest.mark.release
 def test_a_node_that_joins_late_knows_that_a_namespace_was_shared_during_a_lapse(run, days):
     @run
     async def scenario(world):

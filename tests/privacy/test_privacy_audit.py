@@ -66,18 +66,21 @@ def test_answers_reveal_no_more_than_was_charged(query):
     assert audit(query) > ALARM
 
 
+@pytest.mark.release
 def test_it_catches_half_the_noise(monkeypatch):
     correct = noise.scale_for
     monkeypatch.setattr(noise, "scale_for", lambda bounds, rho: correct(bounds, rho) / 2)
     assert audit() <= ALARM
 
 
+@pytest.mark.release
 def test_it_catches_a_missing_contribution_bound(monkeypatch):
     correct, unlimited = bounding.bound, bounding.Bounds(10**6, 10**6)
     monkeypatch.setattr(bounding, "bound", lambda units, keys, _: correct(units, keys, unlimited))
     assert audit(trials=240) <= ALARM
 
 
+@pytest.mark.release
 def test_it_catches_a_budget_that_is_not_charged(monkeypatch):
     monkeypatch.setattr(PrivacyBudgets, "debit", lambda *arguments: None)
     assert audit(trials=240) <= ALARM

@@ -11,6 +11,7 @@ from simulations.sweeps.trial import case_of, run
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_a_small_global_hive_keeps_every_guarantee():
     small = {"nodes": "12", "clusters": "12", "orgs": '["acme", "bell", "corp", "dora", "echo"]'}
     small |= {"population": "200", "sharing": "10", "warm_s": "10", "inject_s": "36"}
@@ -24,6 +25,7 @@ def test_a_small_global_hive_keeps_every_guarantee():
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_a_distant_region_catches_up_with_many_new_authors():
     pairs = {"nodes": "4", "clusters": "4", "orgs": '["acme", "bell"]', "voters": "0"}
     agents = {"population": "2000", "sharing": "0", "inject_s": "24", "converge_s": "60"}

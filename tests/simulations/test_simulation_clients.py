@@ -171,6 +171,7 @@ def test_replicas_agree_on_a_cut_off_forget_without_an_operator(monkeypatch):
 
 
 @pytest.mark.integration
+@pytest.mark.release
 def test_a_node_that_trusts_its_wrong_clock_is_found(monkeypatch):
     case = scripted("1 acme-1 remember in=commons/notes ttl=2592000\n2 acme-1 skew clock=+45")
     assert run(case).violations == ()

@@ -40,6 +40,7 @@ def test_holds_must_follow_each_other_with_growing_fences():
 
 
 @pytest.mark.integration
+@pytest.mark.release
 def test_a_seed_passes_and_replays():
     case = case_of(load("coordination"), 0)
     outcome = run(case)

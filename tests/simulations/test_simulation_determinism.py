@@ -24,6 +24,7 @@ def test_engine_history_depends_only_on_the_seed():
     assert digest(1, hash_seed=0) == digest(1, hash_seed=1) != digest(2, hash_seed=0)
 
 
+@pytest.mark.release
 def test_sweep_histories_depend_only_on_the_seeds(tmp_path):
     def digests(workers):
         line = "hive.cli simulate sweep correctness --seeds 0:2 --twice-every 0"

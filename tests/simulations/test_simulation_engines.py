@@ -90,6 +90,7 @@ def sweep(rows: Path, scenario: Path, *arguments: str) -> subprocess.CompletedPr
 
 
 @needs_dask
+@pytest.mark.release
 def test_one_sweep_has_the_same_findings_and_histories_by_both_engines(
     tiny: Path, tmp_path: Path
 ) -> None:

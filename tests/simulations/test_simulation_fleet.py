@@ -51,6 +51,7 @@ def test_every_delta_reaches_all_who_want_it_and_nobody_that_runs_is_declared_de
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_what_was_written_just_before_the_end_is_not_missed() -> None:
     report = run_fleet(replace(TALKING, author_every=3), seed=1, seconds=25)
     assert report.missed_count > 0
@@ -60,6 +61,7 @@ def test_what_was_written_just_before_the_end_is_not_missed() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_reconciliation_brings_what_full_outboxes_dropped() -> None:
     report = run_fleet(replace(TALKING, author_every=4, loss_ppm=100_000), seed=1, seconds=120)
     assert report.written_count == 18
@@ -68,6 +70,7 @@ def test_reconciliation_brings_what_full_outboxes_dropped() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_one_and_two_workers_in_windows_give_one_history() -> None:
     config = replace(TALKING, peer_count=216, for_all_every=1, cluster_count_max=3)
     alone, shared = (run_fleet(config, 11, 17, RunOptions(worker_count=n)) for n in (1, 2))
@@ -82,6 +85,7 @@ def _costs(report: FleetReport) -> dict[str, Any]:
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_windows_are_no_longer_than_the_least_latency_between_workers() -> None:
     config = FleetConfig(peer_count=60, cell_size=6, contact_count=4)
     parts = split(config, 2)
@@ -93,6 +97,7 @@ def test_windows_are_no_longer_than_the_least_latency_between_workers() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_cells_apart_have_one_history_in_any_portions_and_processes() -> None:
     alone = run_fleet(SMALL, 2, 12, RunOptions(portion_peers=48))
     shared = run_fleet(SMALL, 2, 12, RunOptions(worker_count=2, portion_peers=16))
@@ -294,6 +299,7 @@ def test_objects_are_the_very_records_and_what_is_no_record_stays_malformed() ->
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_a_quiet_cell_hears_every_issuer_without_asking_again() -> None:
     fleet = Fleet(replace(SMALL, peer_count=100, cell_size=100, contact_count=10), b"quiet")
     asked: list[int] = []

@@ -34,6 +34,7 @@ def test_the_linearizability_check_agrees_with_exhaustive_search():
 
 
 @pytest.mark.integration
+@pytest.mark.release
 def test_a_seed_keeps_the_guarantees_and_replays_from_its_file():
     case = case_of(load("governance"), 2)
     outcome = run(case)
@@ -44,6 +45,7 @@ def test_a_seed_keeps_the_guarantees_and_replays_from_its_file():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("race", RACES)
+@pytest.mark.release
 def test_the_shipped_peer_wins_each_race_that_catches_a_mutant(race):
     settings = {"faults.all": "0", "governance.liars": "0", "governance.races": f'["{race}"]'}
     outcome = run(case_of(with_settings(load("governance"), settings), 1))

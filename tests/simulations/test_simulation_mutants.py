@@ -10,6 +10,7 @@ from simulations.sweeps.mutants import MUTANTS, Mutant, seeds_to_catch
 
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
+@pytest.mark.release
 def test_a_mutant_is_caught_by_the_guarantee_it_violates(mutant: Mutant) -> None:
     assert seeds_to_catch(mutant, range(1, 13)) is not None  # stops at the first catch
 

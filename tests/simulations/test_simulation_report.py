@@ -339,6 +339,7 @@ def test_fleets_and_kernels_write_rows_that_the_plot_of_scaling_shows(tmp_path: 
 
 
 @pytest.mark.slow  # compiles a kernel
+@pytest.mark.release
 def test_runs_with_different_histories_get_separate_rows(tmp_path: Path) -> None:
     fleet = ("fleet", "--peers", 40, "--cell", 20, "--seconds", 2)
     trees = ("kernel", "dissemination", "--peers", 20, "--deltas", 2, "--authors", 2)

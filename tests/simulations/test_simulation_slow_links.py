@@ -13,6 +13,7 @@ SCRIPT = ["1 cora-1 line kbit=128 ms=75", "2 cora-1 crash", "3 acme-1 bulk count
 
 
 @pytest.mark.integration
+@pytest.mark.release
 def test_a_backlog_that_is_never_fetched_violates_n1(monkeypatch):
     case = replace(case_of(load("links"), 0), script=parse_script(SCRIPT))
     assert run(case).violations == ()

@@ -27,6 +27,7 @@ RECORDED = Path(__file__).parents[2] / "simulations/results/decade/decade.jsonl"
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_three_years_keep_the_guarantees_and_a_constant_store_of_deltas():
     scenario = with_settings(load("decade"), SHORT)
     row, summary = work(Task(scenario, (), 0)), Summary()

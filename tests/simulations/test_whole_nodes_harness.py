@@ -38,6 +38,7 @@ async def eventful(world):
 
 
 @pytest.mark.integration
+@pytest.mark.release
 def test_a_seed_replays_in_a_process_with_another_hash_order(in_world):
     program = (
         f"from tests.simulations.{Path(__file__).stem} import eventful, worlds;"

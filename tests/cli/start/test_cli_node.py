@@ -159,6 +159,7 @@ def test_an_os_error_is_reported_with_a_hint(home: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_a_restore_with_unwritable_output_leaves_a_working_home(home: Path, tmp_path: Path) -> None:
     assert typed(home, "remember", "Otters hold hands").returncode == 0
     assert typed(home, "backup", str(tmp_path / "monday")).returncode == 0

@@ -75,6 +75,7 @@ def test_the_largest_memories_cross_the_slowest_link_once_and_status_shows_how_f
         assert line.received_bytes < 1.2 * 20 * LARGE_BYTES
 
 
+@pytest.mark.release
 def test_new_memories_overtake_a_catch_up_and_do_not_repeat_it(in_world):
     @partial(in_world, names=(ACME, BELL), is_upgraded=False)
     async def _(world):
@@ -96,6 +97,7 @@ def test_new_memories_overtake_a_catch_up_and_do_not_repeat_it(in_world):
         assert "chain_unknown" not in [each["code"] for each in findings]
 
 
+@pytest.mark.release
 def test_a_bulk_write_crosses_a_slow_line_once_and_starves_no_claim(three):
     @three
     async def _(world):
@@ -159,6 +161,7 @@ def test_a_node_cut_off_from_the_orderer_names_it_until_the_route_returns(three,
         assert await stalls(world, node) == {}
 
 
+@pytest.mark.release
 def test_doctor_reports_waiting_writes_receipts_and_leases_after_a_minute(three):
     @three
     async def _(world):
@@ -224,6 +227,7 @@ async def forgotten_everywhere(world, node, namespace="commons"):
     return id
 
 
+@pytest.mark.release
 def test_receipts_pass_two_other_holders(in_world):
     @in_world
     async def _(world):

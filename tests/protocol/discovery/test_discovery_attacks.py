@@ -98,6 +98,7 @@ def nearest_honest_share(paths: int) -> float:
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_four_disjoint_paths_find_a_peer_that_one_path_misses() -> None:
     one, four = nearest_honest_share(1), nearest_honest_share(4)
     print(f"\nN=1000, 20 % colluders and 45 nearest: asked the nearest honest d=1 {one} d=4 {four}")
@@ -106,6 +107,7 @@ def test_four_disjoint_paths_find_a_peer_that_one_path_misses() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_the_nearest_honest_peer_is_found_with_half_of_the_network_colluding() -> None:
     world = World(61, config=DiscoveryConfig(refresh_paths=4))
     people = world.settle(1_000)
@@ -145,6 +147,7 @@ def test_sybils_around_a_key_block_under_one_percent_of_reads(size: int, org_cou
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_without_region_and_diversity_rules_sybils_block_most_reads(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

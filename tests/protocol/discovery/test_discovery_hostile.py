@@ -62,6 +62,7 @@ def collude(world: World, colluders: list[Resident]) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_reads_are_correct_with_forty_percent_colluders() -> None:
     world = World(51)
     people = world.populate(150)

@@ -95,6 +95,7 @@ def test_a_restricted_namespace_is_found_within_its_set_and_named_nowhere_else(
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_without_its_regional_dht_a_reader_finds_no_holder(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -99,6 +99,7 @@ def test_a_write_outside_the_nodes_interest_is_replicated_and_kept() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_a_few_nodes_with_a_common_interest_find_each_other() -> None:
     world, nodes, agents = two_cells((LOCKS,), (TIDES,), ("acme",))
     world.run(300)
@@ -161,6 +162,7 @@ def test_a_recall_does_not_widen_a_strict_interest() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_strict_super_peers_store_nothing_for_their_cell_and_do_not_isolate_it() -> None:
     federation = found(*ORGS)
     world, org = World(federation), federation.orgs["acme"]

@@ -211,6 +211,7 @@ def test_forwarding_a_statement_under_a_rotated_key_is_no_fault() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_an_honest_cell_idle_or_busy_stays_far_within_its_budgets() -> None:
     world, nodes = met(each=4)
     world.partition(nodes[:4], nodes[4:])

@@ -133,6 +133,7 @@ def slowest_us(inbox: Waiting, *, is_flooded: bool) -> tuple[int, int]:
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_junk_at_ten_times_its_budget_at_most_doubles_an_honest_peers_delay() -> None:
     quiet_us, _ = slowest_us(Inbox(), is_flooded=False)
     flooded_us, waiting = slowest_us(Inbox(), is_flooded=True)
