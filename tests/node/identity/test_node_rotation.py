@@ -4,7 +4,7 @@ The tests use invited nodes, real streams, and requests signed with stolen keys.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
@@ -120,19 +120,11 @@ def test_an_old_key_is_revoked_later_if_the_issuer_went_down_meanwhile(
 ) -> None:
     async def main() -> None:
         async with invited(tmp_path) as (one, two, _):
-            granting = one.node.identity.issuer_service.answer
-
-            def once(kind: str, make: Callable[[], tuple[RenewalReply, bytes]]) -> object:
-                monkeypatch.setattr(
-                    one.node.identity.issuer_service, "answer", lambda *_: (refused, b"")
-                )
-                return granting(kind, make)
-
-            refused = RenewalReply((), b"", "later")
-            monkeypatch.setattr(one.node.identity.issuer_service, "answer", once)
-            assert not (await two.call("rotate", name="scout"))["is_old_key_ended"]
+            refused = RenewalReply((), b"", "later"), b""
+            with monkeypatch.context() as patch:
+                patch.setattr("hive.node.issuer.cosigning._end_of_former", lambda *_, **__: refused)
+                assert not (await two.call("rotate", name="scout"))["is_old_key_ended"]
             assert two.logged("former_key_stands")
-            monkeypatch.setattr(one.node.identity.issuer_service, "answer", granting)
             await two.node.renewer.renew_what_is_due()
             new = member(two.node, "agent-scout")
             assert new is not None
