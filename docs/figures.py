@@ -1,73 +1,159 @@
-"""Reads simulations/results/figures.toml for internals/benchmarks.md. That file has the format."""
+"""Fills the tables of simulations/results/figures.toml from saved output, and checks their goals.
+
+That file describes its own format.
+"""
 
 from __future__ import annotations
 
 import json
-import statistics
-import string
+import re
 import tomllib
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
+
+import jinja2
 
 RESULTS = Path(__file__).parents[1] / "simulations" / "results"
 
 INTRODUCTION = """\
-These are the main figures. [figures.toml](../../simulations/results/figures.toml) has the rest, with their conditions.
+Each table is filled from the [saved output](../../simulations/results/figures.toml) of the command above it, except for the long runs
+that are marked as transcribed. A table that names no release describes this one.
 `hive bench NAME --help` gives a benchmark's method, and a [scenario's file](simulation.md#scenarios) gives its own.
 To size a federation, see [Plan capacity](../operate/capacity.md).
 
-Unless stated otherwise, a figure is from one run with Linux and CPython 3.11 on two cores that other work shared. The *slow host* is a
-2 GHz Intel Xeon that verifies 2,500 Ed25519 signatures a second (`openssl speed`). Compare times only within one run.
+A figure is from one run. Unless a table says otherwise, it ran with Linux and CPython 3.11, and other work shared the host.
+The *slow host* has two cores of a 2 GHz Intel Xeon. Compare times only within one run.
 Simulated latencies are in virtual time, so they do not depend on the host."""  # noqa: E501
 
+REQUIRED_KEYS = {"section", "command", "commit", "host", "columns", "rows"}
+OPTIONAL_KEYS = {"source", "transcribed", "release", "commit_is_later", "each", "remark", "readme"}
+PLACEHOLDER = re.compile(r"\{(?P<expression>.+?)(?::(?P<format>[,.\d]*[f%]?))?\}")
 
-class _Cells(string.Formatter):
-    """Fills `{name:format}` and `{name / divisor:format}` from a command's saved output."""
-
-    def __init__(self, source: str | None) -> None:
-        self._values = _saved_values(RESULTS / source) if source else {}
-
-    def get_field(self, field_name: str, args: object, kwargs: object) -> tuple[Any, str]:
-        name, _, divisor = field_name.partition(" / ")
-        value = self._values[name]
-        return value / float(divisor) if divisor else value, name
+Values = Mapping[str, Any]
 
 
-def _saved_values(path: Path) -> dict[str, Any]:
-    """The values of one run by name, or the median, lowest and highest of several (`.jsonl`)."""
-    text = path.read_text(encoding="utf-8")
-    if path.suffix == ".jsonl":
-        runs = [json.loads(line) for line in text.splitlines()]
-        return {
-            f"{summary.__name__} {name}": summary([run[name] for run in runs])
-            for name, value in runs[0].items()
-            if isinstance(value, int | float)
-            for summary in (statistics.median, min, max)
-        }
-    values: dict[str, Any] = json.loads(text)
-    for figure in values.get("figures", ()):
-        values[figure["name"]], values[f"goal of {figure['name']}"] = (
-            figure["value"],
-            figure["goal"],
-        )
-    return _flattened(values)
+class Table(NamedTuple):
+    """A table of the page, with its cells filled in."""
+
+    section: str
+    origin: str
+    columns: tuple[str, ...]
+    rows: list[tuple[str, ...]]
+    remark: str
+    missed: list[str]
+    """The first cell of each row that misses a goal."""
+    readme_rows: list[tuple[str, ...]]
 
 
-def _flattened(values: dict[str, Any]) -> dict[str, Any]:
-    """Adds nested values under their keys joined by spaces."""
-    flat = dict(values)
-    for name, nested in values.items():
-        if isinstance(nested, dict):
-            flat |= {f"{name} {key}": value for key, value in _flattened(nested).items()}
-    return flat
+def load(folder: Path = RESULTS) -> tuple[list[Table], list[str]]:
+    """The tables, and the missed goals that have no table. Exits if a table is invalid."""
+    declared = tomllib.loads((folder / "figures.toml").read_text(encoding="utf-8"))
+    return [fill(each, folder) for each in declared["table"]], declared["missed_without_figure"]
 
 
-def tables() -> list[dict[str, Any]]:
-    """The tables that the page shows, with their cells filled in."""
-    saved = tomllib.loads((RESULTS / "figures.toml").read_text(encoding="utf-8"))["table"]
-    for table in saved:
-        if missing := {"section", "command", "host", "columns"} - set(table):
-            raise SystemExit(f"a table in figures.toml lacks {', '.join(sorted(missing))}")
-        cells = _Cells(table.get("source"))
-        table["rows"] = [tuple(map(cells.format, row)) for row in table.get("rows", ())]
-    return [table for table in saved if table["rows"]]
+def fill(table: Values, folder: Path) -> Table:
+    """Fills one declared table. Exits if its origin or one of its values is missing."""
+    try:
+        _check(table)
+        return _fill(table, _values(table, folder))
+    except (OSError, ValueError, TypeError, jinja2.TemplateError) as error:
+        raise SystemExit(f"figures.toml, section {table.get('section')!r}: {error}") from None
+
+
+def _check(table: Values) -> None:
+    if missing := sorted(key for key in REQUIRED_KEYS if not table.get(key)):
+        raise ValueError(f"the table lacks {', '.join(missing)}")
+    if unknown := sorted(set(table) - REQUIRED_KEYS - OPTIONAL_KEYS):
+        raise ValueError(f"unknown keys: {', '.join(unknown)}")
+    if not re.fullmatch("[0-9a-f]{8,40}", table["commit"]):
+        raise ValueError(f"{table['commit']!r} is not a commit hash")
+    if ("source" in table) == ("transcribed" in table):
+        raise ValueError("the table needs either a source or transcribed values")
+    if "transcribed" in table and "release" not in table:
+        raise ValueError("transcribed values need the earlier release that published them")
+    if any(len(row) != len(table["columns"]) for row in table["rows"]):
+        raise ValueError("a row does not have one cell for each column")
+    for _label, *cells in (*table["rows"], *table.get("readme", ())):
+        for cell in cells:
+            if isinstance(cell, str) and re.search(r"(?i)\d|missed", PLACEHOLDER.sub("", cell)):
+                raise ValueError(f"{cell!r} has a typed figure or verdict")
+
+
+def _values(table: Values, folder: Path) -> Values:
+    if "transcribed" in table:
+        return dict(table["transcribed"])
+    saved: Values = json.loads((folder / table["source"]).read_text(encoding="utf-8"))
+    recorded = saved.get("origin", {}).get("commit", table["commit"])
+    if not recorded.startswith(table["commit"]):
+        raise ValueError(f"{table['source']} records another commit: {recorded}")
+    return saved
+
+
+def _fill(table: Values, values: Values) -> Table:
+    rows, missed = list[tuple[str, ...]](), list[str]()
+    for scope in _evaluate(table["each"], values) if "each" in table else [values]:
+        for row in table["rows"]:
+            rows.append(tuple(_cell(cell, scope) for cell in row))
+            if not all(_is_met(cell, scope) for cell in row if isinstance(cell, dict)):
+                missed.append(rows[-1][0])
+    return Table(
+        table["section"],
+        _origin(table),
+        tuple(_text(each, values) for each in table["columns"]),
+        rows,
+        _text(table.get("remark", ""), values),
+        missed,
+        [tuple(_text(cell, values) for cell in row) for row in table.get("readme", ())],
+    )
+
+
+def _origin(table: Values) -> str:
+    commit = f"commit `{table['commit']}`"
+    if table.get("commit_is_later"):
+        commit = f"first published in {commit}; the measured commit was not recorded"
+    origin = f"`{table['command']}`; {table['host']}; {commit}."
+    if "transcribed" in table:
+        return f"{origin} **Transcribed from release {table['release']}**; no output was saved."
+    if "release" in table:
+        return f"{origin} **Measured for release {table['release']}.**"
+    return origin
+
+
+def _cell(cell: str | Values, values: Values) -> str:
+    if isinstance(cell, str):
+        return _text(cell, values)
+    sign, bound = _bound(cell)
+    goal = cell.get("text", "{} {:,}").format(sign, bound)
+    return goal if _is_met(cell, values) else f"{goal}, **missed**"
+
+
+def _bound(goal: Values) -> tuple[str, float]:
+    if set(goal) - {"text"} not in ({"of", "at_most"}, {"of", "at_least"}):
+        raise ValueError(f"a goal needs `of`, and either `at_most` or `at_least`: {goal}")
+    return ("≤", goal["at_most"]) if "at_most" in goal else ("≥", goal["at_least"])
+
+
+def _is_met(goal: Values, values: Values) -> bool:
+    sign, bound = _bound(goal)
+    value: float = _evaluate(goal["of"], values)
+    return value <= bound if sign == "≤" else value >= bound
+
+
+def _text(template: str, values: Values) -> str:
+    return PLACEHOLDER.sub(
+        lambda found: format(_evaluate(found["expression"], values), found["format"] or ""),
+        template,
+    )
+
+
+def _evaluate(expression: str, values: Values) -> Any:
+    environment = jinja2.Environment(undefined=jinja2.StrictUndefined)
+    value = environment.compile_expression(expression)(values, named=_named)
+    if value is None:
+        raise ValueError(f"the output has no value for `{expression}`")
+    return value
+
+
+def _named(items: Sequence[Values], name: str) -> Values | None:
+    return next((each for each in items if each["name"] == name), None)

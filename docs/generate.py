@@ -214,18 +214,30 @@ def benchmarks_page() -> Iterator[str]:
     """The paragraphs of benchmarks.md, from the saved results."""
     figures = _sibling("figures.py")
     yield from ("# Benchmarks", NOTICE, figures["INTRODUCTION"])
-    for section, tables in itertools.groupby(figures["tables"](), lambda table: table["section"]):
+    tables, missed_without_figure = figures["load"]()
+    yield "## Missed goals"
+    missed = [(_section_link(table.section), row) for table in tables for row in table.missed]
+    yield _table(("Section", "Figure"), missed)
+    yield "These goals were also missed when last measured, and have no current saved output:"
+    yield "\n".join(f"- {goal}" for goal in missed_without_figure)
+    for section, group in itertools.groupby(tables, lambda table: table.section):
         yield f"## {section}"
         previous = ""
-        for table in tables:
-            is_command = table["command"].startswith(("hive ", "pytest "))
-            command = f"`{table['command']}`" if is_command else table["command"].capitalize()
-            commit = f", commit `{table['commit']}`" if "commit" in table else ""
-            origin = f"{command}; {table['host']}{commit}."
-            yield "From the same run:" if origin == previous else origin
-            previous = origin
-            yield _table(table["columns"], table["rows"])
-            yield table.get("remark", "")
+        for table in group:
+            yield "From the same run:" if table.origin == previous else table.origin
+            previous = table.origin
+            yield from (_table(table.columns, table.rows), table.remark)
+
+
+def _section_link(title: str) -> str:
+    return f"[{title}](#{title.lower().replace(' ', '-')})"
+
+
+def with_figures(readme: str) -> str:
+    """README.md with the current table of figures."""
+    tables, _ = _sibling("figures.py")["load"]()
+    rows = [row for table in tables for row in table.readme_rows]
+    return _with_table(readme, _table(("Measurement", "Result"), rows))
 
 
 def verification_page() -> Iterator[str]:
@@ -247,6 +259,11 @@ def with_inventory(page: str) -> str:
         for item in INVENTORY
     ]
     table = _table(("Contents", "Path", "Backup", "Restore", "Move", "Erasure"), rows)
+    return _with_table(page, table)
+
+
+def _with_table(page: str, table: str) -> str:
+    """Replaces the page's table that has the same headings."""
     start = page.index(table.partition("\n")[0])
     return page[:start] + table + page[page.index("\n\n", start) :]
 
@@ -277,5 +294,7 @@ if __name__ == "__main__":
         (Path(__file__).parent / file_name).write_text(page, encoding="utf-8")
     formats = Path(__file__).parent / "reference/formats.md"
     formats.write_text(with_inventory(formats.read_text(encoding="utf-8")), encoding="utf-8")
+    readme = Path(__file__).parents[1] / "README.md"
+    readme.write_text(with_figures(readme.read_text(encoding="utf-8")), encoding="utf-8")
     CLIENT_TABLE_FILE.write_text(client_table(), encoding="utf-8")
     catalogue.FILE.write_text(catalogue.render(), encoding="utf-8")

@@ -1,0 +1,98 @@
+"""Published figures come from saved output, and their verdicts are computed."""
+
+import json
+import runpy
+import tomllib
+
+import pytest
+from docs_pages import ROOT
+
+FIGURES = runpy.run_path(str(ROOT / "docs/figures.py"))
+SAVED = {"recall": {"p95: us": 10_400}, "peer": None, "origin": {"commit": "0123abcd4567"}}
+P95_MS = "recall['p95: us'] / 1000"
+TABLE = {
+    "section": "Speed",
+    "command": "hive bench latency",
+    "commit": "0123abcd",
+    "host": "slow host",
+    "source": "saved.json",
+    "columns": ["Figure", "Result"],
+    "rows": [["Recall, p95", f"{{{P95_MS}:.0f}} ms"]],
+}
+
+
+@pytest.fixture
+def fill(tmp_path):
+    """Fills `TABLE` with some keys changed. None removes a key."""
+    (tmp_path / "saved.json").write_text(json.dumps(SAVED))
+
+    def filled(**changes):
+        table = {key: value for key, value in (TABLE | changes).items() if value is not None}
+        return FIGURES["fill"](table, tmp_path)
+
+    return filled
+
+
+def test_a_table_shows_the_saved_values_and_their_origin(fill):
+    table = fill()
+    assert table.rows == [("Recall, p95", "10 ms")]
+    assert table.origin == "`hive bench latency`; slow host; commit `0123abcd`."
+
+
+@pytest.mark.parametrize(
+    ("bound", "cell", "missed"),
+    [
+        ({"at_most": 10}, "≤ 10, **missed**", ["Recall"]),
+        ({"at_most": 10.4}, "≤ 10.4", []),
+        ({"at_least": 10.4}, "≥ 10.4", []),
+        ({"at_least": 11}, "≥ 11, **missed**", ["Recall"]),
+    ],
+)
+def test_a_goal_is_compared_with_the_unrounded_value(fill, bound, cell, missed):
+    table = fill(rows=[["Recall", {"of": P95_MS, **bound}]])
+    assert (table.rows, table.missed) == ([("Recall", cell)], missed)
+
+
+def test_a_transcribed_table_says_so(fill):
+    table = fill(source=None, transcribed=SAVED, release="0.4")
+    assert "Transcribed from release 0.4" in table.origin
+
+
+@pytest.mark.parametrize(
+    ("changes", "message"),
+    [
+        ({"command": None}, "lacks command"),
+        ({"commit": None}, "lacks commit"),
+        ({"host": ""}, "lacks host"),
+        ({"rows": []}, "lacks rows"),
+        ({"commit": "unknown"}, "not a commit hash"),
+        ({"commit": "ffffffff"}, "records another commit"),
+        ({"source": None}, "needs either a source"),
+        ({"source": "absent.json"}, "No such file"),
+        ({"source": None, "transcribed": SAVED}, "need the earlier release"),
+        ({"more_rows": [["Hidden", ""]]}, "unknown keys: more_rows"),
+        ({"rows": [["Recall"]]}, "one cell for each column"),
+        ({"rows": [["Recall", "9 ms"]]}, "typed figure"),
+        ({"rows": [["Recall", "**missed**"]]}, "typed figure or verdict"),
+        ({"readme": [["Recall", "9 ms"]]}, "typed figure"),
+        ({"rows": [["Recall", "{recall.p50}"]]}, "no value for `recall.p50`"),
+        ({"rows": [["Recall", "{peer}"]]}, "no value for `peer`"),
+        ({"rows": [["Recall", {"of": P95_MS}]]}, "a goal needs"),
+    ],
+)
+def test_an_invalid_table_is_refused(fill, changes, message):
+    with pytest.raises(SystemExit, match=message):
+        fill(**changes)
+
+
+def test_every_saved_output_is_published():
+    folder = FIGURES["RESULTS"]
+    tables = tomllib.loads((folder / "figures.toml").read_text(encoding="utf-8"))["table"]
+    assert {path.name for path in folder.glob("*.json*")} <= {x.get("source") for x in tables}
+
+
+def test_the_readme_has_the_current_figures():
+    readme = (ROOT / "README.md").read_text(encoding="utf-8")
+    tables, _ = FIGURES["load"]()
+    rows = "".join(f"| {' | '.join(row)} |\n" for table in tables for row in table.readme_rows)
+    assert f"|---|---|\n{rows}\n" in readme, "run: python docs/generate.py"
