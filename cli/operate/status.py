@@ -77,7 +77,7 @@ def _writes(found: _Report) -> _Rows:
         if writes["accepted_in"] or writes["refused"]:
             yield "Writes", f"accepted in {_listed(writes['accepted_in'], 'no namespace')}"
         else:
-            yield "Writes", "not checked, because this node has no default agent"
+            yield "Writes", "not checked, because this node has no valid default agent"
         for each in writes["refused"]:
             cause = ": ".join(filter(None, (each["reason"], each["detail"])))
             yield "", f"refused in {each['namespace']} ({cause}); see `hive doctor`"

@@ -182,7 +182,8 @@ def init(
             return
         if if_missing:
             founding |= _names_in_settings(session, is_founding=founder is None)
-        require_vacant(session.home)  # fail before prompting for a passphrase
+        # Fail before prompting for a passphrase.
+        require_vacant(session.home, wants_upgrade=is_upgraded)
         check_listen(session, listen, bootstrap if founder else (), is_up=is_up)
         if founder is None or federation is None:
             made, passphrase = _found(session, founding, is_upgraded=is_upgraded)

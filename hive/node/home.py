@@ -221,15 +221,16 @@ class Made:
     custody_class: str
 
 
-def require_vacant(path: Path) -> None:
+def require_vacant(path: Path, *, wants_upgrade: bool = False) -> None:
     """Raises `StateError` if the folder is already a home or has a keyring."""
     home = Home(path)
     if home.is_unfinished:
         return
     if home.exists:
-        raise StateError(
-            f"{path} is already a hive home", hint="choose another with --home, or use this one"
-        )
+        hint = "choose another with --home, or use this one"
+        if wants_upgrade:
+            hint += "; if it has the old formats, `hive upgrade` switches it to the current ones"
+        raise StateError(f"{path} is already a hive home", hint=hint)
     if system.exists(path / MOVE_FOLDER):
         raise absent(home.config_file)
     if is_keyring(home.keys):

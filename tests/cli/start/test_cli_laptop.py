@@ -66,6 +66,7 @@ def test_an_export_verifies_offline_and_a_changed_byte_does_not(
     assert laptop.ask("verify", str(bundle), "--root", federation)["is_valid"] is True
     other = laptop.type("verify", str(bundle), "--root", "00" * 32)
     assert (other.exit_code, "does not verify" in other.stderr) == (1, True)
+    assert "belongs to another federation" in other.stderr
     octets = bytearray(bundle.read_bytes())
     octets[-40] ^= 1
     bundle.write_bytes(octets)
@@ -325,6 +326,19 @@ def test_a_second_init_does_not_touch_the_first(laptop: Laptop) -> None:
     done = laptop.type("init", "--org", "other")
     assert (done.exit_code, "already a hive home" in done.stderr) == (1, True)
     assert (laptop.home / "config.toml").read_bytes() == before
+
+
+def test_init_upgraded_on_an_old_home_names_the_command_that_upgrades_it(empty: Laptop) -> None:
+    empty.ask("init", "--listen", "127.0.0.1:0")
+    done = empty.type("init", "--upgraded")
+    assert (done.exit_code, "`hive upgrade`" in done.stderr) == (1, True)
+    assert empty.ask("upgrade", "--wait", "1", "--yes")["upgraded"]
+
+
+def test_status_says_why_it_checks_no_writes_without_a_default_agent(laptop: Laptop) -> None:
+    settings = laptop.home / "config.toml"
+    settings.write_text(settings.read_text().replace('agent = "me"', 'agent = "nobody"'))
+    assert "this node has no valid default agent" in laptop.type("status").stdout
 
 
 def test_join_refuses_an_existing_home_before_any_passphrase_notice(
