@@ -111,7 +111,7 @@ class NodeConfig:
     quota_namespace_entities_max: int = 1 << 20
     """Entities per organisation and namespace. Typical: 1,024–16,777,216."""
     quota_org_namespaces_max: int = 131_072
-    """Namespaces per organisation; each uses about 6 kB of memory. Typical: 16–262,144."""
+    """Namespaces per organisation; each uses memory on its holders. Typical: 16–262,144."""
     quota_reserved_permille: int = 250
     """Thousandths of the store reserved in equal shares for all organisations, however much the
     others write. Half of each share is for forgets. Typical: 100–750."""
