@@ -16,6 +16,7 @@ from examples.local_federation import federation
 from hive.testbed.loopback import free_addresses
 from tests.compatibility.release import PROTOCOL_7, running, since, unpack
 from tests.custody.key_stores import require
+from tests.docs.docs_pages import blocks
 
 pytestmark = pytest.mark.slow
 
@@ -113,10 +114,15 @@ def test_an_adapter_keeps_its_contract(python, home, name, tmp_path):
     run(python, Path(__file__).with_name("checks") / f"{name}_checks.py", home, cwd=tmp_path)
 
 
+def output_in_guide():
+    [(_, shown)] = blocks(ROOT / "docs/agents/frameworks.md", "text")
+    return shown
+
+
 @pytest.mark.parametrize(
     ("name", "expected"),
     [
-        ("langgraph_store", "told: ['I am vegetarian']"),
+        pytest.param("langgraph_store", output_in_guide(), id="langgraph_store"),
         ("openai_session", "told: Pump seven was replaced in May"),
         ("adk_memory", "-> Pump seven is new.\nBob: Which pump was replaced? -> I do not know."),
         ("anthropic_memory_tool", "1\tPump seven is new"),
