@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from hive.node.clocks import read
+from hive.node.clocks import read_system
 from hive.wire.clock import SECOND_US
 
 LINE_INTERVAL_US: Final = 60 * SECOND_US
@@ -51,12 +51,12 @@ class _Lines:
     def __init__(self, title: str, total: int, interval_us: int) -> None:
         self._title, self._total, self._interval_us = title, total, interval_us
         self._done = 0.0
-        self._said_at = read().monotonic_us
+        self._said_at = read_system().monotonic_us
         self._earlier = deque([(self._said_at, self._done)], maxlen=ESTIMATE_LINE_COUNT)
 
     def advance(self, count: float) -> None:
         self._done += count
-        now = read().monotonic_us
+        now = read_system().monotonic_us
         if now - self._said_at >= self._interval_us:
             self._said_at = now
             of_all = f" of {self._total:,}" if self._total else ""

@@ -31,6 +31,11 @@ def read() -> Now:
     """The monotonic clock (counting suspend where the system can) and the wall clock."""
     if source := SIMULATED.get():
         return source.read()
+    return read_system()
+
+
+def read_system() -> Now:
+    """The machine's own clocks, also inside a simulation: for how long a user has waited."""
     monotonic_us = time.clock_gettime_ns(_SUSPEND_CLOCK) // 1_000
     return Now(MonotonicUs(monotonic_us), WallUs(time.time_ns() // 1_000))  # noqa: TID251 (the one place)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from contextvars import copy_context
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -11,12 +12,14 @@ import pytest
 from cli.common import session
 from cli.common.progress import bar
 from cli.common.session import Session
+from hive.node import clocks
 
 
 def test_a_long_command_prints_its_progress_and_the_time_left(capsys, monkeypatch):
     minutes = iter([0, 1, 2, 3, 4, 5, 6])
     monkeypatch.setattr(
-        "cli.common.progress.read", lambda: SimpleNamespace(monotonic_us=next(minutes) * 60_000_000)
+        "cli.common.progress.read_system",
+        lambda: SimpleNamespace(monotonic_us=next(minutes) * 60_000_000),
     )
     with bar("importing", 2_000) as advance:
         for count in (20, 480, 1_100, 400):
@@ -55,3 +58,12 @@ def test_only_a_long_wait_is_explained(tmp_path: Path, monkeypatch: pytest.Monke
     with waits.explained("this is why"):
         assert is_told.wait(10)
     assert told == ["this is why"]
+
+
+def test_simulated_time_does_not_count_as_waiting(capsys):
+    tomorrow = SimpleNamespace(monotonic_us=clocks.read().monotonic_us + 86_400_000_000)
+    simulation = copy_context()
+    simulation.run(clocks.SIMULATED.set, SimpleNamespace(read=lambda: tomorrow))
+    with bar("steps", 24) as advance:
+        simulation.run(advance, 1)
+    assert capsys.readouterr() == ("", "")
