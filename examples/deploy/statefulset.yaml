@@ -38,7 +38,7 @@ spec:
       containers:
         - name: hive
           # Build it from the Containerfile, and push it to your registry.
-          image: registry.example.org/hive:0.6.0
+          image: registry.example.org/hive:0.7.0
           args: [up, --join, hive.invite]
           env:
             - {name: HIVE_HOME, value: /var/lib/hive/node}
