@@ -205,8 +205,7 @@ def _outside_interest(old: Node, new: Node, plan: Plan) -> tuple[str, ...]:
 def _require_private(new: Node, plan: Plan) -> None:
     """Raises if another organisation can read a destination. The invite does not reveal that."""
     for name in plan.destinations:
-        readers = (org for each in new.access.policies.of(name).in_force for org in each.readers)
-        if any(org != new.own.org for org in (*new.access.holders.of(name), *readers)):
+        if any(org != new.own.org for org in new.access.receivers(name)):
             raise shared_error(name)
 
 

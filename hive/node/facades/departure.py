@@ -19,6 +19,11 @@ class DepartureState:
         """The exit of this node's organisation, if there was one."""
         return own_departure(self._core)
 
+    @property
+    def is_out(self) -> bool:
+        """Whether this node's organisation has left or was expelled. Reads only the trust state."""
+        return self.own is not None
+
     def held_count(self) -> int:
         """How many of other organisations' deltas are still to be erased. Reads the store."""
         names = self._core.reader.namespaces() if self.own else ()
