@@ -20,6 +20,7 @@ from hypothesis import HealthCheck, settings
 from hive.custody.file import create_keyring
 from hive.trust.crypto.secrets_at_rest import RANDOM_PASSPHRASE
 from simulations.benchmarks.fixtures.postgres import find_programs, temporary_server
+from simulations.nodes.templates import shared_in
 from tests.compatibility import release as releases
 from tests.cpu_times import CpuTimes
 from tests.forking import forking_python
@@ -106,11 +107,24 @@ def script(request: pytest.FixtureRequest) -> Script:
 
 
 @pytest.fixture(scope="session")
-def build_of(tmp_path_factory):
+def session_folder(tmp_path_factory):
+    """A folder that all workers of this session share."""
+    own = tmp_path_factory.getbasetemp()
+    return own.parent if "PYTEST_XDIST_WORKER" in os.environ else own
+
+
+@pytest.fixture(autouse=True)
+def shared_templates(request, session_folder):
+    """The workers enrol each simulated federation once, except in tests that may patch hive."""
+    may_patch = "monkeypatch" in request.fixturenames or request.path.parent.name == "simulations"
+    with shared_in(None if may_patch else session_folder):
+        yield
+
+
+@pytest.fixture(scope="session")
+def build_of(session_folder):
     """Returns the `Build` of a commit. It needs git history, so mark the test as slow."""
-    root = tmp_path_factory.getbasetemp()
-    if "PYTEST_XDIST_WORKER" in os.environ:  # the workers share a checkout, and its bytecode
-        root = root.parent
+    root = session_folder  # the workers share a checkout, and its bytecode
 
     @cache
     def build(commit):

@@ -36,6 +36,7 @@ from .determinism import Environment
 from .disk import Image, SimulatedHome
 from .machine import Machine
 from .network import Host, Line, Network
+from .templates import load_or_build
 
 NAMES: Final = ("acme-1", "acme-2", "bell-1", "cora-1")
 """`ORG-1` is its organisation's issuer. The first node also holds the root and is the voter."""
@@ -320,7 +321,8 @@ def _template(
         images = {name: machine.home.image() for name, machine in world.machines.items()}
         return images, (world.now_ms // 1_000 + 1) * SECOND_US
 
-    return _run(Environment("template", FOUNDED_AT_US), names, build)
+    environment = Environment("template", FOUNDED_AT_US)
+    return load_or_build((names, is_upgraded), setup, lambda: _run(environment, names, build))
 
 
 def _run(environment: Environment, names: tuple[str, ...], scenario: Scenario[T]) -> T:

@@ -1,0 +1,59 @@
+"""Lets the processes of one test session share the federations that they have enrolled.
+
+Enrolment is deterministic, so a stored template equals a new one while the source is unchanged.
+The folder must therefore not outlive the session, and code that patches hive must not use it.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import hashlib
+import marshal
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, TypeAlias
+
+if TYPE_CHECKING:
+    from .disk import Image
+
+Template: TypeAlias = tuple[Mapping[str, "Image"], int]
+"""The homes of a stopped federation, and the wall time at which it had stopped."""
+
+_FOLDER: Final = ContextVar[Path | None]("template_folder", default=None)
+
+
+@contextmanager
+def shared_in(folder: Path | None) -> Iterator[None]:
+    """Within the block, templates are kept in `folder`. None turns sharing off."""
+    token = _FOLDER.set(folder)
+    try:
+        yield
+    finally:
+        _FOLDER.reset(token)
+
+
+def load_or_build(shape: object, setup: object, build: Callable[[], Template]) -> Template:
+    """The stored template with this `repr(shape)` and set-up function, or else a new one."""
+    folder = _FOLDER.get()
+    setup_name = _global_name(setup) if setup else ""
+    if folder is None or setup_name is None:
+        return build()
+    path = folder / f"world-{hashlib.sha256(repr((shape, setup_name)).encode()).hexdigest()}"
+    with path.with_suffix(".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not path.exists():
+            images, wall_us = build()
+            partial = path.with_suffix(".partial")
+            partial.write_bytes(marshal.dumps((dict(images), wall_us)))
+            partial.rename(path)
+    images, wall_us = marshal.loads(path.read_bytes())
+    return images, wall_us
+
+
+def _global_name(function: object) -> str | None:
+    """None for a closure, a method or a partial, whose name does not determine its behaviour."""
+    name = getattr(function, "__qualname__", "")
+    module = getattr(function, "__globals__", {})
+    return f"{module['__file__']}:{name}" if module.get(name) is function else None
