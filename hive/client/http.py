@@ -78,6 +78,8 @@ def http_options(
         verify = ssl.create_default_context(cafile=ca_file) if ca_file else True
     except OSError as error:
         raise ConfigError(f"{ca_file} cannot be loaded: {error}", hint="give a PEM file") from None
+    if parsed.scheme == "http":  # unused, so skip the 80 ms of loading the system's authorities
+        verify = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     wait_s = READ_S if patience_s is None else min(patience_s, PATIENCE_S_MAX)
     is_local = parsed.host in ("localhost", "::1") or parsed.host.startswith("127.")
     return {
