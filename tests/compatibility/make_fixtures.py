@@ -2,7 +2,7 @@
 
 Usage: python -m tests.compatibility.make_fixtures COMMIT [PART...]
 
-The parts are files (the default), adapters, life_cycle, outbox, keys, hosts and tables.
+The parts are files (the default), adapters, life_cycle, outbox, keys, hosts, tables and projects.
 
 It needs a Postgres with pgvector on PATH, and a package index for the agent frameworks. The keys in
 the archives are made here and protect nothing.
@@ -29,6 +29,7 @@ from tests.compatibility import (
     key_states,
     life_cycle_states,
     outbox_states,
+    project_states,
     surface,
     table_states,
     walkthrough,
@@ -98,7 +99,16 @@ def files(commit, code):
     save(commit, "json_keys", shapes)
 
     shutil.copytree(code / "examples", "examples")
-    for folder in ("second", "restored", "corp", "early.backup", "tasks", "roamer", "desk"):
+    for folder in (
+        "second",
+        "restored",
+        "corp",
+        "early.backup",
+        "tasks",
+        "roamer",
+        "desk",
+        "fleet",
+    ):
         shutil.rmtree(folder, ignore_errors=True)
     return expected
 
@@ -170,6 +180,7 @@ PARTS = {
     "keys": lambda commit, code: key_states.store(),
     "hosts": lambda commit, code: host_states.store(),
     "tables": lambda commit, code: table_states.store(),
+    "projects": lambda commit, code: project_states.store(),
 }
 
 

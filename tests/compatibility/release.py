@@ -19,9 +19,21 @@ from hive.testbed.loopback import free_addresses
 from hive.transport.tls.contexts import TlsContexts
 from tests.forking import forking_hive
 
-PROTOCOL_4, PROTOCOL_5, PROTOCOL_6, PROTOCOL_7 = "13ec74d", "dfe5b32", "dcc2cc0", "7acadb5"
-PROTOCOL_8, PROTOCOL_9 = "a1652421", "10863273"
-RELEASES = {PROTOCOL_4: 4, PROTOCOL_6: 6, PROTOCOL_7: 7, PROTOCOL_8: 8, PROTOCOL_9: 9}
+PROTOCOL_4 = "13ec74d"
+PROTOCOL_5 = "dfe5b32"
+PROTOCOL_6 = "dcc2cc0"
+PROTOCOL_7 = "7acadb5"
+PROTOCOL_8 = "a1652421"
+PROTOCOL_9 = "10863273"
+PROTOCOL_10 = "40568a65"
+RELEASES = {
+    PROTOCOL_4: 4,
+    PROTOCOL_6: 6,
+    PROTOCOL_7: 7,
+    PROTOCOL_8: 8,
+    PROTOCOL_9: 9,
+    PROTOCOL_10: 10,
+}
 """The pinned commits, oldest first, with the newest wire protocol of each."""
 ROOT = Path(__file__).parents[2]
 FIXTURES = Path(__file__).parent / "fixtures"

@@ -20,6 +20,7 @@ from tests.compatibility.release import (
     PROTOCOL_7,
     PROTOCOL_8,
     PROTOCOL_9,
+    PROTOCOL_10,
     eventually,
 )
 
@@ -305,12 +306,24 @@ claim --list --home desk
 claim task-21 --end --home desk
 down --home desk
 """
+
+# `project_states.py` covers `hive mcp share` and `hive mcp off`, which need a repository.
+REUSABLE_INVITES = """
+init --home fleet --org org --listen {a} --if-missing
+init --home fleet --if-missing
+up --home fleet --detach
+invite web --writer --uses 3 -o web.invite --home fleet
+invite --list --home fleet
+invite web --cancel --home fleet
+down --home fleet
+"""
 SESSIONS = {
     PROTOCOL_4: FEDERATION,
     PROTOCOL_6: GOVERNED,
     PROTOCOL_7: UPGRADED,
     PROTOCOL_8: CLAIMS_AND_OUTBOX,
     PROTOCOL_9: CLAIM_LISTS,
+    PROTOCOL_10: REUSABLE_INVITES,
 }
 WORKLOAD_RULE = (
     "--issuer spiffe://example.org --keys ../keys.json --audience hive --allow org=recall"

@@ -1,0 +1,100 @@
+"""The shared, stopped and resumed projects of release 0.6 open whole, and its invites work.
+
+`project_states.py` made the files.
+"""
+
+from contextlib import ExitStack
+
+import pytest
+
+from hive import connect
+from hive.node.issuer import enrolment
+from hive.testbed.loopback import free_addresses
+from simulations.sweeps.scenario import load
+from tests.compatibility import walkthrough
+from tests.compatibility.project_states import PEOPLE, STEPS, in_clone
+from tests.compatibility.release import (
+    PROTOCOL_10,
+    eventually,
+    recorded,
+    running,
+    shift_clock,
+    unpack,
+)
+
+pytestmark = pytest.mark.integration
+MADE = recorded(PROTOCOL_10, "projects")
+
+
+def use_free_ports(folder):
+    """Replaces the recorded ports, which another process may have by now."""
+    addresses = dict(zip(PEOPLE, free_addresses(2), strict=True))
+    for person, address in addresses.items():
+        file = folder / person / "config.toml"
+        old_port = MADE[person]["address"].rpartition(":")[2]
+        new_port = address.rpartition(":")[2]
+        settings = file.read_text().replace(f"port = {old_port}", f"port = {new_port}")
+        file.write_text(settings.replace(MADE["ann"]["address"], addresses["ann"]))
+        (folder / person / "peers").unlink(missing_ok=True)
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory):
+    """Both people's nodes run the current code."""
+    folder = tmp_path_factory.mktemp("projects")
+    unpack(PROTOCOL_10, "projects", folder)
+    use_free_ports(folder)
+    with ExitStack() as stack:
+        patch = stack.enter_context(pytest.MonkeyPatch.context())
+        shift_clock(patch.setattr, MADE["made_at"] + 1)
+        for person in PEOPLE:
+            stack.enter_context(running(folder / person, PROTOCOL_10, "projects"))
+        with connect(folder / "bob") as bob:
+            eventually(lambda: bob.status()["peers"]["connected"])
+        yield folder
+
+
+def texts(home):
+    with connect(home) as client:
+        return {memory["id"]: memory["text"] for memory in client.memories()}
+
+
+@pytest.mark.parametrize("person", PEOPLE)
+def test_memories_and_projects_are_as_the_release_left_them(folder, person):
+    assert MADE[person]["memories"].items() <= texts(folder / person).items()
+    for project in STEPS:
+        before = MADE[project][person]["status"]
+        now = in_clone(folder, person, project, "mcp share")
+        assert walkthrough.keys(before) <= walkthrough.keys(now)
+        for key in ("project", "namespace", "is_shared", "is_off", "partners"):
+            assert now[key] == before[key], (project, key)
+
+
+def test_a_released_project_invite_is_accepted_and_commands_keep_their_json_keys(folder):
+    shared = MADE["docs"]["ann"]["now"]["namespace"]
+    lines = {
+        "accept": f"mcp share {(folder / 'docs.invite').read_text()} --yes",
+        "stop": "mcp share --undo --yes",
+        "resume": f"mcp share --namespace {shared} --yes",
+        "off": "mcp off",
+    }
+    outputs = {step: in_clone(folder, "bob", "docs", line) for step, line in lines.items()}
+    outputs["invite"] = in_clone(folder, "ann", "docs", "mcp share bob --yes")
+    for step, output in outputs.items():
+        assert set(MADE["keys"][step]) <= walkthrough.keys(output), step
+    eventually(lambda: "bob wrote this in docs at the end" in texts(folder / "ann").values())
+
+
+def test_a_released_reusable_invite_admits_several_nodes(folder, monkeypatch):
+    with connect(folder / "ann") as ann:
+        address = ann.status()["node"]["address"]
+    ask = enrolment.ask_inviter
+    monkeypatch.setattr(enrolment, "ask_inviter", lambda recorded, *rest: ask([address], *rest))
+    monkeypatch.chdir(folder)
+    for name in ("web-1", "web-2"):
+        walkthrough.hive(f"join web.invite --home {name} --listen 127.0.0.1:0")
+        assert f'name = "{name}"' in (folder / name / "config.toml").read_text()
+
+
+def test_a_released_scenario_file_with_every_key_loads(folder):
+    assert load(str(folder / "scenario.toml")).world.nodes == 5
