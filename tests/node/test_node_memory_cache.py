@@ -54,3 +54,19 @@ def test_the_least_recently_used_memory_is_evicted(home):
             assert list(map(cache.get, ids)) == [a, None, c]
 
     run(main)
+
+
+@pytest.mark.parametrize("count", [1, 40])
+def test_a_hit_has_no_proof_and_cannot_be_exported(home, count):
+    async def main():
+        async with living(home, is_online=False) as node:
+            await node.call("remember_many", items=[{"text": f"pump {n}"} for n in range(count)])
+            id = bytes.fromhex((await node.call("recall", text="pump"))["hits"][0]["id"])
+            shown = node.node.indexer.memories.get(id).held.delta
+            for use in (shown.to_bytes, shown.signed_subject):
+                with pytest.raises(AttributeError, match="loaded without its proof"):
+                    use()
+            assert node.node.store.delta(id).delta.signed_subject()
+            assert (await node.call("bundle", ids=[id.hex()]))["bundle"]
+
+    run(main)

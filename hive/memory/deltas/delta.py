@@ -12,7 +12,7 @@ from __future__ import annotations
 from enum import IntEnum
 from functools import lru_cache
 from hashlib import sha256
-from typing import Annotated, Final, NamedTuple
+from typing import Annotated, Final, NamedTuple, NoReturn, cast
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
@@ -141,6 +141,17 @@ class Proof(Part):
     first_sequence: _Number
     count: Annotated[int, Integer(0, BATCH_COUNT_MAX)]
     path: _Path
+
+
+class _OmittedProof:
+    """Fails on any use, so that its delta cannot be encoded, stored, sent or verified."""
+
+    def __getattr__(self, name: str) -> NoReturn:
+        raise AttributeError(f"the delta was loaded without its proof, so `{name}` is unavailable")
+
+
+OMITTED_PROOF: Final = cast("Proof", _OmittedProof())
+"""The proof of a delta that was loaded only to be shown."""
 
 
 class Claim(NamedTuple):

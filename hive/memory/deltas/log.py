@@ -7,10 +7,11 @@ admitted; a delta continues the chain when its sequence is one above the head's 
 
 from __future__ import annotations
 
+from dataclasses import replace
 from enum import Enum, IntEnum
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.deltas.delta import Delta, Header
+from hive.memory.deltas.delta import OMITTED_PROOF, Delta, Header
 from hive.wire.clock import Hlc
 from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest, Inception
 
@@ -43,6 +44,10 @@ class Held:
     row: int
     delta: Delta
     state: State
+
+    def without_proof(self) -> Held:
+        """A copy that can be shown but not exported."""
+        return Held(self.row, replace(self.delta, proof=OMITTED_PROOF), self.state)
 
 
 class Continuation(Enum):

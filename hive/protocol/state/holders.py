@@ -8,6 +8,7 @@ to send.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Final, cast
 
 from hive.memory.namespaces import COMMONS, prefixes_of
@@ -63,6 +64,11 @@ class Holders:
     def prefixes(self, org: bytes | None) -> tuple[str, ...]:
         """The prefixes named in ownership or holder rules that `org` may hold, sorted."""
         return tuple(prefix for prefix, orgs in self.table() if org in orgs)
+
+    def owned_prefixes(self) -> Collection[str]:
+        """Every prefix at which `owners` can change."""
+        self._refresh()
+        return self._owners.keys()
 
     def table(self) -> tuple[tuple[str, tuple[Inception, ...]], ...]:
         """Each prefix at which the holders can change, with its holders, sorted."""

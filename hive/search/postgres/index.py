@@ -138,6 +138,7 @@ class PostgresIndex:
     """Implements `SearchBackend`, which documents the methods."""
 
     unsaved_count = 0
+    size_bytes = 0
 
     def __init__(
         self, database: Database, embedder: Embedder, config: SearchIndexConfig | None = None
