@@ -26,6 +26,8 @@ def open_project(client: Client, repository: Repository | None, home: Path) -> P
     except ConfigError as error:
         if not is_unknown_to_node(error):
             raise
+    if repository and repository.former_origins:
+        return open_project(client, _for_earlier_node(repository), home)
     return _on_earlier_node(client.call("destination"), repository, home)
 
 
@@ -36,6 +38,8 @@ async def open_project_async(call: Caller, repository: Repository | None, home: 
     except ConfigError as error:
         if not is_unknown_to_node(error):
             raise
+    if repository and repository.former_origins:
+        return await open_project_async(call, _for_earlier_node(repository), home)
     return _on_earlier_node((await call("destination", {}))[0], repository, home)
 
 
@@ -48,7 +52,12 @@ def current_repository() -> Repository:
 
 
 def _arguments(repository: Repository | None) -> dict[str, Any]:
-    return {"repository": repository._asdict()} if repository else {}
+    return {"repository": repository.as_argument()} if repository else {}
+
+
+def _for_earlier_node(repository: Repository) -> Repository:
+    """A node of release 0.6 takes one digest of the origin, by its own rules."""
+    return repository._replace(origin=repository.former_origins[0], former_origins=())
 
 
 def _on_earlier_node(

@@ -99,5 +99,5 @@ def off(session: Session, undo: bool) -> None:
 
     repository = current_repository()
     ensure_running(session)
-    found = session.call("project_switch", repository=repository._asdict(), is_off=not undo)
+    found = session.call("project_switch", repository=repository.as_argument(), is_off=not undo)
     session.emit(found, f"hive is {'on' if undo else 'off'} in {repository.name}.")

@@ -36,12 +36,15 @@ class Project(NamedTuple):
     is_off: bool = False
     is_exclusive: bool = False
     """Also hides what is outside `personal`, so that one read can cover two trees."""
+    read_names: tuple[str, ...] = ()
+    """Names that it reads although they are not its own. Sharing takes nothing from them."""
 
     @classmethod
     def from_result(cls, result: Mapping[str, Any]) -> Project:
         """From the result of the operation `project`."""
         given = {name: result[name] for name in cls._fields if name in result}
-        return cls(**given | {name: tuple(given[name]) for name in ("other_names", "left")})
+        lists = ("other_names", "left", "read_names")
+        return cls(**given | {name: tuple(given.get(name, ())) for name in lists})
 
     @property
     def namespace(self) -> str:
@@ -56,6 +59,11 @@ class Project(NamedTuple):
         return tuple(each for each in found if each not in self.left)
 
     @property
+    def read_namespaces(self) -> tuple[str, ...]:
+        """`namespaces`, and then those that it only reads."""
+        return self._replace(other_names=(*self.other_names, *self.read_names)).namespaces
+
+    @property
     def conversations(self) -> str:
         """Where its conversations are captured."""
         return f"{self.personal}/{CONVERSATIONS}/{self.name}".rstrip("/")
@@ -67,10 +75,11 @@ class Project(NamedTuple):
 
     def hides(self, namespace: str) -> bool:
         """Whether a host in this project does not read the namespace."""
-        captured = (f"{self.personal}/{CONVERSATIONS}/{each}" for each in self.other_names)
+        names = (*self.other_names, *self.read_names)
+        captured = (f"{self.personal}/{CONVERSATIONS}/{name}" for name in names)
         if namespace in (self.personal, self.conversations, *captured):
             return False
-        if any(covers_namespace(each, namespace) for each in self.namespaces):
+        if any(covers_namespace(prefix, namespace) for prefix in self.read_namespaces):
             return False
         is_other_project = covers_namespace(self.personal, namespace)
         return is_other_project or self.is_exclusive or self.has_left(namespace)

@@ -96,6 +96,9 @@ def unpack(commit, archive, folder):
     with tarfile.open(FIXTURES / commit / f"{archive}.tar.xz") as files:
         files.extraction_filter = lambda member, path: member  # keyrings need their modes
         files.extractall(folder)
+    for git in Path(folder).rglob(".git"):  # some have only the files that the release read
+        for name in ("objects", "refs"):
+            (git / name).mkdir(exist_ok=True)
 
 
 def shift_clock(patch, unix_s):

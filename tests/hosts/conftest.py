@@ -3,7 +3,9 @@ import json
 import pytest
 
 from cli.mcp import briefing
+from hive.node.hosts.repositories import repository_of
 from tests.cli.shell import Laptop
+from tests.hosts.repositories import repository
 from tests.node.server.server_world import serving
 
 
@@ -32,8 +34,11 @@ class Project(Laptop):
 
     def __init__(self, served, folder):
         super().__init__(served.home)
-        (folder / ".git").mkdir(parents=True)
-        self.folder, self.namespace, self.client = folder, f"home/{folder.name}", served.operator
+        self.folder = repository(folder)
+        self.client = served.operator
+        found = self.client.call("project", repository=repository_of(str(folder)).as_argument())
+        self.name = found["name"]
+        self.namespace = found["namespace"]
 
     def remember(self, *texts, **fields):
         items = [{"text": text, **fields} for text in texts]

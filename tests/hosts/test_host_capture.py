@@ -89,7 +89,7 @@ def test_a_capture_has_no_credentials_and_is_never_repeated(session, project, tm
         path = saved(tmp_path / name, records)
         done = project.type("mcp", "hook", f"--project={project.folder}", f"--transcript={path}")
         assert done.exit_code == 0, done.output
-        found = project.client.list(prefix=f"home/conversations/{project.folder.name}")["memories"]
+        found = project.client.list(prefix=f"home/conversations/{project.name}")["memories"]
         return {each["text"]: each["id"] for each in found}, len(found)
 
     secrets = (
@@ -112,7 +112,7 @@ def test_a_capture_has_no_credentials_and_is_never_repeated(session, project, tm
     resumed = session(prompt, *secrets, "Now the lock", id="resumed")
     assert capture("b.jsonl", resumed)[1] == capture("b.jsonl", resumed)[1] == count
     assert not any("hinge" in each for each in project.hook() + project.hook("is the hinge oiled?"))
-    assert project.client.recall("oiled hinge", project=project.folder.name)["hits"]
+    assert project.client.recall("oiled hinge", project=project.name)["hits"]
 
 
 def test_a_session_without_a_transcript_is_no_error(project):

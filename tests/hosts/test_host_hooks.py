@@ -75,7 +75,7 @@ def test_a_projects_recall_puts_a_memory_before_the_messages_on_its_subject(proj
     project.remember(current := "We release on Thursdays", CSV)
     talk = "Remind me: when do we release?", "We release on Mondays.", "The hinge is oiled"
     project.remember(*talk, kind="message")
-    question, here = "When do we release?", {"project": project.folder.name}
+    question, here = "When do we release?", {"project": project.name}
     assert texts(question)[0] in talk
     pages = [text for at in range(3) for text in texts(question, count=1, offset=at, **here)]
     assert (pages[0], set(pages[1:])) == (current, set(talk[:2]))
@@ -96,7 +96,7 @@ def test_priority_and_personal_memories_survive_an_import_and_other_projects_sta
     client, rule, style = project.client, "Never seed production", "Answer in British English"
     personal = client.remember(style)["id"]
     client.remember(CSV, namespace="home/blog", priority=10)
-    client.remember(CSV, namespace=f"home/conversations/{project.folder.name}", priority=10)
+    client.remember(CSV, namespace=f"home/conversations/{project.name}", priority=10)
     (ended,) = project.remember("The freeze is on", priority=10)
     client.update(ended, valid_until_ms=1_000)
     project.remember(rule, priority=10)

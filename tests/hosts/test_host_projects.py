@@ -30,13 +30,13 @@ def name_of(served):
         ("My Shop", "my-shop"),
         ("_Café (2).", "cafe-2"),
         ("commons", "commons"),
-        ("conversations", "conversations-[0-9a-f]{8}"),
+        ("conversations", "conversations"),
         ("日本語", "project-77710aed"),
-        ("x" * 200, "x" * 56),
+        ("x" * 200, "x" * 48),
     ],
 )
 def test_any_folder_name_gives_a_valid_project(name_of, tmp_path, folder, name):
-    assert re.fullmatch(name, name_of(repository(tmp_path / folder)))
+    assert re.fullmatch(name + "-[0-9a-f]{8}", name_of(repository(tmp_path / folder)))
 
 
 @pytest.mark.skipif(not shutil.which("git"), reason="needs git")
@@ -52,7 +52,8 @@ def test_worktrees_and_subfolders_are_one_project(name_of, tmp_path, user):
     (user / "fix-17/src").mkdir()
     (user / "downloads").mkdir()
     folders = ("fix-17/src", "Shop", "fix-17", "downloads")
-    assert [name_of(user / each) for each in folders] == ["shop", "shop", "shop", ""]
+    assert (shop := name_of(user / "Shop")).startswith("shop-")
+    assert [name_of(user / folder) for folder in folders] == [shop, shop, shop, ""]
 
 
 def test_namesakes_are_separate_and_a_moved_or_cloned_repository_is_the_same(name_of, tmp_path):
@@ -72,10 +73,10 @@ def test_namesakes_are_separate_and_a_moved_or_cloned_repository_is_the_same(nam
 
 def test_a_repository_that_gains_an_origin_keeps_its_project(name_of, tmp_path, served):
     folder = repository(tmp_path / "draft")
-    assert name_of(folder) == "draft"
+    assert (draft := name_of(folder)).startswith("draft-")
     url = "https://ann:hunter2@example.org/acme/final"
     (folder / ".git/config").write_text(f'[remote "origin"]\nurl = {url}')
-    assert name_of(folder) == name_of(repository(tmp_path / "clone", url)) == "draft"
+    assert name_of(folder) == name_of(repository(tmp_path / "clone", url)) == draft
     stored = b"".join(x.read_bytes() for x in Path(served.home).rglob("*") if x.is_file())
     assert b"hunter2" not in stored
     assert bytes(folder) not in stored

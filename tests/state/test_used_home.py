@@ -18,6 +18,7 @@ from tests.cli.start.test_cli_move import company, invited  # noqa: F401 (a fixt
 from tests.compatibility.host_states import MESSAGES, Person
 from tests.compatibility.key_states import _coordinate
 from tests.compatibility.outbox_states import succeeds
+from tests.hosts.repositories import repository
 
 pytestmark = pytest.mark.slow
 APPROVAL = '[approval]\napprovers = ["home"]\nactions = ["link"]'
@@ -45,7 +46,7 @@ def use_operations(hive, http):
 
 
 def use_a_host(person):
-    (person.folder / "shop" / ".git").mkdir(parents=True)
+    repository(person.folder / "shop")
     person.install("codex", "--capture")
     person.hook("codex", "shop", "SessionStart", session_id="first", source="startup")
     person.capture("shop", MESSAGES)

@@ -75,7 +75,7 @@ def _require_same_repository(run: Sharing, invite: ProjectInvite, namespace: str
     if namespace not in (None, invite.namespace):
         hint = "leave out --namespace"
         raise ConfigError(f"the invite is for {invite.namespace}", hint=hint)
-    if not (namespace or (here.origin, here.name) == (invite.origin, invite.repository)):
+    if not (namespace or (here.has_origin(invite.origin) and here.name == invite.repository)):
         raise ConfigError(
             f"the invite is for {invite.repository}, and this repository has another origin",
             hint=f"run it in a clone of that one; in a fork, add --namespace {invite.namespace}",

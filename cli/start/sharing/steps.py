@@ -28,7 +28,7 @@ class Sharing:
     is_confirmed: bool
 
     def call(self, verb: str, **arguments: Any) -> dict[str, Any]:
-        result = self.session.call(verb, repository=self.repository._asdict(), **arguments)
+        result = self.session.call(verb, repository=self.repository.as_argument(), **arguments)
         self.session.warn(result)
         return result
 

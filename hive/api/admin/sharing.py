@@ -95,7 +95,7 @@ async def project_invite(
         federation=node.federation,
         namespace=namespace,
         repository=repository["name"],
-        origin=entry.origin,
+        origin=entry.current_origin,
         invitee=name,
         partners=(ledger.org_name, *(x for x in _partners(node, namespace) if x != name)),
         founder=founder,

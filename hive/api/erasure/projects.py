@@ -34,7 +34,7 @@ async def erase_unused_projects(node: Node, term: Term, prefix: str) -> bool:
 
 
 def _mentions(node: Node, entry: Entry, term: Term, prefix: str) -> bool:
-    names = [each for each in (entry.name, *entry.other_names) if each]
+    names = [each for each in (entry.name, *entry.other_names, *entry.read_names) if each]
     shared = [each for each in (entry.bound, *entry.left) if each]
     places = (*shared, *(f"{node.settings.namespace}/{each}" for each in names))
     is_below = any(covers_namespace(prefix, each) for each in places)
@@ -43,8 +43,8 @@ def _mentions(node: Node, entry: Entry, term: Term, prefix: str) -> bool:
 
 def _is_needed(node: Node, entry: Entry) -> bool:
     """Any segment of a namespace counts, because agents' personal namespaces can differ."""
-    if entry.origin or entry.changed_ms or entry.is_off:
+    if entry.needs_announcing or entry.changed_ms or entry.is_off or entry.off_periods:
         return True
     queued = (each.write.namespace for each in node.outbox.entries.values())
-    names = {entry.name, *entry.other_names}
+    names = {entry.name, *entry.other_names, *entry.read_names}
     return any(names.intersection(each.split("/")) for each in (*node.store.namespaces(), *queued))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Annotated, Required, TypedDict
 
 from hive.api.calls.call import OPERATOR, Call
@@ -13,7 +14,12 @@ from hive.api.memories.writing import remember_many
 from hive.errors import ConfigError, HiveError
 from hive.memory.namespaces import is_namespace
 from hive.node.hosts.project_table import Entry
-from hive.node.hosts.repositories import DIGEST_LENGTH, NAME_LENGTH_MAX, Repository
+from hive.node.hosts.repositories import (
+    DIGEST_LENGTH,
+    FORMER_ORIGIN_COUNT_MAX,
+    NAME_LENGTH_MAX,
+    Repository,
+)
 
 _Segment = Annotated[str, Range(0, NAME_LENGTH_MAX)]
 _Digest = Annotated[str, Range(0, DIGEST_LENGTH)]
@@ -29,6 +35,7 @@ class RepositoryId(TypedDict, total=False):
     released_origin: _Digest
     inode: _Digest
     history: _Digest
+    former_origins: Annotated[Sequence[_Digest], Range(0, FORMER_ORIGIN_COUNT_MAX)]
 
 
 class ProjectView(TypedDict):
@@ -39,6 +46,7 @@ class ProjectView(TypedDict):
     personal: str
     bound: Annotated[str, "The namespace that `hive mcp share` chose, if any."]
     other_names: list[str]
+    read_names: Annotated[list[str], "Names that it reads, and never shares."]
     left: Annotated[list[str], "Namespaces in which it is no longer shared."]
     founder: Annotated[str, "The person whose organisation is called `home`."]
     is_off: bool
@@ -59,15 +67,18 @@ async def project_switch(call: Call, repository: RepositoryId, is_off: bool) -> 
     """Turn installed hosts' tools, hooks and capture off or on for a repository, on this node."""
     entry = await open_entry(call, repository)
     clone = Repository(**repository).clone
-    await call.node.projects.put(entry.turned_off(clone) if is_off else entry.turned_on())
+    entry = entry.turned_off(clone, call.now_ms) if is_off else entry.turned_on(call.now_ms)
+    await call.node.projects.put(entry)
     return project_view(call, entry.name)
 
 
 async def open_entry(call: Call, repository: RepositoryId) -> Entry:
     given = Repository(**repository)
-    if not all(given[:3]) or any("/" in x or not is_namespace(x) for x in given if x):
+    fields = [field for field in given if field and isinstance(field, str)]
+    fields += given.former_origins
+    if not all(given[:3]) or any("/" in field or not is_namespace(field) for field in fields):
         raise ConfigError("the repository is invalid", hint="each field is one namespace segment")
-    if given.origin and not given.origin.isalnum():
+    if not all(digest.isalnum() for digest in (given.origin, *given.former_origins) if digest):
         raise ConfigError("the repository's origin is invalid", hint="give a digest in hex")
     return await call.node.projects.open(given, call.namespace(None))
 
@@ -80,6 +91,7 @@ def project_view(call: Call, name: str) -> ProjectView:
         "personal": found.personal,
         "bound": found.bound,
         "other_names": list(found.other_names),
+        "read_names": list(found.read_names),
         "left": list(found.left),
         "founder": found.founder,
         "is_off": found.is_off,

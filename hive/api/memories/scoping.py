@@ -42,6 +42,7 @@ def project_named(call: Call, name: str) -> Project:
     return own._replace(
         bound=entry.bound if is_bound else "",
         other_names=entry.other_names,
+        read_names=entry.read_names,
         left=entry.left,
         founder=entry.founder,
         is_off=entry.is_off,

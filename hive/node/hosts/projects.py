@@ -1,7 +1,8 @@
 """A node's projects, kept in the store's metadata.
 
 A person's nodes must agree on a project without waiting for each other. A new name is therefore
-derived from the origin. Only the organisation's first node gives out plain names such as `shop`.
+derived from the origin.
+
 What cannot be derived is *announced*: written as an unindexed memory in the private namespace
 `PERSONAL/hive.projects`, which only operators may write. Each node merges announcements into its
 own table, so erasing one undoes nothing.
@@ -17,19 +18,18 @@ from typing import Final, Protocol
 
 import trio
 
-from hive.custody.file import FileKeyring
 from hive.errors import HiveError, StateError
 from hive.memory.deltas.delta import Header
 from hive.memory.deltas.log import State
 from hive.memory.projects import ANNOUNCEMENTS, CONVERSATIONS
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.config import NodeConfig
-from hive.node.home import ORG, Home
+from hive.node.home import Home
+from hive.node.hosts.identification import KnownProjects
 from hive.node.hosts.project_table import (
     RELEASED_FILE,
     Entry,
     decode_entries,
-    derived_name,
     encode_entries,
     merged,
     released_entries,
@@ -48,7 +48,7 @@ from hive.wire.ids import FederationId, Inception, RecordId
 META: Final = "projects"
 ENTRY_COUNT_MAX: Final = 4_096
 AUTOMATIC_COUNT_MAX: Final = ENTRY_COUNT_MAX // 2
-"""Above it, new repositories get derived names, which leaves room for the operator's changes."""
+"""Above it, new repositories get no entry, which leaves room for the operator's changes."""
 
 
 class _Node(Protocol):
@@ -56,7 +56,6 @@ class _Node(Protocol):
     agents: Agents
     federation: FederationId
     home: Home
-    keyring: FileKeyring
     log: Log
     own: OwnNode
     settings: NodeConfig
@@ -97,25 +96,22 @@ class Projects:
             self._node.log.write("warning", "projects_not_imported", reason=str(error))
 
     async def open(self, repository: Repository, personal: str) -> Entry:
-        """The repository's entry. It is saved if it could not be derived again."""
+        """The repository's entry. It is saved if the table has room."""
         async with self._lock:
             await self._import_released()
-            is_private = partial(self._is_private, personal)
-            own = [each for each in self.entries if each.is_for(repository, is_private)]
-            found = own + [x for x in self._announcements() if x.is_for(repository, is_private)]
-            derived = derived_name(repository)
-            entry = merged(found) if found else Entry(self._plain_name(repository, personal))
-            entry = entry.at(repository)._replace(name=entry.name or derived)
-            if repository.origin:  # another node may have used the derived name
-                other_names = sorted({*entry.other_names, derived} - {entry.name})
-                entry = entry._replace(other_names=tuple(other_names))
-            if entry.is_off or any(repository.clone in each.off_clones for each in self.entries):
-                entry = entry.turned_off(repository.clone)
-            is_default = entry == Entry(derived, repository.origin)
-            has_room = found or entry.is_off or len(self.entries) < AUTOMATIC_COUNT_MAX
-            if own != [entry] and has_room and not is_default:
-                others = (x.without_clone(repository.clone) for x in self.entries if x not in own)
-                await self._save([*others, entry])
+            known = KnownProjects(
+                [*self.entries, *self._announcements()],
+                partial(self._is_private, personal),
+                partial(self._is_used, personal),
+            )
+            entry, replaced = known.identify(repository)
+            if self._reads_folder_name(entry, repository, personal):
+                entry = entry.reading(repository.folder)
+            own = [old for old in self.entries if old in replaced]
+            is_needed = own or entry.is_off or entry.needs_announcing
+            if own != [entry] and (is_needed or len(self.entries) < AUTOMATIC_COUNT_MAX):
+                others = (old for old in self.entries if old not in own)
+                await self._save([*(old.without_clone(repository.clone) for old in others), entry])
             return entry
 
     async def put(self, entry: Entry) -> None:
@@ -162,20 +158,15 @@ class Projects:
         free = (x for x in names if not (self._is_taken(personal, x) or self._is_used(personal, x)))
         return f"{personal}/{next(free)}"
 
-    def _plain_name(self, repository: Repository, personal: str) -> str:
-        """The folder's name, if no other repository on any node can have it; otherwise "".
-
-        A repository with an origin takes it only to keep the memories that are there already.
-        """
-        node, name = self._node, repository.folder
-        if ORG not in node.keyring.names() or len(self.entries) >= AUTOMATIC_COUNT_MAX:
-            return ""
-        if repository.origin:
-            has_begun = self._is_used(personal, derived_name(repository))
-            if has_begun or not self._is_used(personal, name):
-                return ""
-        is_free = not (self._is_taken(personal, name) or self._began_elsewhere(personal, name))
-        return name if is_free else ""
+    def _reads_folder_name(self, entry: Entry, repository: Repository, personal: str) -> bool:
+        """Whether it starts to read `PERSONAL/FOLDER`, where earlier set-ups kept a project."""
+        name = repository.folder
+        has_begun = repository.origin and self._is_used(personal, entry.name)
+        if has_begun or not (self._is_used(personal, name) and self._is_private(personal, entry)):
+            return False
+        if any(name in other.read_names for other in self.entries):
+            return False
+        return not (self._is_taken(personal, name) or self._began_elsewhere(personal, name))
 
     def _is_taken(self, personal: str, name: str) -> bool:
         """Whether a name is reserved, belongs to a project, or has further holders or readers."""

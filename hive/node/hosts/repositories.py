@@ -1,4 +1,4 @@
-"""Identifies the git repository around a folder. It reads git's files and runs nothing.
+"""Identifies the git repository around a folder.
 
 No file of the working tree counts, so nothing that is committed can choose a project.
 """
@@ -9,20 +9,20 @@ import hashlib
 import os
 import re
 import unicodedata
-from collections.abc import Iterator
+from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from hive.errors import ConfigError
-from hive.node.hosts.origins import canonical_origin, released_origin
+from hive.node.hosts.git import UnreadableRepository, git_directory, origin_urls, ssh_host
+from hive.node.hosts.origins import canonical_origin, former_origins, parse_remote, released_origin
 from hive.system import birth_time_ns
 
 NAME_LENGTH_MAX: Final = 56
 DIGEST_LENGTH: Final = 16
-_FILE_BYTES_MAX: Final = 2**22
+FORMER_ORIGIN_COUNT_MAX: Final = 4
 _CLONE_DEPTH_MAX: Final = 4
-_SECTION: Final = re.compile(r'\s*\[\s*([\w.-]+)(?:\s+"(.*?)")?\s*\](.*)')
-_SETTING: Final = re.compile(r'\s*([\w-]+)\s*=((?:"[^"]*"|[^"#;])*)')
 
 
 class Repository(NamedTuple):
@@ -40,6 +40,16 @@ class Repository(NamedTuple):
     """Of the git directory's inode and birth time, which survive a rename."""
     history: str = ""
     """Of the first entry of its reflog, which survives a copy."""
+    former_origins: Sequence[str] = ()
+    """As release 0.6 may have computed it, the likeliest first. Empty if that is `origin`."""
+
+    def as_argument(self) -> dict[str, Any]:
+        """Without empty fields, which a node of an earlier release may not know."""
+        return {name: value for name, value in self._asdict().items() if value}
+
+    def has_origin(self, digest: str) -> bool:
+        """Whether this release or 0.6 gives its origin this digest."""
+        return digest in (self.origin, *self.former_origins)
 
     @property
     def clone(self) -> str:
@@ -48,31 +58,41 @@ class Repository(NamedTuple):
 
 
 def repository_of(folder: str) -> Repository | None:
-    """None outside a repository. Raises `ConfigError` if the folder does not exist."""
+    """None outside a repository.
+
+    Raises `ConfigError` if the folder does not exist, and `UnreadableRepository`.
+    """
     if folder.startswith("${"):  # a host that did not expand its variable
         folder = "."
     if not os.path.isdir(folder):
         raise ConfigError(f"{folder} is not a directory", hint="--project takes a path, such as .")
     start = Path(folder).resolve()
-    root = next((each for each in (start, *start.parents) if (each / ".git").exists()), None)
-    if root is None or root == Path.home().resolve():  # a repository of dotfiles is no project
-        return None
-    return repository_at(_git_directory(root))
+    for root in (start, *start.parents):
+        if not os.path.exists(root / ".git"):
+            continue
+        if root == Path.home().resolve():  # a repository of dotfiles is no project
+            return None
+        if git := git_directory(root):
+            return repository_at(git)
+    return None
 
 
 def repository_at(git: Path) -> Repository:
     """From the git directory that all worktrees share."""
     folder = segment_of(_root_of(git).name.removesuffix(".git"))
-    origin = _origin_of(git, _CLONE_DEPTH_MAX)
+    url, expanded = origin_urls(git)
+    origin, *former = _origins_of(git, url, expanded, _CLONE_DEPTH_MAX)
+    former = list(dict.fromkeys(former)) if set(former) - {origin} else []
     born_ns = birth_time_ns(git) if git.exists() else 0
     return Repository(
         name=segment_of(origin.rpartition("/")[2]) if origin else folder,
         folder=folder,
         path=digest_of(str(git)),
         origin=digest_of(origin),
-        released_origin=digest_of(released_origin(_remote_url(git))),
+        released_origin=digest_of(released_origin(url)),
         inode=digest_of(f"{git.stat().st_ino}:{born_ns}") if born_ns else "",
-        history=digest_of(_text(git / "logs" / "HEAD", 1_024).partition("\n")[0]),
+        history=digest_of(_first_reflog_entry(git)),
+        former_origins=tuple(map(digest_of, former)),
     )
 
 
@@ -88,75 +108,30 @@ def digest_of(text: str) -> str:
     return text and hashlib.sha256(os.fsencode(text)).hexdigest()[:DIGEST_LENGTH]
 
 
-def _git_directory(root: Path) -> Path:
-    git = root / ".git"
-    if os.path.isfile(git):  # a worktree or a submodule
-        git = root / _text(git).removeprefix("gitdir:").strip()
-    return (git / _text(git / "commondir").strip()).resolve()
-
-
 def _root_of(git: Path) -> Path:
     return git.parent if git.name.startswith(".") else git
 
 
-def _origin_of(git: Path, depth: int) -> str:
-    """A clone of a local clone has the origin of that clone."""
-    if not (url := _remote_url(git)):
-        return ""
-    url = _rewritten(url, git)
-    if origin := canonical_origin(url, _ssh_hosts()):
-        return origin
-    source = (_root_of(git) / os.path.expanduser(url.removeprefix("file://"))).resolve()
-    inner = _git_directory(source) if os.path.exists(source / ".git") else source
-    inherited = _origin_of(inner, depth - 1) if depth else ""
-    return inherited or str(source).removesuffix(".git").rstrip("/")
+def _origins_of(git: Path, url: str, expanded: str, depth: int) -> list[str]:
+    """The origin, then its former forms. A clone of a local clone has those of that clone."""
+    if not url:
+        return [""]
+    if remote := parse_remote(expanded, ssh_host):
+        # Release 0.6 missed the abbreviations in included files.
+        written = parse_remote(url, ssh_host) or remote
+        return [canonical_origin(remote), *former_origins(remote), *former_origins(written)]
+    source = (_root_of(git) / os.path.expanduser(expanded.removeprefix("file://"))).resolve()
+    if depth and os.path.isdir(source):
+        with suppress(UnreadableRepository):  # then its path identifies it
+            inner = git_directory(source) if os.path.exists(source / ".git") else source
+            if inner and (inherited := _origins_of(inner, *origin_urls(inner), depth - 1))[0]:
+                return inherited
+    return [str(source).removesuffix(".git").rstrip("/")]
 
 
-def _remote_url(git: Path) -> str:
-    """Of the remote `origin`. Another remote may be a template that many repositories have."""
-    urls = _settings(git / "config", "remote", "url")
-    return next((url for remote, url in urls if remote == "origin"), "")
-
-
-def _rewritten(url: str, git: Path) -> str:
-    """Expands an abbreviation such as `gh:` by `url.BASE.insteadOf`.
-
-    A full URL stays, because a mirror on one machine must not make it another project.
-    """
-    files = git / "config", Path.home() / ".gitconfig", Path.home() / ".config/git/config"
-    rules = [rule for file in files for rule in _settings(file, "url", "insteadof")]
-    fitting = [(base, short) for base, short in rules if url.startswith(short) and "." not in short]
-    base, short = max(fitting, key=lambda rule: len(rule[1]), default=("", ""))
-    return base + url.removeprefix(short)
-
-
-def _settings(file: Path, section: str, key: str) -> Iterator[tuple[str, str]]:
-    """The subsection and value of each such setting in a git configuration file."""
-    current = subsection = ""
-    for line in _text(file).splitlines():
-        if header := _SECTION.match(line):
-            current, subsection = header[1].lower(), header[2] or ""
-        setting = _SETTING.match(header[3] if header else line)
-        if setting and (current, setting[1].lower()) == (section, key):
-            yield subsection, setting[2].strip().replace('"', "")
-
-
-def _ssh_hosts() -> dict[str, str]:
-    found: dict[str, str] = {}
-    aliases: list[str] = []
-    for line in _text(Path.home() / ".ssh" / "config").lower().splitlines():
-        match line.replace("=", " ").split():
-            case ["host", *names]:
-                aliases = names
-            case ["match", *_]:
-                aliases = []
-            case ["hostname", host, *_]:
-                found = {each: host.replace("%h", each) for each in aliases} | found
-    return found
-
-
-def _text(path: Path, bytes_max: int = _FILE_BYTES_MAX) -> str:
+def _first_reflog_entry(git: Path) -> str:
+    path = git / "logs" / "HEAD"
     if not (os.path.isfile(path) and os.access(path, os.R_OK)):
         return ""
     with path.open("rb") as file:
-        return os.fsdecode(file.read(bytes_max)).removeprefix("\ufeff").replace("\0", "")
+        return os.fsdecode(file.readline(1_024)).removesuffix("\n")
