@@ -129,7 +129,10 @@ class Api:
         except HiveError as error:
             is_revoked = isinstance(error, Refused) and error.reason == refusals.REVOKED.code
             if is_revoked and (departure := self.node.identity.departure.own):
-                error.hint = f"{departure}; `hive export -o all.jsonl` saves its own memories"
+                error.hint = (
+                    f"{departure}. Agents that it has not revoked can still use its private "
+                    "namespaces, and `hive init --move` makes this home independent again"
+                )
             if self.node.access.policies.audited and isinstance(arguments, Mapping):
                 call = calls[-1] if calls else None
                 await record_failure(self.node, caller, call, found, arguments, error)

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from itertools import count
 from typing import Any, Final
 
 from hive.api.admin.moving import Survey
 from hive.errors import ConfigError, NotPermitted
 from hive.federation.invites import ORG, WRITER, OrgInvite, read_token
 from hive.lazy_dataclass import dataclass
-from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace
+from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace, prefixes_of
 from hive.node.identity.agent_table import CLIENT
 from hive.node.presentation.views import View
 from hive.trust.capability import (
@@ -77,7 +78,11 @@ class Plan:
     """A checked move. The constructor raises a `HiveError` if something would not fit."""
 
     def __init__(self, offer: Offer, survey: Survey, into: str, default_agent: str) -> None:
-        self.offer, self.survey, self.into, self.default_agent = offer, survey, into, default_agent
+        self.offer = offer
+        self.survey = survey
+        self.into = into
+        self.default_agent = default_agent
+        self._set_apart = _set_apart(survey, into)
         if offer.is_shared(into):
             raise shared_error(into)
         needed = survey["actions"] | RECALL | FORGET_OWN
@@ -145,6 +150,9 @@ class Plan:
 
     def namespace(self, old: str) -> str:
         """The new name. A tree that is already named like the destination keeps its names."""
+        for prefix, parent in self._set_apart.items():
+            if covers_namespace(prefix, old):
+                return f"{parent}/{old}"
         return old if _root(old) == self.into else f"{self.into}/{old}"
 
     @property
@@ -198,6 +206,25 @@ class Plan:
             if taken.setdefault(new, old) != old:
                 hint = f"choose another --into, such as {self.into}/moved"
                 raise ConfigError(f"{old} and {taken[new]} would both become {new}", hint=hint)
+
+
+def _set_apart(survey: Survey, into: str) -> dict[str, str]:
+    """The new parent of each shared tree whose usual new name is already in use.
+
+    A partner's `home/notes` would become `bob/home/notes`, where bob's own notes may be. It goes
+    to `bob/shared.1/home/notes` instead, so that a partner's choice of name cannot block a move.
+    """
+    if survey["is_personal"]:
+        return {}
+    stored = (*survey["namespaces"], *survey.get("emptied", ()))
+    used = {prefix for name in (*stored, *survey["owned"]) for prefix in prefixes_of(name)}
+    parents = (f"{into}/shared.{number}" for number in count(1))
+    parent = next(name for name in parents if name not in used)
+    return {
+        prefix: parent
+        for prefix in survey["owned"]
+        if _root(prefix) != into and _root(into) == into and f"{into}/{prefix}" in used
+    }
 
 
 def shared_error(namespace: str) -> NotPermitted:

@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import os
 import shutil
+from itertools import count
 from pathlib import Path
 from typing import Final
 
@@ -29,7 +30,7 @@ from hive.node.inventory.items import Move
 from hive.node.layout import CONFIG_FILE, MOVE_FOLDER
 
 KEPT_FOLDER: Final = "before-move"
-"""The old keys and settings. They hold no memory."""
+"""The old keys and settings. They hold no memory. The next move adds a number to the name."""
 
 
 class Switch:
@@ -58,7 +59,7 @@ class Switch:
 
     def require_continuing(self, federation: str, into: str) -> None:
         """Raises a `HiveError` if an unfinished move goes elsewhere."""
-        if self._kept.exists() and any(self._kept.iterdir()):
+        if self._kept.exists() and any(self._kept.iterdir()) and not self._has_moved_before:
             raise StateError(f"{self._kept} is in the way", hint="move it out of the home")
         if self.new.exists and self.new.settings().federation != federation:
             hint = f"repeat that move with its invite, or remove {self.folder} to abandon it"
@@ -67,8 +68,15 @@ class Switch:
             hint = "leave out --into"
             raise ConfigError(f"this home has begun a move into {self.destination}", hint=hint)
 
+    @property
+    def _has_moved_before(self) -> bool:
+        return (self._kept / CONFIG_FILE).exists()
+
     def commit(self) -> None:
         _sync(self.new.config_file, self.new.path, self.folder)
+        if self._has_moved_before:
+            numbered = (self._kept.with_suffix(f".{number}") for number in count(1))
+            _rename(self._kept, next(path for path in numbered if not path.exists()))
         self._kept.mkdir(mode=0o700, exist_ok=True)
         _rename(self.old.config_file, self._kept / CONFIG_FILE)
 

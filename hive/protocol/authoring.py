@@ -273,6 +273,8 @@ class Authoring(Component):
         if (leaf := self._leaf(command.agent, now)) is None:
             held = [leaves[command.agent] for leaves in self._leaves if command.agent in leaves]
             return self.core.lack_of_leaf(held)
+        if departed := self.core.access.exit_refusal(command.namespace):
+            return departed
         if self._queued + len(command.drafts) > self._config.queued_draft_count_max:
             return Refusal(refusals.OVER_BUDGET, "too many writes are queued")
         for draft in command.drafts:

@@ -151,28 +151,30 @@ class Core:
     def live_chain(self, record: RecordId, now: Now) -> Chain | None:
         """The record's trust chain, or None unless it is valid now and not revoked.
 
-        A chain of this node's own organisation outlives the organisation's record and the root
-        (P19). Use `member_chain` for what other organisations must accept.
+        A chain of this node's own organisation outlives the organisation's record, the root and the
+        organisation's exit (P19). Use `member_chain` for what other organisations must accept.
         """
         chain = self.trust.chain_of(record)
         if chain is None or not self.trust.accepts(chain, now.wall_us // MILLISECOND_US):
             return None
-        return None if self.trust.is_revoked(chain) else chain
+        return None if self.trust.is_locally_revoked(chain) else chain
 
     def member_chain(self, record: RecordId, now: Now) -> Chain | None:
-        """Like `live_chain`, but the organisation's record and the root must be valid too."""
+        """Like `live_chain`, but the organisation must be a member, with a valid record."""
         chain = self.live_chain(record, now)
-        return chain if chain and chain.is_valid_at(now.wall_us // MILLISECOND_US) else None
+        if chain is None or self.trust.is_revoked(chain):
+            return None
+        return chain if chain.is_valid_at(now.wall_us // MILLISECOND_US) else None
 
     def is_known_revoked(self, record: RecordId) -> bool:
-        """Whether this node knows both the record and a revocation of it."""
+        """Whether this node knows the record and a revocation of it, other than its own exit."""
         chain = self.trust.chain_of(record)
-        return chain is not None and self.trust.is_revoked(chain)
+        return chain is not None and self.trust.is_locally_revoked(chain)
 
     def lack_of_leaf(self, records: Sequence[RecordId]) -> Refusal:
         """Why an agent with these records cannot write or recall."""
         chains = map(self.trust.chain_of, records)
-        if any(chain is not None and self.trust.is_revoked(chain) for chain in chains):
+        if any(chain is not None and self.trust.is_locally_revoked(chain) for chain in chains):
             return Refusal(refusals.REVOKED, "a record in this agent's chain was revoked")
         detail = "this node has no valid record and key for this agent"
         reason = refusals.LEAF_NOT_VALID

@@ -70,7 +70,7 @@ class Neighbours(Component):
             if self._record_sync.owes_notice(known.peer):  # sending it needs the contact's keys
                 self.handshakes.change_count += 1  # the next pass retires it
                 continue
-            if not self.core.trust.is_revoked(known.chain):
+            if not self.core.trust.is_locally_revoked(known.chain):
                 self.bootstrap.remember_former(known)
             effects += self.retire(known.peer, now)
         effects += self._directories.in_each(lambda each: each.review_providers(now))

@@ -86,6 +86,9 @@ class Known(Protocol):
     def is_signer_revoked(self, record_id: RecordId) -> bool:
         """Whether a known revocation applies to the chain of a signing record."""
 
+    def is_signer_locally_revoked(self, record_id: RecordId) -> bool:
+        """Whether a signing record's chain is revoked, apart from this organisation's own exit."""
+
     def is_sound(self, key: PublicKey) -> bool:
         """The cached result of `keys.is_sound`."""
 

@@ -9,7 +9,7 @@ reason, the identity can continue with its next generation.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
@@ -93,6 +93,7 @@ class _Entry:
     signer: bytes | None
     seal: Mapping[bytes, tuple[int, bytes]] | None
     """The last valid position of each listed chain; None if the seal is in pages."""
+    is_by_root: bool
 
     def reaches(self, org: bytes, subject: Subject, subjects: tuple[Subject, ...]) -> bool:
         """Whether the revocation applies to `subject`, one of a chain's `subjects`."""
@@ -127,6 +128,7 @@ class RevocationIndex:
             _SUBJECTS[type(signer)],
             signer.inception if isinstance(signer, NodeRecord) else None,
             None if isinstance(record, PagedRevocation) else seal,
+            isinstance(signer, RootRecord),
         )
         self._by_subject.setdefault(record.subject, []).append(entry)
         self._ids[signed.id] = entry
@@ -143,9 +145,24 @@ class RevocationIndex:
             self._sorted = tuple(sorted(self._ids))
         return self._sorted
 
-    def first_reaching(self, org: bytes, subjects: tuple[Subject, ...]) -> Sealed | None:
+    def exits_of(self, org: bytes, is_replaced: Callable[[int], bool]) -> list[RecordId]:
+        """The revocations that end an organisation's membership.
+
+        These are its retirement, and any revocation of its current keys by the root. `is_replaced`
+        tells whether the organisation has rotated a generation of its keys.
+        """
+        return [
+            entry.id
+            for entry in self._by_subject.get(org, ())
+            if entry.org == org and OrgRecord.LABEL in entry.kinds
+            if entry.reason == RETIRED or (entry.is_by_root and not is_replaced(entry.generation))
+        ]
+
+    def first_reaching(
+        self, org: bytes, subjects: tuple[Subject, ...], apart_from: Container[RecordId] = ()
+    ) -> Sealed | None:
         """The first revocation that applies to any of the subjects, regardless of its seal."""
-        for entry in self._reaching(org, subjects):
+        for entry in self._reaching(org, subjects, apart_from):
             return Sealed(entry.reason, entry.id)
         return None
 
@@ -164,10 +181,11 @@ class RevocationIndex:
         chain: Digest,
         sequence: int,
         delta_id: bytes,
+        apart_from: Container[RecordId] = (),
     ) -> Standing:
         """Whether this log position is within the seal of every revocation of the subjects."""
         found: Standing = GOOD
-        for entry in self._reaching(org, subjects):
+        for entry in self._reaching(org, subjects, apart_from):
             end = self.seal_entry(entry.id, chain)
             if end is None:
                 found = Undecided(entry.id)
@@ -185,10 +203,12 @@ class RevocationIndex:
             return self.pages.entry(revocation, chain)
         return SealEntry(chain, *seal.get(chain, (0, b"")))
 
-    def _reaching(self, org: bytes, subjects: tuple[Subject, ...]) -> Iterable[_Entry]:
+    def _reaching(
+        self, org: bytes, subjects: tuple[Subject, ...], apart_from: Container[RecordId] = ()
+    ) -> Iterable[_Entry]:
         if not self._by_subject:
             return
         for subject in subjects:
             for entry in self._by_subject.get(subject.inception, ()):
-                if entry.reaches(org, subject, subjects):
+                if entry.reaches(org, subject, subjects) and entry.id not in apart_from:
                     yield entry

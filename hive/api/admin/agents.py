@@ -239,7 +239,7 @@ def _issued_before(node: Node, name: str, following: Digest) -> Signed[AgentReco
     if known is None or (known.record.name, known.record.next_key_digest) != (name, following):
         return None
     chain = trust.chain_of(known.id)
-    return known if chain and not trust.ended_by(chain) else None
+    return known if chain and not trust.locally_ended_by(chain) else None
 
 
 def make_default(node: Node, made: AgentRecord) -> None:

@@ -234,7 +234,7 @@ def _new_class(old: Member, revealed: Signer) -> str:
 
 def _require_rotatable(node: Node, name: str, old: Signed[Member]) -> None:
     chain = node.trust.chain_of(old.id)
-    ended = node.trust.ended_by(chain) if chain else None
+    ended = node.trust.locally_ended_by(chain) if chain else None
     if ended is not None and ended.reason == RETIRED:
         raise NotPermitted(
             f"{name!r} was permanently retired", hint="create a new identity under another name"

@@ -56,6 +56,7 @@ class Survey(TypedDict):
     recall_days: Annotated[NotRequired[int], "The offline window that the node's record states."]
     is_issuer: Annotated[NotRequired[bool], "The node holds the organisation's issuer key."]
     dropped: Annotated[NotRequired[list[str]], "What this home has that a move does not keep."]
+    emptied: Annotated[NotRequired[list[str]], "Stored namespaces from which nothing moves."]
 
 
 @operation(read_only=True)
@@ -71,9 +72,11 @@ async def survey_of(node: Node, entries: OwnEntries) -> Survey:
     carried = {each.write.action for each in entries.queued}
     kinds = Counter(Kind(kind) for _, _, kind in moving)
     own, issuer = node.trust.recalled(node.own.record), node.identity.issuer_service
+    counts = Counter(namespace for _, namespace, _ in moving)
     return Survey(
         owned=list(dict.fromkeys(name for each in orgs for name in each.namespaces)),
-        namespaces=dict(Counter(namespace for _, namespace, _ in moving)),
+        namespaces=dict(counts),
+        emptied=[name for name in node.store.namespaces() if name not in counts],
         kinds={kind.name.lower(): count for kind, count in sorted(kinds.items())},
         actions=sum(ACTION_OF[kind] for kind in kinds),
         agents=await all_agents(node),

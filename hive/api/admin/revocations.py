@@ -351,7 +351,9 @@ def find_member(node: Node, name: str) -> AgentRecord | NodeRecord:
         is_meant = record.org == own.org and record.inception.hex().startswith(digits)
         if is_meant and (before is None or record.generation >= before.generation):
             found[record.inception] = record
-    standing = {k: v for k, v in found.items() if not trust.is_signer_revoked(_record_of(v))}
+    standing = {
+        k: v for k, v in found.items() if not trust.is_signer_locally_revoked(_record_of(v))
+    }
     found = standing or found
     if own.inception not in found:
         found = {
@@ -371,7 +373,7 @@ def _issuer_named(node: Node, name: str) -> IssuerRecord:
     standing = []
     for issuer in current_issuers(trust):
         chain = trust.chain_of(issuer.id)
-        if issuer.record.org == own and chain is not None and not trust.is_revoked(chain):
+        if issuer.record.org == own and chain is not None and not trust.is_locally_revoked(chain):
             standing.append(issuer.record)
     if name not in names:
         standing = [record for record in standing if record.inception.hex() == name]

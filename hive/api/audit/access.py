@@ -171,7 +171,7 @@ def _agent(
     call: Call, chain: Chain, parts: list[str], regions: set[str], *, is_local: bool
 ) -> AgentAccess | None:
     """What an agent may read, or None. An expired one counts, because its next call renews it."""
-    if call.node.trust.is_revoked(chain):
+    if call.node.trust.is_locally_revoked(chain):
         return None
     at_ms, may_recall = min(call.now_ms, chain.not_after_ms), call.node.access.may_recall
     own = (each.prefix for each in chain.capabilities if covers_namespace(parts[0], each.prefix))

@@ -327,7 +327,11 @@ def _entry(node: Node, caller: Caller, agent: Inception | None, operation: str) 
 
 async def _record(node: Node, command: RecordReads, *, was_carried_out: bool = False) -> None:
     if node.identity.departure.is_erased:
-        return  # a former member can sign no log, and must be able to export its own data
+        # A former member can sign no log in a shared namespace, but may read its own data there.
+        private = tuple(read for read in command.reads if node.access.is_private(read.namespace))
+        if not private or node.records.live_chain(node.own.record) is None:
+            return
+        command = replace(command, reads=private)
     if node.store.is_read_only:
         cause, remedy = "this home is read-only", "make it writable, or ask another node"
     elif isinstance(answer := await node.driver.ask(command), Declined):

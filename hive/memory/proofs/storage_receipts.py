@@ -63,7 +63,7 @@ class StorageReceipt(Record):
         if self.backend == LMDB and self.zone != signed.record.zone:
             return None
         is_valid = is_valid_in(trust, chain, self.namespace, self.signed_at_ms)
-        return chain if is_valid and not trust.is_revoked(chain) else None
+        return chain if is_valid and not trust.is_locally_revoked(chain) else None
 
     def copy_at(self, signer: Chain) -> Copy:
         """The copy that this receipt attests."""

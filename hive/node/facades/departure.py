@@ -22,7 +22,7 @@ class DepartureState:
     @property
     def is_out(self) -> bool:
         """Whether this node's organisation has left or was expelled. Reads only the trust state."""
-        return self.own is not None
+        return bool(self._core.trust.own_exits())
 
     def held_count(self) -> int:
         """How many of other organisations' deltas are still to be erased. Reads the store."""

@@ -47,7 +47,7 @@ class Records:
         return self._core.member_chain(record, now or clocks.read())
 
     def is_revoked(self, record: RecordId) -> bool:
-        """True if this node knows both the record and a revocation of it."""
+        """True if this node knows the record and a revocation of it, other than its own exit."""
         return self._core.is_known_revoked(record)
 
     def agent_chain(self, record: RecordId | None, now: Now, *, reads: bool) -> Chain | Refusal:

@@ -418,7 +418,7 @@ class Agents:
             return
 
         def is_wanted(chain: Chain) -> bool:
-            is_revoked = self._core.trust.is_revoked(chain)
+            is_revoked = self._core.trust.is_locally_revoked(chain)
             return not is_revoked and _is_under_former_key(chain, parent[0].record)
 
         await self._sign_all_again(is_wanted, *parent)
@@ -438,7 +438,7 @@ class Agents:
                 return
 
             def is_wanted(chain: Chain) -> bool:
-                ended_by = trust.revocations_of(chain)
+                ended_by = set(trust.revocations_of(chain)).difference(trust.own_exits())
                 return bool(ended_by) and all(each in retirements for each in ended_by)
 
             if self._signers.derived:

@@ -433,9 +433,9 @@ INVENTORY: Final = (
         "The keys and settings from before a move",
         Backup.LEFT_OUT,
         Restore.KEPT,
-        Move.REFUSED,
+        Move.KEPT,
         Erasure.NO_TEXT,
-        files=("before-move",),
+        files=("before-move*",),
     ),
     Item(
         "The Postgres copy",

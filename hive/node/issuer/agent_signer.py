@@ -39,7 +39,7 @@ def require_same_parent(
         if above.inception == parent.inception
         else trust.node_chain(Inception(above.inception))
     )
-    if node and trust.accepts(node, now_ms + LEAVING_MS) and not trust.is_revoked(node):
+    if node and trust.accepts(node, now_ms + LEAVING_MS) and not trust.is_locally_revoked(node):
         raise NotPermitted(
             f"node {node.name} issued it and renews it for as long as that node is valid"
         )

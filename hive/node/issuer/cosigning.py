@@ -86,7 +86,7 @@ def end_of(trust: TrustState, new: NodeRecord | AgentRecord) -> RecordId | None:
     while former is not None and getattr(former.record, "generation", 0) == new.generation:
         former = trust.recalled(RecordId(getattr(former.record, "previous", b"")))
     chain = trust.chain_of(former.id) if former else None
-    ended = trust.ended_by(chain) if chain else None
+    ended = trust.locally_ended_by(chain) if chain else None
     return ended.revocation if ended else None
 
 
@@ -138,7 +138,7 @@ def _require_unrevoked(service: IssuerService, record: RecordId) -> Signed[Recor
         raise StateError("the previous record is unknown to this node")
     if chain.org != service.org:
         raise NotPermitted("the record belongs to another organisation")
-    if service.trust.is_revoked(chain):
+    if service.trust.is_locally_revoked(chain):
         raise NotPermitted("the record was revoked", hint=REVIVAL_HINT)
     return signed
 

@@ -34,7 +34,7 @@ async def secure_copy(
     root, signed = trust.seal_pages.roots.get(revocation), trust.signed(revocation)
     if root is None or signed is None or trust.seal_pages.missing(revocation) or not addresses:
         return []
-    if facades.network.connected_count and not facades.records.is_revoked(facades.own.record):
+    if facades.network.connected_count and not facades.trust.is_signer_revoked(facades.own.record):
         wait_s = WAIT_S + PAGE_WAIT_S * root.page_count
         if await until(lambda: facades.seals.is_copied(revocation), POLL_S, wait_s):
             return []

@@ -161,7 +161,7 @@ class IssuerServer:
         await self._admit([page_envelopes(id, [page])[0] for id in revocations[-4:]])
         # A node that the revocation ends could not pass the pages on.
         facades = self._facades
-        return facades is not None and not facades.records.is_revoked(facades.own.record)
+        return facades is not None and not facades.trust.is_signer_revoked(facades.own.record)
 
     async def _admit_chain(self, untrusted: Sequence[bytes]) -> None:
         """Admits records up to the first invalid one, to bound the work a stranger can cause."""

@@ -159,7 +159,7 @@ class IssuerService:
             rank = record.generation, chain.not_after_ms, chain.own_not_after_ms
             if rank < best or not chain.is_valid_within_org_at(now_ms):
                 continue
-            if not self.trust.is_revoked(chain):
+            if not self.trust.is_locally_revoked(chain):
                 typed = Signed(record, signed.body, signed.signatures, signed.id)
                 found, best = (typed, named.signer), rank
         return found
@@ -194,7 +194,7 @@ class IssuerService:
             return None
         if not isinstance(named.signer, StoredKey) or not chain.is_valid_within_org_at(now_ms):
             return None
-        if self.trust.is_revoked(chain):
+        if self.trust.is_locally_revoked(chain):
             return None
         typed = Signed(signed.record, signed.body, signed.signatures, signed.id)
         return typed, named.signer
@@ -383,7 +383,7 @@ class IssuerService:
         found = self.newest_of(judged.request.key, issuer.record.org)
         if found is not None:
             chain = self.trust.chain_of(found)
-            if chain is None or self.trust.is_revoked(chain):
+            if chain is None or self.trust.is_locally_revoked(chain):
                 raise NotPermitted("the identity issued for this invite was revoked")
         elif signing.now_ms() > judged.invite.not_after_ms:
             raise NotPermitted("the invite has expired")
@@ -445,7 +445,9 @@ class IssuerService:
         if not cell:
             trust = self.trust
             known = trust.records_of(NodeRecord)
-            live = [signed.record for signed in known if not trust.is_signer_revoked(signed.id)]
+            live = [
+                signed.record for signed in known if not trust.is_signer_locally_revoked(signed.id)
+            ]
             nodes = [record for record in live if isinstance(record, NodeRecord)]
             now_ms = signing.now_ms()
             cell = cell_for(request.key.digest, region, self._own.cell, nodes, now_ms)
@@ -526,7 +528,7 @@ class IssuerService:
         period.
         """
         chain = self.trust.chain_of(RecordId(letter.record_id))
-        ended = self.trust.ended_by(chain) if chain else None
+        ended = self.trust.locally_ended_by(chain) if chain else None
         signed = self.trust.signed(ended.revocation) if ended else None
         if chain is None or signed is None:
             return ()
@@ -560,7 +562,7 @@ class IssuerService:
             raise StateError(UNKNOWN_RECORD)
         if chain.org != parent.record.org:
             raise NotPermitted("the record belongs to another organisation")
-        if self.trust.is_revoked(chain):
+        if self.trust.is_locally_revoked(chain):
             raise NotPermitted("the record was revoked", hint=REVIVAL_HINT)
         is_other_node = isinstance(old.record, NodeRecord) and chain.identity != self._own.inception
         if is_other_node and source_revocation(self.trust, old.record):  # type: ignore[arg-type]

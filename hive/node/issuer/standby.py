@@ -19,7 +19,7 @@ STANDBY_META: Final = "standby-issuer"
 def require_own_issuer_key(core: Core, seed: Material) -> PublicKey:
     """Raises `NotPermitted` unless this node is unrevoked and this is its issuer's newest key."""
     own = core.trust.chain_of(core.own.record)
-    if own is None or core.trust.is_revoked(own):
+    if own is None or core.trust.is_locally_revoked(own):
         raise NotPermitted("this node or its issuer was revoked", hint="see `hive doctor`")
     issuers = (each.record for each in current_issuers(core.trust))
     wanted = next(each.key for each in issuers if each.inception == own.issuer)

@@ -83,7 +83,7 @@ def _is_revoked(node: Node, source: Inception) -> bool:
     The chain breaks when a root record is replaced, as after a clock error.
     """
     if (chain := node.trust.node_chain(source)) is not None:
-        return node.trust.is_revoked(chain)
+        return node.trust.is_locally_revoked(chain)
     records = (signed.record for signed in node.trust.records_of(RevocationRecord))
     return any(
         (each.org, each.subject) == (node.own.org, source) and each.reason != ROTATED

@@ -7,6 +7,7 @@ from typing import Final
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.protocol import refusals
+from hive.protocol.state.access_policy import MEMBERSHIP_ENDED
 from hive.trust.identity.departures import Departure
 from hive.wire.clock import iso_time
 
@@ -17,6 +18,7 @@ _CONSEQUENCES: Final = (
     refusals.SEAL_UNKNOWN.code,
     "alone",
     "org_ending",
+    "root_ending",
 )
 """Findings that would blame the network, or suggest a renewal, after a departure."""
 _UNISSUED: Final[View] = {
@@ -67,10 +69,15 @@ def with_findings(node: Node, others: list[View]) -> list[View]:
         "code": DEPARTED,
         "step": 8,
         "severity": "error",
-        "cause": f"This node's organisation is revoked: {own}. Its own memories are still here.",
-        "remedy": "Take them to a new federation with `hive init --move`, or save them with `hive "
-        "export -o all.jsonl`. Delete earlier backups, which hold other organisations' data. To "
+        "cause": f"This node's organisation is revoked: {own}. Its own memories are still here, "
+        "and its private namespaces still work.",
+        "remedy": "Run `hive init --move` to make this home independent again, with its memories, "
+        "agents and projects. Delete earlier backups, which hold other organisations' data. To "
         "return, ask for an invite under another name.",
         "detail": detail,
     }
-    return [found, *(each for each in others if each["code"] not in _CONSEQUENCES)]
+    return [found, *(finding for finding in others if not _is_consequence(finding))]
+
+
+def _is_consequence(finding: View) -> bool:
+    return finding["code"] in _CONSEQUENCES or finding["detail"].startswith(MEMBERSHIP_ENDED)

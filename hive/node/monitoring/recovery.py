@@ -52,7 +52,9 @@ def unconfirmed_members(node: Node) -> tuple[list[str], list[str]]:
     )
     chains = (trust.node_chain(Inception(each)) for each in own if each not in former)
     labels = NodeLabels(trust)
-    nodes = [labels.of(x) for x in chains if x and state.doubts(x) and not trust.is_revoked(x)]
+    nodes = [
+        labels.of(x) for x in chains if x and state.doubts(x) and not trust.is_locally_revoked(x)
+    ]
     orgs = [each.record for each in current_orgs(trust)] if holds_root(trust, node.keyring) else []
     others = (
         x.name for x in orgs if x.inception != node.own.org and state.is_in_doubt(x.inception)
@@ -86,7 +88,8 @@ def revocation_findings(node: Node) -> list[View]:
 def contact_findings(node: Node) -> list[View]:
     """A warning once the offline window for other organisations' data has ended."""
     contact = node.identity.last_contact
-    if not contact.has_window_ended(clocks.read().wall_us // 1_000):
+    now_ms = clocks.read().wall_us // 1_000
+    if node.facades.departure.is_out or not contact.has_window_ended(now_ms):
         return []
     return [
         {

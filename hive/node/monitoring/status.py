@@ -367,12 +367,12 @@ def agent_remedy(node: Node) -> str:
 def _ended_by(node: Node, record: RecordId, otherwise: Reason) -> Reason:
     """Why a record is invalid: a revocation, which renewal cannot fix, or else `otherwise`."""
     chain = node.trust.chain_of(record)
-    if chain is None or not node.trust.is_revoked(chain):
+    if chain is None or not node.trust.is_locally_revoked(chain):
         return otherwise
     if chain.issuer in revoked_issuers(node.trust):
         remedy = f"Its issuer or organisation was revoked, and {ENROL_ANEW}."
         return replace(refusals.REVOKED, remedy=remedy)
-    ended = node.trust.ended_by(chain)
+    ended = node.trust.locally_ended_by(chain)
     if ended is not None and ended.reason == ROTATED:
         return replace(refusals.REVOKED, remedy=f"{ROTATED_AWAY[0].upper()}{ROTATED_AWAY[1:]}.")
     return refusals.REVOKED

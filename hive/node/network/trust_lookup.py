@@ -26,7 +26,7 @@ class TrustLookup:
         if chain.identity != inception or not self._trust.accepts(chain, now_ms):
             return None
         issuer = self._trust.signed(RecordId(signed.record.issuer_record))
-        if self._trust.is_revoked(chain) or issuer is None:
+        if self._trust.is_locally_revoked(chain) or issuer is None:
             return None
         if not isinstance(issuer.record, IssuerRecord):
             return None
@@ -44,7 +44,7 @@ class TrustLookup:
             chain = self._trust.chain_of(signed.id)
             if chain is None or self._trust.accepted_until_ms(chain) < now_ms:
                 continue
-            if self._trust.is_revoked(chain):
+            if self._trust.is_locally_revoked(chain):
                 continue
             assert isinstance(signed.record, IssuerRecord)
             anchors.append(issuer_anchor(signed.record))

@@ -82,7 +82,9 @@ class LastContact:
         return self.at_ms + (1 + (recall_days(own.record) if own else 0)) * DAY_MS
 
     def has_window_ended(self, at_ms: int) -> bool:
-        """False if no other organisation is left that this node could be in contact with."""
+        """An exit ends it at once. It never ends for the last member of a federation."""
+        if self._core.trust.own_exits():
+            return True
         if at_ms <= self.at_ms + DAY_MS or at_ms <= self.ends_ms:
             return False
         self._update(clocks.read())

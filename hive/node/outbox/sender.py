@@ -61,6 +61,8 @@ OFFLINE_REFUSALS: Final = frozenset(
     )
 )
 """The refusals that a connection to other nodes can end."""
+AFTER_EXIT: Final = "departed"
+"""What a write to a shared namespace waits for after an exit. A move stores it privately."""
 EXPIRED_CONFLICT: Final = "conflict: the memory has changed, and has expired since"
 _HOLDER_REFUSALS: Final = (refusals.REPLICATION_LAG, refusals.DURABILITY_NOT_MET)
 
@@ -137,6 +139,8 @@ class OutboxSender:
         """The code of the temporary refusal that the write would get now; empty if none."""
         node, write = self._node, queued.write
         refusal = node.facades.writes.refusal(write.author, write.namespace)
+        if refusal and refusal == node.facades.access.exit_refusal(write.namespace):
+            return AFTER_EXIT
         if refusal and _is_temporary(refusal):
             is_exempt = write.kind == Kind.FORGET and refusal.reason in _HOLDER_REFUSALS
             return "" if is_exempt else refusal.reason.code

@@ -109,7 +109,7 @@ class WorkloadEnrolment:
             return False
         if (signer := chain.subjects[-2]).kind != NodeRecord.LABEL:
             return False
-        if self._issuer.is_open or trust.is_revoked(chain):
+        if self._issuer.is_open or trust.is_locally_revoked(chain):
             return True
         own = self._issuer.node_as_issuer()
         can_renew = own is not None and own[0].record.inception == signer.inception

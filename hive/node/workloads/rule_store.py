@@ -139,7 +139,7 @@ class RuleStore:
         """Why the issuer key that signed the rules was revoked, if it was."""
         trust = self._issuer.trust
         chain = trust.chain_of(RecordId(rules.issuer_record))
-        ended = trust.ended_by(chain) if chain else None
+        ended = trust.locally_ended_by(chain) if chain else None
         return ended.reason if ended else None
 
     async def _save(self, rules: RuleSet, seed: bytes) -> None:

@@ -190,7 +190,7 @@ class ForkProofs(Component):
         trust = self.core.trust
         for delta in (proof.first, proof.second):
             if leaf := trust.chain_of(RecordId(delta.header.leaf)):
-                yield trust.standing(leaf, proof.chain, proof.sequence, delta.id)
+                yield trust.local_standing(leaf, proof.chain, proof.sequence, delta.id)
 
     def _wait(self, proof: ForkProof, leaf: RecordId, sender: PeerId) -> Effects:
         told = self._waiting.get(sender) or BoundedMap(WAITING_OF_PEER_MAX)

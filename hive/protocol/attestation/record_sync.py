@@ -457,7 +457,7 @@ class RecordSync(Component):
             chain = None if node in standing else self.core.trust.chain_of(signed.id)
             if chain is None:
                 continue
-            if self.core.trust.is_revoked(chain):
+            if self.core.trust.is_locally_revoked(chain):
                 revoked[node] = peer_id(chain.identity, chain.org)
             else:
                 standing[node] = None

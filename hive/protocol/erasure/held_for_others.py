@@ -11,7 +11,7 @@ from hive.wire.ids import RecordId
 
 def own_departure(core: Core) -> Departure | None:
     """The exit of this node's organisation, if the trust state proves one."""
-    if not core.trust.revocation_index or not core.is_known_revoked(core.own.record):
+    if not core.trust.revocation_index or not core.trust.is_signer_revoked(core.own.record):
         return None
     return departures(core.trust).get(core.own.org)
 

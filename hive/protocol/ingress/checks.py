@@ -428,17 +428,19 @@ def is_not_revoked(judgement: Judgement, view: View) -> Verdict | None:
     run = judgement.run
     if not view.trust.revocation_index:
         return None
+    is_new = judgement.is_own and judgement.receipt is None
+    if is_new and (departed := view.access.exit_refusal(judgement.header.namespace)):
+        return departed
     verdict: Verdict | None = None
     for chain in (judgement.leaf, judgement.writer):
         if chain is None:
             continue
-        standing = view.trust.standing(chain, run.chain, run.last_sequence, run.ids[-1])
+        standing = view.trust.local_standing(chain, run.chain, run.last_sequence, run.ids[-1])
         if isinstance(standing, Sealed):
-            first = view.trust.standing(chain, run.chain, run.first.sequence, run.ids[0])
+            first = view.trust.local_standing(chain, run.chain, run.first.sequence, run.ids[0])
             refusal = Refusal(refusals.REVOKED, standing.reason)
             return refusal if isinstance(first, Sealed) else PARTED
         if isinstance(standing, Undecided):
-            is_new = judgement.is_own and judgement.receipt is None
             verdict = Refusal(refusals.REVOKED) if is_new else Waiting(refusals.SEAL_UNKNOWN)
     return verdict
 

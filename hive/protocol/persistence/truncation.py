@@ -8,6 +8,8 @@ through a node, or, for an issuer or organisation, all that may belong to it.
 A few logs are truncated in the transaction that stores the revocation. Many are scanned in slices,
 and that transaction notes the scan instead. A paged seal is applied page by page, so a log whose
 page is missing is never truncated.
+
+An organisation's exit truncates nothing on its own nodes, which keep all that it wrote.
 """
 
 from __future__ import annotations
@@ -90,7 +92,7 @@ class Truncation:
         core, signed = self._core, self._core.trust.signed(revocation)
         assert signed is not None
         record = cast("RevocationRecord", signed.record)
-        if (scope := self._scope(record)) is None:
+        if revocation in core.trust.own_exits() or (scope := self._scope(record)) is None:
             return []
         is_paged = isinstance(record, PagedRevocation) and record.seal_count > SLICE_LOG_COUNT
         candidates = list(core.pending.pending_heads())
@@ -170,15 +172,15 @@ class Truncation:
         return cuts
 
     def _is_spared(self, record: RevocationRecord, head: Head) -> bool:
-        """Whether this is a private log of this organisation, and the root has expelled it.
+        """Whether this is a private log of this organisation, and the root revoked former keys.
 
         Such logs stay valid here. The root holders never held them (P15), so they could not list
         them in the seal.
         """
         core, signer = self._core, self._core.trust.signed(RecordId(record.signer_record))
         is_by_root = signer is not None and isinstance(signer.record, RootRecord)
-        is_expelled = is_by_root and record.subject == core.own.org
-        return is_expelled and not core.access.holders.is_shared(head.namespace)
+        is_of_own_keys = is_by_root and record.subject == core.own.org
+        return is_of_own_keys and not core.access.holders.is_shared(head.namespace)
 
     # Finding the affected logs.
 
@@ -266,7 +268,9 @@ class Truncation:
             sealed = end.head if sequence == end.last_sequence else b""
             id = last_id if sequence == unread[-1] else sealed
             id = id if any(id) else b"unknown"
-            standings = (trust.standing(each, head.chain, sequence, id) for each in chains if each)
+            standings = (
+                trust.local_standing(each, head.chain, sequence, id) for each in chains if each
+            )
             if any(isinstance(each, Sealed) for each in standings):
                 return sequence
         return 0
@@ -280,7 +284,7 @@ class Truncation:
     def _is_reached(self, records: tuple[bytes, ...], org: Inception) -> bool:
         chains = [self._core.trust.chain_of(RecordId(record)) for record in records]
         return any(
-            chain is not None and chain.org == org and self._core.trust.is_revoked(chain)
+            chain is not None and chain.org == org and self._core.trust.is_locally_revoked(chain)
             for chain in chains
         )
 
@@ -289,7 +293,7 @@ class Truncation:
             chain = self._core.trust.chain_of(RecordId(record))
             if chain is None:
                 continue
-            standing = self._core.trust.standing(chain, log, delta.header.sequence, delta.id)
+            standing = self._core.trust.local_standing(chain, log, delta.header.sequence, delta.id)
             if isinstance(standing, Sealed):
                 return False
         return True

@@ -80,7 +80,7 @@ class Replay:
             return False
         records = header.leaf, parse_receipt_untrusted(delta.receipt).receipt.node_record
         return all(
-            chain and trust.standing(chain, header.chain, header.sequence, delta.id).is_good
+            chain and trust.local_standing(chain, header.chain, header.sequence, delta.id).is_good
             for chain in (trust.chain_of(RecordId(each)) for each in records)
         )
 

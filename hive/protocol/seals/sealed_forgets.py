@@ -35,7 +35,9 @@ def _signers(core: Core, delta: Delta) -> tuple[Chain | None, Chain | None, int]
 def seals_of(core: Core, delta: Delta) -> list[Sealed]:
     """The revocations of its author and its writer that exclude a delta."""
     header, chains = delta.header, filter(None, _signers(core, delta)[:2])
-    found = (core.trust.standing(each, header.chain, header.sequence, delta.id) for each in chains)
+    found = (
+        core.trust.local_standing(each, header.chain, header.sequence, delta.id) for each in chains
+    )
     return [each for each in found if isinstance(each, Sealed)]
 
 
@@ -73,7 +75,7 @@ def repeatable_targets(core: Core, forget: Delta) -> dict[DeltaId, Header]:
 def _retired_at_ms(core: Core, forget: Delta) -> int:
     """When the writer was retired, if nothing else speaks against the forget; otherwise 0."""
     (author, writer, at_ms), seals = _signers(core, forget), seals_of(core, forget)
-    if not (author and writer and core.trust.is_revoked(writer)):
+    if not (author and writer and core.trust.is_locally_revoked(writer)):
         return 0
     name = forget.header.namespace
     effect, _ = core.access.decide_write(author, Kind.FORGET, name, writer.region, at_ms, ())

@@ -142,7 +142,9 @@ class Freshness:
 
     def _is_lapsed(self, statement: FreshnessRecord) -> bool:
         chain = self._own_chain(statement)
-        return chain is not None and statement.at_ms > chain.not_after_ms
+        if chain is None:
+            return False
+        return statement.at_ms > chain.not_after_ms or bool(self._trust.own_exits())
 
     def is_internal(self, statement: FreshnessRecord) -> bool:
         """Whether a statement counts only within this node's organisation."""
@@ -157,7 +159,7 @@ class Freshness:
             for signed in self._trust.records_of(FreshnessRecord)
             if isinstance(record := signed.record, FreshnessRecord)
             if (chain := self._own_chain(record)) and chain.is_valid_within_org_at(record.at_ms)
-            if not self._trust.is_revoked(chain)
+            if not self._trust.is_locally_revoked(chain)
         ]
 
     def is_fresh_within_org(self, now: Now) -> bool:

@@ -6,7 +6,8 @@ out, and the node confirms only after all writes that were checked against the o
 been committed.
 
 A private namespace whose policies all set `keep_without_voters` needs no lease, because a change to
-them always waits for this node's confirmation (P19).
+them always waits for this node's confirmation (P19). Nor does any private namespace after the
+organisation's exit, when its policies can no longer change.
 """
 
 from __future__ import annotations
@@ -41,6 +42,7 @@ class WriteGate:
         is_behind: Callable[[Now], bool] = lambda now: False,
         is_private: Callable[[str], bool] = lambda namespace: False,
         knows_own_policies: Callable[[Now], bool] = lambda now: False,
+        has_departed: Callable[[], bool] = lambda: False,
     ) -> None:
         self.policies = policies
         self.lease = 1
@@ -51,11 +53,13 @@ class WriteGate:
         """Whether the voters have stopped answering. Writes then fail instead of waiting."""
         self.is_behind = is_behind
         """Whether there may be active policies that this node has never heard of."""
-        self._is_private, self._knows_own_policies = is_private, knows_own_policies
+        self._is_private = is_private
+        self._knows_own_policies = knows_own_policies
+        self._has_departed = has_departed
 
     def has_lease(self, namespace: str, now: Now) -> bool:
         """Whether this node is sure that it knows every active policy of the namespace."""
-        if self.policies.is_syncing():
+        if self.policies.is_syncing() and not self._has_departed():
             return False
         policy = self.policies.of(namespace)
         is_confirmed = self.is_leased(now) if policy else not self.is_behind(now)
@@ -66,6 +70,8 @@ class WriteGate:
         return now.monotonic_us < self.lease_until_us and not self.policies.is_syncing()
 
     def _has_own_authority(self, namespace: str, epoch: int, now: Now) -> bool:
+        if self._has_departed():
+            return self._is_private(namespace)
         if self.policies.of(namespace).at(epoch).needs_lease or not self._is_private(namespace):
             return False
         return self._knows_own_policies(now) or not self.is_behind(now)

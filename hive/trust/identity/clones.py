@@ -89,7 +89,11 @@ def descends(clone: NodeRecord, subject: Source, reason: str, kept: Iterable[byt
 def retirements_of_sources(trust: TrustState, clone: Signed[NodeRecord]) -> list[RecordId]:
     """The revocations that retire a source of this clone, sorted. Empty if the clone ends too."""
     sources = [each.inception for each in sources_of(clone.record)]
-    if not sources or trust.is_signer_revoked(clone.id) or source_revocation(trust, clone.record):
+    if (
+        not sources
+        or trust.is_signer_locally_revoked(clone.id)
+        or source_revocation(trust, clone.record)
+    ):
         return []
     return sorted(
         signed.id
@@ -124,6 +128,6 @@ def clones_in(trust: TrustState, org: bytes) -> list[NodeRecord]:
     found = []
     for chain in filter(None, map(trust.node_chain, tagged)):  # type: ignore[arg-type]
         signed = trust.signed(chain.leaf)
-        if signed and isinstance(signed.record, NodeRecord) and not trust.is_revoked(chain):
+        if signed and isinstance(signed.record, NodeRecord) and not trust.is_locally_revoked(chain):
             found.append(signed.record)
     return found

@@ -320,7 +320,7 @@ def signer_revoked(case: Case) -> str | None:
     """A freshness statement needs an unrevoked issuer. Other records are admitted as history."""
     if not isinstance(case.record, FreshnessRecord) or case.signer is None:
         return None
-    ended = case.known.is_signer_revoked(case.signer.id)
+    ended = case.known.is_signer_locally_revoked(case.signer.id)
     return "its issuer is revoked" if ended else None
 
 

@@ -609,12 +609,49 @@ class TrustState:
         return self._revocations.seal_entry(revocation, chain)
 
     def is_revoked(self, chain: Chain) -> bool:
-        """Whether any identity in the chain is revoked. Used for live streams and new writes."""
+        """Whether any identity in the chain is revoked, as the federation sees it."""
         return self.ended_by(chain) is not None
 
     def ended_by(self, chain: Chain) -> Sealed | None:
         """A revocation of any identity in the chain."""
         return self._revocations.first_reaching(chain.org, chain.subjects)
+
+    def own_exits(self) -> list[RecordId]:
+        """The revocations that ended the membership of this node's organisation.
+
+        They do not apply between that organisation's own nodes and agents, or the root's holders
+        could take its private memory away (P19). The `local` methods below leave them out. For
+        another organisation's chain, those methods give the same answers as the plain ones.
+        """
+        org = self.own_org
+        if org is None or not self._revocations.count:
+            return []
+        return self._revocations.exits_of(
+            org, lambda generation: self.org_history.rotated_at_ms(org, generation) is not None
+        )
+
+    def locally_ended_by(self, chain: Chain) -> Sealed | None:
+        """Like `ended_by`, apart from `own_exits`."""
+        return self._revocations.first_reaching(chain.org, chain.subjects, self.own_exits())
+
+    def is_locally_revoked(self, chain: Chain) -> bool:
+        """Like `is_revoked`, apart from `own_exits`."""
+        return self.is_revoked(chain) and self.locally_ended_by(chain) is not None
+
+    def is_signer_locally_revoked(self, record_id: RecordId) -> bool:
+        """Like `is_signer_revoked`, apart from `own_exits`."""
+        chain = self.chain_of(record_id)
+        return chain is None or self.is_locally_revoked(chain)
+
+    def local_standing(
+        self, chain: Chain, chain_digest: Digest, sequence: int, delta_id: bytes
+    ) -> Standing:
+        """Like `standing`, apart from `own_exits`."""
+        if chain.org != self.own_org or not (exits := self.own_exits()):
+            return self.standing(chain, chain_digest, sequence, delta_id)
+        return self._revocations.standing(
+            chain.org, chain.subjects, chain_digest, sequence, delta_id, exits
+        )
 
     def is_ever_revoked(self, org: bytes, identity: bytes) -> bool:
         """True if its organisation revoked any generation of it, other than by a rotation."""

@@ -17,7 +17,7 @@ from hive.protocol.dissemination.messages import IHave
 from hive.protocol.messages import Deltas, Forks, WantDeltas
 from hive.protocol.ports import PutDelta
 from hive.trust.envelope import sign_record
-from hive.trust.revocation import RETIRED, make_revocation
+from hive.trust.revocation import COMPROMISED, RETIRED, ROTATED, make_revocation
 from simulations.peers.world.federation import FOUNDED_MS
 from tests.protocol.peer.peer_federation import EU, found, key
 from tests.protocol.peer.peer_history import pen
@@ -163,8 +163,10 @@ def test_a_seal_names_no_private_id(mesh):
     assert secret not in heads
 
 
-def test_an_expelled_organisation_keeps_its_private_data(mesh):
-    secret, public = mesh.write(BOARD), mesh.write("commons/news")
+@pytest.mark.parametrize("reason", [RETIRED, COMPROMISED, ROTATED])
+def test_an_expelled_organisation_keeps_what_it_wrote(mesh, reason):
+    secret = mesh.write(BOARD)
+    public = mesh.write("commons/news")
     org = mesh.acme.peer.core.own.org
     revocation = make_revocation(
         federation=mesh.federation.id,
@@ -172,11 +174,12 @@ def test_an_expelled_organisation_keeps_its_private_data(mesh):
         signer_record=mesh.federation.root.id,
         subject=org,
         generation=0,
-        reason=RETIRED,
+        reason=reason,
         at_ms=FOUNDED_MS + 5_000,
         seal=[],
     )
     mesh.world.ask(mesh.acme, AdmitRecords((sign_record(revocation, key("bell-root")).to_bytes(),)))
     mesh.world.run(1)
-    assert not mesh.acme.store.has(public)
+    assert mesh.acme.store.has(public)
     assert mesh.acme.store.has(secret)
+    assert mesh.acme.store.has(mesh.write(BOARD))
