@@ -59,6 +59,7 @@ def revoke(
 
     Revoking a node also revokes every identity that enrolled from a copy of its disk, except the
     node that runs this command. NAME may be a label from `hive peers`, such as `web#1f0c9a2e`.
+    Revoking a node as compromised cancels the reusable invite with which it joined.
     """
     # Omit unused arguments, which an older node would reject.
     kept: dict[str, Any] = {"keep": list(keep)} if keep else {}

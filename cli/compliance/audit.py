@@ -81,7 +81,10 @@ def access(session: Session, namespace: str) -> None:
     """List the organisations, nodes and agents that can read a namespace."""
     found = session.call("audit_access", namespace=namespace)
     orgs = [(x["org_name"], ", ".join(x["roles"]), x["namespace"]) for x in found["orgs"]]
-    nodes = [(whose(x["node_name"], x["org_name"]), x["region"]) for x in found["nodes"]]
+    nodes = [  # a node before release 0.7 lists only active nodes
+        (whose(node["node_name"], node["org_name"]), node["region"], node.get("state", "active"))
+        for node in (*found["nodes"], *found.get("former_nodes", ()))
+    ]
     agents = [
         (
             whose(x["agent_name"], x["org_name"]),
@@ -93,7 +96,7 @@ def access(session: Session, namespace: str) -> None:
     sections = (
         f"Reads of {namespace} are {'recorded' if found['audited'] else 'not recorded'}.",
         table([("organisation", "role", "namespace"), *orgs]),
-        table([("node (its operator can read)", "region"), *nodes]),
+        table([("node (its operator can read)", "region", "state"), *nodes]),
         table([("agent", "can read", "assertions"), *agents]),
     )
     session.warn(found)

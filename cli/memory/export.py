@@ -144,7 +144,7 @@ def _export_lines(
     write_once(output, content, 0o600)
     made = {"file": str(output), "bytes": len(content), "count": len(lines)}
     session.emit(
-        {**made, "below": below, "residency": bound},
+        {**made, "below": below, "residency": bound} | ({"warnings": warnings} if warnings else {}),
         f"{output}: {len(lines)} memories, {len(content):,} bytes",
     )
     _say_scope(session, namespace, below, bound)

@@ -131,8 +131,6 @@ def _show_status(session: Session, id: str) -> None:
     session.emit(found, table([("NODE", "ORG", "ERASURE"), *rows]))
     session.warn(found)
     session.say(f"{len(found['confirmed'])} of {len(holders)} known holders have confirmed.")
-    if len(rows) > 1 and not found["from_roster"]:
-        session.say("Without a governance log, holders that this node never met are not listed.")
     is_waiting = found["unconfirmed"] or found["orgs_without_known_nodes"]
     if is_waiting and not session.is_node_running():
         session.say("Run `hive up` so that other nodes can be asked.")

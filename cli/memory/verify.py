@@ -167,6 +167,8 @@ def _report_erasure(session: Session, report: dict[str, Any]) -> None:
         session.say(f"The certificate does not verify: {report['problems'][0]}.")
     elif not report["is_complete"]:
         session.say("The certificate is authentic, but the erasure is incomplete.")
+    if report["is_valid"] and not report["from_roster"]:
+        session.say("Without a governance log, it lists only the holders that its issuer had met.")
     if report.get("former_members"):
         session.say("It does not cover the former members, which may have kept a copy.")
     if report["is_valid"] and not report["is_root_trusted"]:

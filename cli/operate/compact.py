@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from typing import Any
+
+from hive.errors import HiveError
+
 from ..common.command import command
 from ..common.output import outline
 from ..common.session import Session
@@ -9,7 +13,7 @@ from ..common.session import Session
 
 @command("compact", example="hive compact")
 def compact(session: Session) -> None:
-    """Rewrite the store to remove forgotten memories from disk.
+    """Rewrite the store to remove forgotten and expired memories from disk.
 
     Nodes do this by themselves within `erase_within_s`; this command does it now. A running node
     keeps serving, and first deletes the trust records that nothing needs.
@@ -24,14 +28,32 @@ def compact(session: Session) -> None:
     with session.explained("Rewriting the store..."):
         if session.is_node_running():
             sizes = session.call("compact")
-            before, after = sizes["bytes_before"], sizes["bytes"]
+            before = sizes["bytes_before"]
         else:
             before, after = compact_home(home)
+            sizes = {"bytes": after} | _erase_expired(session)
+    session.warn(sizes)
     replaced = [str(store) for store in home.replaced_stores]
-    data = {"home": str(session.home), "bytes_before": before, "bytes": after, "as_is": replaced}
-    session.emit(data, outline({key: value for key, value in data.items() if key != "as_is"}))
+    data = {
+        "home": str(session.home),
+        "bytes_before": before,
+        "bytes": sizes["bytes"],
+        "as_is": replaced,
+    }
+    warned = {"warnings": sizes["warnings"]} if "warnings" in sizes else {}
+    session.emit(
+        data | warned, outline({key: value for key, value in data.items() if key != "as_is"})
+    )
     if replaced:
         session.say(
             "Old stores left by restores were not compacted and may contain forgotten memories. "
             f"Remove them when you no longer need them: {', '.join(replaced)}"
         )
+
+
+def _erase_expired(session: Session) -> dict[str, Any]:
+    """Only an open node can decide what has expired. Unlike the rewrite, that needs the keys."""
+    try:
+        return session.call("compact")
+    except HiveError as error:
+        return {"warnings": [f"expired text may remain: {error}; {error.hint}"]}

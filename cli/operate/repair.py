@@ -135,7 +135,7 @@ def _repair_stopped(
     passphrase = session.passphrase(home.keys)
     keyring = home.open_keyring(passphrase)
     rebuilder = Rebuilder(home, keyring, peers)
-    if not home.exists:
+    if not home.exists or not (home.settings().federation or home.store.exists()):
         rebuilder.recover_settings(listen)
     backup = Path(arguments["backup"]) if arguments["backup"] else None
     fault_count = None if discard else rebuilder.repair_in_place(backup)

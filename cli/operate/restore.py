@@ -44,8 +44,7 @@ def restore(
     In an empty home the settings are restored too; recover the keys with `hive keys recover`.
     Importing the same files again adds what the backup lacks, except for forgotten memories.
     """
-    from hive.node.inventory.files import restore_missing_files
-    from hive.node.inventory.restoring import stage_backup, swap_in_staged
+    from hive.node.inventory.restoring import restore_files, stage_backup, swap_in_staged
 
     home = session.home
     if session.is_node_running():
@@ -59,7 +58,7 @@ def restore(
                 home, plain, session.say, allow_damage=allow_damage, compare=compare
             )
         old = swap_in_staged(home)
-        restore_missing_files(plain, home)
+        restore_files(plain, home)
     if old:
         session.say(f"The previous store was moved to {old}.")
     data = {"home": str(home), "deltas": contents.delta_count, "bytes": contents.file_bytes}

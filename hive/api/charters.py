@@ -111,6 +111,18 @@ def find_voter(node: Node, name: str, kept: Sequence[Voter] = ()) -> Voter:
         in (each.name, f"{orgs.get(each.org)}/{each.name}", full_label(each.name, each.node))
         or any(id.hex().startswith(digits) for id in (each.node, each.peer))
     ]
+    # The roster has no keys, so its other nodes cannot be nominated. They make a name ambiguous.
+    unmet = [
+        member
+        for member in node.roster.active(signing.now_ms())
+        if member.node not in nodes
+        and name in (member.name, f"{orgs.get(member.org)}/{member.name}")
+    ]
+    if unmet and not any(voter in kept for voter in found):
+        raise ConfigError(
+            f"this node lacks the record of {full_label(unmet[0].name, unmet[0].node)}",
+            hint="start both nodes with `hive up`; for another node of that name, give its id",
+        )
     if not found:
         raise ConfigError(
             f"this node knows no valid node named {name[:80]!r}",

@@ -13,7 +13,7 @@ from hive.errors import ConfigError, StateError
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.audit import is_read_log
 from hive.memory.deltas.delta import Delta
-from hive.memory.deltas.log import Held, State
+from hive.memory.deltas.log import Head, Held, State
 from hive.memory.proofs.bundle import (
     DELTA_COUNT_MAX,
     FILE_BYTES_MAX,
@@ -24,7 +24,7 @@ from hive.memory.proofs.bundle import (
     write_bundle,
 )
 from hive.node.node import Node
-from hive.node.presentation.views import View
+from hive.node.presentation.views import View, is_damaged
 from hive.protocol.ports import StoreReader, binding_forgets
 from hive.wire.ids import DeltaId
 
@@ -61,7 +61,7 @@ def part_of(reader: StoreReader, namespace: str, place: str = "") -> Part:
         if is_read_log(head):  # `hive audit log` exports these
             continue
         for at in range(first if head.chain == chain else 1, head.sequence + 1, PAGE_COUNT):
-            page = reader.chain_slice(head.chain, at, PAGE_COUNT)
+            page, skipped_count = _intact_page(reader, head, at)
             beside = forgets_of(reader, page)
             bytes_count += sum(len(held.delta.to_bytes()) for held in (*page, *beside))
             count = sum(map(len, (found, forgets, page, beside)))
@@ -70,8 +70,25 @@ def part_of(reader: StoreReader, namespace: str, place: str = "") -> Part:
                 return Part(tuple(found), place, damaged_count, tuple(forgets))
             found += page
             forgets += beside
-            damaged_count += min(PAGE_COUNT, head.sequence + 1 - at) - len(page)
+            damaged_count += skipped_count
     return Part(tuple(found), "", damaged_count, tuple(forgets))
+
+
+def has_damage(reader: StoreReader, namespaces: Sequence[str]) -> bool:
+    """Whether the disk has changed an entry in these namespaces. It reads their whole logs."""
+    heads = (head for name in namespaces for head in reader.heads(name) if not is_read_log(head))
+    return any(
+        _intact_page(reader, head, first)[1]
+        for head in heads
+        for first in range(1, head.sequence + 1, PAGE_COUNT)
+    )
+
+
+def _intact_page(reader: StoreReader, head: Head, first: int) -> tuple[list[Held], int]:
+    """A page of a log without its damaged entries, and their number."""
+    page = reader.chain_slice(head.chain, first, PAGE_COUNT)
+    intact = [held for held in page if not is_damaged(held.delta)]
+    return intact, max(0, min(PAGE_COUNT, head.sequence + 1 - first) - len(intact))
 
 
 def forgets_of(reader: StoreReader, named: Sequence[Held]) -> list[Held]:

@@ -204,13 +204,19 @@ def extend(new: Version, replaced: Sequence[Version]) -> list[Version] | None:
     `resolve` is needed all the same.
     """
     parent = replaced[0]
-    keeps_text = new.text_digest == parent.text_digest
+    keeps_text = _continues_text(new, parent)
     if not (new.has_body and parent.has_body) or any(each.is_cut_off for each in replaced):
         return None
     if new.origins or (new.text_hint and not keeps_text):
         return None
     changed = [_replaced(each, new, is_parent=each.id == parent.id) for each in replaced]
     return [*changed, _with_text_of(new, parent) if keeps_text else new]
+
+
+def _continues_text(update: Version, earlier: Version) -> bool:
+    """An equal text is new if the hints say so: another organisation's value came in between."""
+    is_declared_new = bool(update.first_hint) and not update.text_hint
+    return update.text_digest == earlier.text_digest and not is_declared_new
 
 
 def _replaced(old: Version, by: Version, *, is_parent: bool = False) -> Version:
@@ -274,7 +280,7 @@ def _text_parents(
         by_time[each.signed_ms] = each
         # The erased versions between an edit and the source of its text had that text too.
         while each.has_body and child is not source and child.id not in parents:
-            if parent and parent.text_digest == each.text_digest:
+            if parent and _continues_text(each, parent):
                 parents[child.id] = parent.id
             elif parent and not parent.has_body and (source or each.text_hint):
                 parents[child.id] = parent.id

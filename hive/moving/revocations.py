@@ -77,8 +77,7 @@ def _terms(record: RevocationRecord) -> tuple[object, ...]:
 
 async def carry_revocations(old: Node, new: Node, plan: Plan) -> list[str]:
     """Signs the revocations that the new federation lacks. Returns their subjects' names."""
-    nodes = (each.record for each in old.trust.records_of(NodeRecord))
-    is_alone = all(getattr(each, "inception", b"") == old.own.inception for each in nodes)
+    is_alone = all(tenure.entry.member.node == old.own.inception for tenure in old.roster.history())
     present = {_terms(each.record) for each in _revocations(new)}
     wanted = [
         (each.record.subject, each.record.generation, each.record.reason, each)

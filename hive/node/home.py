@@ -242,6 +242,23 @@ def require_vacant(path: Path, *, wants_upgrade: bool = False) -> None:
         )
 
 
+def require_unused_store(home: Home) -> None:
+    """Raises `StateError` if an unfinished home has a store that its set-up cannot have written."""
+    # Every command imports this module, and these imports load much of the protocol.
+    from hive.protocol.policy.queued_writes import has_queued_writes
+    from hive.store.backups.backup import RESTORED
+
+    if not (home.is_unfinished and system.exists(home.store / DATA_FILE)):
+        return
+    with LmdbStore(home.store, fitting_config(NodeConfig().map_bytes_max)) as store:
+        if store.last_row() or store.meta(RESTORED) or has_queued_writes(store):
+            raise StateError(
+                f"the set-up of {home.path} has not finished, but its store has a node's data",
+                hint="move the directory aside; then restore the backup and the keys into an "
+                "empty one, or join there as a new node",
+            )
+
+
 def make_folder(path: Path, passphrase: Passphrase | None) -> FileKeyring:
     """Creates a private folder with an empty keyring. Raises `StateError` if it has one, unless
     its set-up is unfinished."""
@@ -450,7 +467,8 @@ def settle(
 ) -> None:
     """Completes a home: stores its first records and `meta`, then writes the settings file."""
     if is_provisioned := home.is_unfinished:
-        if system.exists(home.store):  # of an interrupted attempt; no node has opened it
+        require_unused_store(home)
+        if system.exists(home.store):  # of an interrupted attempt
             shutil.rmtree(home.store)
         store = LmdbStore(home.store, fitting_config(settings.map_bytes_max))
     else:

@@ -185,3 +185,33 @@ def test_a_home_among_other_files_warns_only_if_the_variable_names_it(world):
     assert "HIVE_HOME" in succeeds(world, "apache", "init").stderr
     assert "HIVE_HOME" not in succeeds(world, "chosen", "init --home chosen").stderr
     assert "HIVE_HOME" not in succeeds(world, "volume", "init").stderr
+
+
+def test_an_unfinished_set_up_never_replaces_a_store_with_data(invited):
+    invited.ask("acme", "remember precious")
+    invited.ask("acme", "backup monday")
+    invited.ask("acme", "invite pod --cancel")
+    invited.fails("b", JOIN, 3, "cancelled")
+    invited.fails("b", "restore monday", 1, "nothing was restored")
+    shutil.copytree("monday", "b/store")
+    invited.ask("acme", "invite pod --writer --uses 2 -o new.invite")
+    for line in ("up --join new.invite", "join new.invite", INIT, "init"):
+        invited.fails("b", line, 1, "has a node's data")
+    assert b"precious" in Path("b/store/data.mdb").read_bytes()
+    assert invited.ask("acme", "invite --list")["invites"][0]["used"] == 0
+
+
+@pytest.mark.parametrize("is_old_backup", [False, True])
+def test_a_home_that_is_restored_under_a_template_starts(world, is_old_backup):
+    prepare("a")
+    federation = world.ask("a", INIT)["federation"]
+    world.ask("a", "backup monday")
+    if is_old_backup:
+        Path("monday/first-settings.toml").unlink()
+    prepare("b")
+    world.ask("b", "restore monday")
+    assert Home(Path("b")).settings().federation == federation
+    assert Path("b/config.toml").read_bytes().startswith(TEMPLATE)
+    shutil.copytree("a/keys", "b/keys")
+    prepare("b")
+    assert world.ask("b", INIT)["federation"] == federation

@@ -200,3 +200,31 @@ def test_a_version_stays_displaced_after_its_authors_next_value_expires(run, cha
                 await world.call(node, "get", **place)
             assert (await world.call(node, "get", id=first["id"]))["state"] == "superseded"
             assert not (await world.call(node, "list", prefix=NAMESPACE))["memories"]
+
+
+@pytest.mark.parametrize("changer", ["acme-1", "bell-1"])
+def test_reads_show_the_same_whichever_organisation_changed_a_key(run, changer):
+    @run
+    async def scenario(world):
+        acme = partial(world.call, "acme-1")
+        put = partial(acme, "remember", namespace=NAMESPACE)
+        change = partial(world.call, changer, namespace=NAMESPACE)
+
+        price = await put(text="price 5", key="price")
+        decision = await put(text="buy", parents=[price["id"]])
+        await change("remember", text="price 9", key="price")
+        assert (await acme("lineage", id=decision["id"]))["ancestors"][0]["state"] == "superseded"
+
+        await acme("kg_invalidate", id=(await put(text="open", key="door"))["id"])
+        await change("remember", text="closed", key="door")
+        await put(text="open", key="door")
+        assert (await acme("get", key="door", namespace=NAMESPACE))["state"] == "current"
+
+        job = await put(text=OPEN, key="job")
+        feeds = [{}, {"key_prefix": "job"}, {"query": OPEN}]
+        for feed in feeds:
+            feed["cursor"] = (await acme("changes", **feed))["cursor"]
+        await change("forget", key="job")
+        for feed in feeds:
+            (removal,) = (await acme("changes", wait_s=5, **feed))["changes"]
+            assert removal["targets"] == [job["id"]]

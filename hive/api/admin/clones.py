@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hive.api.admin import revocations
+from hive.api.admin.revocation_warnings import remaining_access, require_current_name
 from hive.errors import ConfigError
 from hive.node.issuer.head_collector import WAIT_S
 from hive.node.node import Node
 from hive.node.presentation.labels import full_label
 from hive.node.presentation.views import View
+from hive.node.trust import signing
 from hive.trust.identity.clones import Source, descends
 from hive.trust.records import AgentRecord, NodeRecord
 
@@ -26,11 +28,14 @@ async def revoke(
     """The subject goes first, so that no further clone can enrol. This node is always kept."""
     async with node.identity.clone_watch.lock:
         subject = revocations.find_member(node, name)
+        require_current_name(node, name, subject, reason)
+        warnings = remaining_access(node, subject, reason, signing.now_ms())
         kept = [_require_clone(node, subject, reason, each) for each in keep]
         kept += revocations.own_if_clone(node, subject, reason)
         done = await revocations.revoke(
             node, subject.inception.hex(), reason, is_dry_run=is_dry_run, kept=kept, wait_s=wait_s
         )
+        done["warnings"] += warnings
         clones = _clones_of(node, subject, reason, kept)
         for clone in clones:
             ended = await revocations.revoke(

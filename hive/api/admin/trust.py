@@ -10,6 +10,7 @@ import trio
 
 from hive.api.admin import agents, clones, identities, revocations
 from hive.api.admin.keys import Custody, changing_keys
+from hive.api.admin.revocation_warnings import remaining_access, require_current_name
 from hive.api.admin.tokens import LIFETIME_S_MAX, create_tokens
 from hive.api.calls.arguments import ITEM_COUNT_MAX, Encoded
 from hive.api.calls.call import Call
@@ -274,6 +275,10 @@ async def propose_revocation(
     wait_s: Wait = WAIT_S,
 ) -> View:
     """Draft a revocation for several key holders to sign offline."""
+    if kind == revocations.MEMBER and reason in revocations.REASONS and by == revocations.KEEPERS:
+        subject = revocations.find_member(call.node, name)
+        require_current_name(call.node, name, subject, reason)
+        call.warnings += remaining_access(call.node, subject, reason, call.now_ms)
     return await revocations.propose_after_asking(
         call.node, name, kind, reason, by, keep_nothing=keep_nothing, wait_s=wait_s
     )

@@ -10,16 +10,19 @@ from hive.api.calls.operation import operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Warned
 from hive.api.charters import org_names
+from hive.api.roster_gaps import warn_of_roster_gaps
 from hive.errors import StateError
 from hive.node.identity.agent_table import AgentFilter
+from hive.protocol.consensus.members import Member
 from hive.trust.capability import covers_namespace
 from hive.trust.identity.departures import departures
-from hive.trust.records import AgentRecord, NodeRecord
+from hive.trust.records import AgentRecord
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import Inception
 
 PAGE_COUNT: Final = 256
 AGENT_COUNT_MAX: Final = 10_000
+_REMOVED: Final = ("revoked", "retired")
 
 
 class OrgAccess(TypedDict):
@@ -38,6 +41,7 @@ class NodeAccess(TypedDict):
     node_name: str
     org_name: str
     region: str
+    state: Annotated[str, "`active` (it may be off), `expired`, `revoked` or `retired`."]
 
 
 class AgentAccess(TypedDict):
@@ -58,6 +62,7 @@ class Access(Warned):
     audited: bool
     orgs: list[OrgAccess]
     nodes: list[NodeAccess]
+    former_nodes: Annotated[list[NodeAccess], "Revoked or retired. They keep what they stored."]
     agents: list[AgentAccess]
     truncated: bool
 
@@ -73,15 +78,10 @@ async def audit_access(call: Call, namespace: str) -> Access:
             hint="check the name, and run this on a node of an owner, in a permitted region",
         )
     below = [name for name in access.rules.holder_prefixes() if covers_namespace(namespace, name)]
-    parts, nodes = sorted({namespace, *below}), _live_nodes(call)
-    holding = [
-        each
-        for each in nodes
-        if any(
-            each.org in access.holders.of(name) and access.may_be_in((each.region,), name)
-            for name in parts
-        )
-    ]
+    parts = sorted({namespace, *below})
+    await warn_of_roster_gaps(call, {org for name in parts for org in access.holders.of(name)})
+    nodes = node.roster.members()
+    holding = _holding_nodes(call, parts)
     agents = await _agents(call, parts, nodes)
     orgs = _orgs(call, parts)
     if len(nodes) > 1:
@@ -98,24 +98,36 @@ async def audit_access(call: Call, namespace: str) -> Access:
         "namespace": namespace,
         "audited": access.policies.of(namespace).audits_reads,
         "orgs": orgs,
-        "nodes": [
-            NodeAccess(
-                node=each.identity.hex(),
-                node_name=each.name,
-                org_name=each.org_name,
-                region=each.region,
-            )
-            for each in sorted(holding, key=lambda each: (each.org_name, each.name))
-        ],
+        "nodes": [row for row in holding if row["state"] not in _REMOVED],
+        "former_nodes": [row for row in holding if row["state"] in _REMOVED],
         "agents": agents[:AGENT_COUNT_MAX],
         "truncated": len(agents) > AGENT_COUNT_MAX,
     }
 
 
-def _live_nodes(call: Call) -> list[Chain]:
-    node = call.node
-    chains = (node.records.live_chain(each.id) for each in node.trust.records_of(NodeRecord))
-    return list({each.identity: each for each in chains if each}.values())
+def _holding_nodes(call: Call, parts: list[str]) -> list[NodeAccess]:
+    """The member organisations' nodes, in any state, whose region may store one of the parts."""
+    access = call.node.access
+    names = org_names(call.node)
+    departed = departures(call.node.trust)
+    rows = []
+    for tenure in call.node.roster.history():
+        member = tenure.entry.member
+        may_store = any(
+            member.org in access.holders.of(name) and access.may_be_in((member.region,), name)
+            for name in parts
+        )
+        if may_store and member.org not in departed:
+            rows.append(
+                NodeAccess(
+                    node=member.node.hex(),
+                    node_name=member.name,
+                    org_name=names.get(member.org, member.org.hex()),
+                    region=member.region,
+                    state=tenure.entry.state(call.now_ms),
+                )
+            )
+    return sorted(rows, key=lambda row: (row["org_name"], row["node_name"]))
 
 
 def _orgs(call: Call, parts: list[str]) -> list[OrgAccess]:
@@ -144,7 +156,7 @@ def _orgs(call: Call, parts: list[str]) -> list[OrgAccess]:
     return found
 
 
-async def _agents(call: Call, parts: list[str], nodes: list[Chain]) -> list[AgentAccess]:
+async def _agents(call: Call, parts: list[str], nodes: list[Member]) -> list[AgentAccess]:
     node, found = call.node, dict[Inception, AgentAccess | None]()
     after: str | None = ""
     while after is not None:

@@ -12,6 +12,7 @@ from hive.memory.deltas.attributes import Attributes
 
 UNCONFIRMED_KEYS: Final = "the orderer did not confirm the keys of"
 """The start of a warning."""
+DAMAGED_ENTRIES: Final = "damaged entries are left out: run `hive repair`"
 
 
 class Receipts(TypedDict):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import trio
+
 from hive.api.calls.arguments import Id
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
@@ -18,6 +20,7 @@ from hive.api.erasure.receipts import (
 )
 from hive.errors import CustodyUnavailable, StateError
 from hive.memory.deltas.log import State
+from hive.node.erasure.eraser import SWEEP_S_MAX
 from hive.node.presentation.views import View
 from hive.protocol.erasure.receipts import erasable
 
@@ -25,10 +28,20 @@ from hive.protocol.erasure.receipts import erasable
 @operation()
 async def compact(call: Call) -> View:
     """Remove forgotten and expired text from this node's files now, while it keeps running."""
-    collected = await call.node.storage.eraser.collect()
+    eraser = call.node.storage.eraser
+    with trio.move_on_after(SWEEP_S_MAX) as sweep:
+        await eraser.sweep_expired(is_requested=True)
+    if sweep.cancelled_caught:
+        call.warnings.append("expired text may remain: the sweep continues; repeat this later")
+    elif eraser.may_keep_expired():
+        call.warnings.append(
+            "expired text may remain, because this node's clock is not confirmed; repeat this "
+            "while it runs and reaches its peers, or see `hive doctor`"
+        )
+    collected = await eraser.collect()
     if collected.obstacle:
         call.warnings.append(f"not all unused trust records were deleted: {collected.obstacle}")
-    before, after = await call.node.storage.eraser.erase()
+    before, after = await eraser.erase()
     return {"bytes_before": before, "bytes": after}
 
 

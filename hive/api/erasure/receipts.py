@@ -30,6 +30,7 @@ from hive.api.erasure.certificates import (
     signed_digest,
 )
 from hive.api.erasure.holders import Holders
+from hive.api.roster_gaps import warn_of_roster_gaps
 from hive.errors import StateError
 from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import BodyState
@@ -119,7 +120,11 @@ async def collect_receipts(
 
     A row of the result has no receipt by a revoked key.
     """
-    holders, pending = Holders(call), {each.delta.id for each in pending_writes}
+    namespaces = {held.delta.header.namespace for held in erased}
+    orgs = {org for name in namespaces for org in call.node.access.holders.of(name)}
+    await warn_of_roster_gaps(call, orgs)
+    holders = Holders(call)
+    pending = {held.delta.id for held in pending_writes}
     await holders.check_renewals(wait_s)
     # A saved receipt of this node can become untrue, as after a failover or a late edit.
     unerased = {x.delta.id for x in erased if await call.node.storage.eraser.needs_pass(x)}

@@ -186,7 +186,10 @@ async def _read(
     reach: Reach,
     timeout_s: float,
 ) -> tuple[T, bool, _Gap]:
-    scope, now_ms = scope_of(call, call.namespaces()), call.now_ms
+    namespaces = call.namespaces()
+    await call.node.key_order.settle(namespaces)
+    scope = scope_of(call, namespaces)
+    now_ms = call.now_ms
     if reach == "local" or start is None:
         read = call.node.graph.read
         return *await read(lambda index: walk(EvidenceReader(index, scope, now_ms))), {}

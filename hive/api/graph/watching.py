@@ -125,6 +125,8 @@ class Watch:
         match body if held.state is State.LIVE else None:
             case ForgetBody(targets=targets, reason=reason):
                 erased = [id for id in targets if self._erased(held, id)]
+                watched = (id for id, _ in self._state.matched.items())
+                erased += self._call.node.key_order.removed_by(held, watched)
                 return Event(held, "retraction", "", erased, reason)
             case InvalidateBody(target=target, reason=reason) if self._may_amend(held, target):
                 return Event(held, "retraction", "", [target], reason)

@@ -53,7 +53,11 @@ class FeedFilter:
         if kind == Kind.FORGET:
             is_full = len(state.matched) >= WATCHED_COUNT_MAX
             is_unknown = is_full or held.row <= state.blind_until_row
-            return is_unknown or any(id in state.matched for id in targets)
+            if is_unknown:
+                return True
+            watched = (id for id, _ in state.matched.items())
+            removed = self._call.node.key_order.removed_by(held, watched)
+            return any(id in state.matched for id in (*targets, *removed))
         content = views.content_in(held.delta)
         if content and not content.is_removal:
             return self._matches(held)

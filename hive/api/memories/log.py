@@ -262,7 +262,11 @@ async def _scan(
         readable = [held for held in readable if held.delta.header.kind != Kind.READS]
         await call.node.key_order.await_commits(readable)
         compared = watch.compared_characters if watch else 0
-        events = await watch.relevant(readable) if watch else list(map(_plain_event, readable))
+        events = (
+            await watch.relevant(readable)
+            if watch
+            else [_plain_event(call, held) for held in readable]
+        )
         work.rows += len(page)
         if watch or only:
             work.filtered_rows += len(readable)
@@ -322,7 +326,9 @@ def _with_link_text(line: E, held: Held) -> E:
     return line
 
 
-def _plain_event(held: Held) -> Event:
+def _plain_event(call: Call, held: Held) -> Event:
+    if removed := call.node.key_order.removed_by(held):
+        return Event(held, "", targets=removed)
     body = views.body_of(held.delta)
     ids = body.targets if isinstance(body, ForgetBody) else (getattr(body, "target", b""),)
     return Event(held, "", targets=[id for id in ids if id])

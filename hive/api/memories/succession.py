@@ -63,7 +63,8 @@ async def next_ordered_version(
         return memory_draft(new, parents)
     if own.delta.id == current.delta.id:
         return await next_version(call, life, own, new, parents)
-    return await successor(call, life, own, new, parents)
+    is_new_text = new.text != _dated(current).text
+    return await successor(call, life, own, new, parents, is_new_text=is_new_text)
 
 
 def conflicts_of(life: Life, current: Held) -> list[DeltaId]:
@@ -74,12 +75,21 @@ def conflicts_of(life: Life, current: Held) -> list[DeltaId]:
 
 
 async def successor(
-    call: Call, life: Life, current: Held, new: Content, parents: Sequence[DeltaId]
+    call: Call,
+    life: Life,
+    current: Held,
+    new: Content,
+    parents: Sequence[DeltaId],
+    *,
+    is_new_text: bool = False,
 ) -> Draft:
-    """The draft that replaces the current version, even with the same content."""
+    """The draft that replaces the current version, even with the same content.
+
+    With `is_new_text`, an equal text inherits neither the date nor the invalidations.
+    """
     assert life.current is not None
     old, others = _dated(current), []
-    hints = life.hints_after(life.current, keeps_text=new.text == old.text)
+    hints = life.hints_after(life.current, keeps_text=new.text == old.text and not is_new_text)
     if new.expires_at_ms:
         await _require_may_erase(call, current, new.expires_at_ms)
         others = [x.id for x in life.to_name_in_expiry(new.expires_at_ms)]
@@ -89,9 +99,8 @@ async def successor(
             others += [id for id in first if id not in (current.delta.id, *others)]
     known = [x for x in life.unreplaced if x.id not in (current.delta.id, *others)]
     hints = hints._replace(conflict_count=len(known))
-    draft = memory_draft(
-        replace(_following(old, new), supersedes=current.delta.id), parents, others
-    )
+    content = new if is_new_text else _following(old, new)
+    draft = memory_draft(replace(content, supersedes=current.delta.id), parents, others)
     return replace(draft, body=replace(draft.body, salt=with_hints(draft.body.salt, hints)))
 
 

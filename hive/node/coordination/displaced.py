@@ -129,6 +129,25 @@ class DisplacedVersions:
         found = await self._node.graph.read_always(lambda x: x.versions.latest_keyed(self._prefix))
         return [id for _, id in found if id not in self.ids]
 
+    def removed_by(self, record: Held, watched: Iterable[bytes]) -> list[bytes]:
+        """The versions that a removal record names, among the latest and the `watched` ones."""
+        body = views.body_of(record.delta)
+        if not (isinstance(body, ForgetBody) and body.reason == REMOVAL_REASON):
+            return []
+        ids: list[bytes] = [
+            self._by_target[name] for name in body.targets if name in self._by_target
+        ]
+        if len(ids) < len(body.targets):
+            candidates = sorted({*ids, *watched})
+            ids = [id for id in candidates if removal_target(id) in body.targets]
+        store = self._node.store
+        return [
+            held.delta.id
+            for held in filter(None, (store.delta(DeltaId(id)) for id in ids))
+            if held.delta.header.namespace == record.delta.header.namespace
+            and is_removed(store, held.delta)
+        ]
+
     async def follow_store(self) -> bool:
         """Applies the removal records that have arrived. Returns whether anything changed."""
         store, last = self._node.store, self._node.store.last_row()

@@ -140,6 +140,11 @@ class KeyOrder(StoreFollower):
         prefixes = (each.order.prefix for each in self._states() if not each.period)
         return any(covers_namespace(prefix, name) for prefix in prefixes for name in namespaces)
 
+    def removed_by(self, forget: Held, watched: Iterable[bytes] = ()) -> list[bytes]:
+        """After `settle`: the other organisations' versions whose key this forget removed."""
+        state = self._state_of(forget.delta.header.namespace)
+        return state.displaced.removed_by(forget, watched) if state and state.displaced else []
+
     async def sweep(self, namespace: str) -> None:
         """Checks every key of a namespace's orderer now."""
         if (state := self._state_of(namespace)) and state.displaced:

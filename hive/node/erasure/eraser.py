@@ -189,7 +189,7 @@ class Eraser:
         try:
             if sweeps:
                 await self._finish_purge()
-                await self._sweep_expired()
+                await self.sweep_expired()
                 await self._sweep_cut_off_offline()
             await self._places.review()
             async with self._lock:
@@ -281,16 +281,27 @@ class Eraser:
         elif self._storage.status().is_sweeping_cut_off:
             await self.sweep_cut_off()
 
-    async def _sweep_expired(self) -> None:
-        """Applies retention, because a short command ends before the peer's periodic sweep."""
+    def may_keep_expired(self) -> bool:
+        """After a sweep: whether it may have left expired text, for lack of a confirmed time."""
+        if self._storage.is_time_confirmed():
+            return False
+        now_ms = clocks.read().wall_us // 1_000
+        return self._has_retention() or self._storage.may_hold_expired(now_ms)
+
+    def _has_retention(self) -> bool:
+        return any(map(self._driver.facades.access.rules.retention_ms, self._store.namespaces()))
+
+    async def sweep_expired(self, *, is_requested: bool = False) -> None:
+        """Applies expiries and retention without waiting for the peer's periodic sweep."""
         facades = self._driver.facades
         now_us = facades.retention.confirmed_ms() * 1_000
         swept_us = int.from_bytes(self._store.meta(SWEPT_META) or b"")
         is_recent = 0 <= now_us - swept_us < self._delay_us
-        has_retention = not is_recent and any(
-            map(facades.access.rules.retention_ms, self._store.namespaces())
+        has_retention = (is_requested or not is_recent) and self._has_retention()
+        has_work = (
+            self._storage.may_hold_expired if is_requested else self._storage.has_due_expiries
         )
-        if not (has_retention or self._storage.has_due_expiries(now_us // 1_000)):
+        if not (has_retention or has_work(now_us // 1_000)):
             return
         with trio.move_on_after(FRESHNESS_WAIT_S):
             await until(facades.network.is_fresh_within_org)

@@ -8,6 +8,7 @@ from typing import Final
 import trio
 
 from hive.lazy_dataclass import dataclass
+from hive.node import clocks
 from hive.node.facades.driving import Driving
 from hive.protocol.machine import Ticked
 from hive.protocol.ports import DropBody
@@ -54,6 +55,17 @@ class Storage:
 
     def has_due_expiries(self, now_ms: int) -> bool:
         return self._queue.expiry.deadlines.has_work(now_ms)
+
+    def may_hold_expired(self, now_ms: int) -> bool:
+        """Like `has_due_expiries`, and counts the rows that a killed node had not scheduled."""
+        return self._queue.expiry.deadlines.may_hold_expired(now_ms)
+
+    def is_time_confirmed(self) -> bool:
+        """Whether a sweep erases everything that has expired by the wall clock."""
+        core = self._peer.core
+        now = clocks.read()
+        is_ahead = core.freshness.is_clock_ahead(now) or core.clock.jump_us(now) > 0
+        return core.freshness.is_fresh(now) and not is_ahead
 
     async def sweep_expired(self) -> None:
         """Returns when the peer has submitted the removal of every expired body."""

@@ -18,16 +18,28 @@ import fcntl
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any
+from typing import Any, Final
 
 from hive import system
 from hive.custody.folder import is_keyring
 from hive.custody.keyfile import write_private
 from hive.errors import ConfigError, StateError
 from hive.node import config
-from hive.node.home import Home
+from hive.node.home import Home, require_unused_store
 from hive.node.issuer.enrolment import LETTER_FILE
 from hive.node.layout import MOVE_FOLDER, absent
+
+_GENERATED: Final = (
+    "federation",
+    "name",
+    "agent",
+    "namespace",
+    "listen",
+    "advertise",
+    "udp_port",
+    "tls_port",
+    "bootstrap",
+)
 
 
 def is_complete(home: Home) -> bool:
@@ -64,6 +76,7 @@ def provisioning(home: Home) -> Iterator[bool]:
             yield False
             return
         _require_unused_keys(home)
+        require_unused_store(home)
         write_private(home.unfinished_mark, b"")
         try:
             yield True
@@ -74,12 +87,27 @@ def provisioning(home: Home) -> Iterator[bool]:
         os.close(folder)
 
 
+def complete_template(home: Home, recovered: config.NodeConfig) -> None:
+    """After a restore or repair: adds the generated settings to a file that lacks them."""
+    if recovered.federation and not system.exists(home.first_settings):
+        generated = config.NodeConfig(**{name: getattr(recovered, name) for name in _GENERATED})
+        write_private(home.first_settings, config.as_text(generated).encode())
+    _append_first_settings(home)
+
+
+def names_federation(home: Home) -> bool:
+    return home.exists and bool(config.stated(home.config_file, {}).get("federation"))
+
+
+def _append_first_settings(home: Home) -> None:
+    if not names_federation(home) and system.exists(home.first_settings):
+        config.add_missing(home.config_file, config.stated(home.first_settings, {}))
+
+
 def _restore_settings(home: Home) -> None:
     if not home.exists and system.exists(home.path / MOVE_FOLDER):
         raise absent(home.config_file)
-    is_named = home.exists and config.stated(home.config_file, {}).get("federation")
-    if not is_named and system.exists(home.first_settings):
-        config.add_missing(home.config_file, config.stated(home.first_settings, {}))
+    _append_first_settings(home)
     if not home.settings().federation:
         raise ConfigError(
             f"{home.path} has a store, but its settings name no federation",

@@ -34,6 +34,7 @@ from hive.errors import (
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks, config
 from hive.node.home import AGENT_PREFIX, NODE, Home, first_settings
+from hive.node.identity.provisioning import complete_template
 from hive.node.identity.records import newest_record, node_search
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.network.peer_cache import PeerCache
@@ -93,7 +94,7 @@ class Rebuilder:
         settings = first_settings(node.name, agent, listen, "", self._peers)
         namespace = next(iter(org.namespaces), "")
         settings = replace(settings, federation=node.federation.hex(), namespace=namespace)
-        config.write(self._home.config_file, settings)
+        complete_template(self._home, settings)
 
     def repair_in_place(self, backup: Path | None = None) -> int | None:
         """Repairs indexes and trust records. Returns the number of corrected index entries, or None

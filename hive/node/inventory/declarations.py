@@ -276,11 +276,19 @@ INVENTORY: Final = (
     ),
     Item(
         "The settings that `hive up --join` or `hive init --if-missing` generated",
+        Backup.COPIED,
+        Restore.KEPT,
+        Move.ARCHIVED,
+        Erasure.NO_TEXT,
+        files=("first-settings.toml",),
+    ),
+    Item(
+        "The mark of an unfinished set-up",
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.ARCHIVED,
         Erasure.NO_TEXT,
-        files=("first-settings.toml", "first-settings.partial"),
+        files=("first-settings.partial",),
     ),
     Item(
         "Keys",

@@ -8,9 +8,11 @@ from pathlib import Path
 from typing import Final
 
 from hive.errors import HiveError, StateError
+from hive.node import config
 from hive.node.home import Home
+from hive.node.identity.provisioning import complete_template, names_federation
 from hive.node.identity.records import REVOCATIONS_KEPT, is_copied
-from hive.node.inventory.files import files_that_are
+from hive.node.inventory.files import files_that_are, restore_missing_files
 from hive.node.inventory.items import Restore
 from hive.node.inventory.stored import lost_in_restore
 from hive.node.inventory.text_places import carried_over
@@ -42,7 +44,9 @@ def stage_backup(
 ) -> Contents:
     """Restores beside the store of the home at `path`, and carries over that store's forgets,
     revocations, outbox and subject cases. `compare` gets both stores while they are open."""
-    home, staged = Home(path), path / STAGED
+    home = Home(path)
+    staged = path / STAGED
+    _require_restorable(home, backup)
     federation = (home.settings().federation or None) if home.exists else None
     with blaming_backup():
         verify_backup(backup, allow_damage=allow_damage)
@@ -64,6 +68,28 @@ def stage_backup(
         if newer is not None:
             newer.close()
     return contents
+
+
+def _require_restorable(home: Home, backup: Path) -> None:
+    if home.is_unfinished:  # its new keys would not be replaced by the backed-up node's
+        raise StateError(
+            f"{home.path} has the unfinished set-up of a new node; nothing was restored",
+            hint="stop the service that runs `hive up --join` or `hive init --if-missing`, move "
+            "the directory aside, and restore into an empty one",
+        )
+    for deleted in (home.path / STAGED, *files_that_are(home.path, Restore.REBUILT)):
+        if backup.resolve().is_relative_to(deleted.resolve()):
+            hint = "move the backup out of the home first"
+            raise StateError(f"a restore deletes {deleted}, which has the backup", hint=hint)
+
+
+def restore_files(backup: Path, path: Path) -> None:
+    """Adds the backup's files that the home lacks, and completes a settings template."""
+    restore_missing_files(backup, path)
+    home = Home(path)
+    saved = Home(backup)
+    if saved.exists and not names_federation(home):
+        complete_template(home, config.load(saved.config_file, environment={}))
 
 
 def _announce_losses(newer: LmdbStore | None, backup: Path, say: Callable[[str], None]) -> None:

@@ -36,6 +36,7 @@ from hive.node.home import (
     make_datagram_key,
     make_folder,
     make_pair,
+    require_unused_store,
     settle,
 )
 from hive.node.issuer.client import exchange, proxy_hint
@@ -222,6 +223,7 @@ def joining_proxy(home: Home, flag: str) -> Proxy | None:
 
 def joining_keyring(home: Home, passphrase: Passphrase | None) -> FileKeyring:
     """Creates the keyring, or opens the one that an unanswered attempt left."""
+    require_unused_store(home)  # before an invite is spent
     is_begun = not home.exists and is_keyring(home.keys)
     return home.open_keyring(passphrase) if is_begun else make_folder(home.path, passphrase)
 

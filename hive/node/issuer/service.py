@@ -39,7 +39,7 @@ from hive.node.issuer.messages import (
     RenewalReply,
 )
 from hive.node.issuer.rate_limit import IssuanceLimit, IssuanceLimitConfig
-from hive.node.issuer.use_tags import last_use, with_use
+from hive.node.issuer.use_tags import is_exposed, last_use, with_use
 from hive.node.placement import ZONE, cell_for, require_place
 from hive.node.trust import signing
 from hive.node.trust.signers import Signers
@@ -124,7 +124,9 @@ class IssuerService:
         self._counts = counts
         self.allowance = IssuanceLimit(trust, IssuanceLimitConfig())
         self.invites = InviteLedger(
-            last_use_seen=partial(last_use, trust, own.org), is_name_taken=self._is_name_taken
+            last_use_seen=partial(last_use, trust, own.org),
+            is_name_taken=self._is_name_taken,
+            is_exposed=partial(is_exposed, trust, own.org),
         )
         noted(reader, LEDGER_META, self._restore)
         self.refusals: deque[str] = deque(maxlen=REFUSAL_COUNT_MAX)

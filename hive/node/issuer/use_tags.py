@@ -13,7 +13,8 @@ from typing import Final
 
 from hive.trust.capability import REGION_COUNT_MAX
 from hive.trust.identity.invite_ledger import InviteUse
-from hive.trust.records import NodeRecord
+from hive.trust.records import NodeRecord, RevocationRecord
+from hive.trust.revocation import COMPROMISED
 from hive.trust.verification.state import TrustState
 
 _TAG: Final = re.compile(r"invite:([0-9a-f]{12}):([0-9]{1,4})")
@@ -25,9 +26,31 @@ def with_use(backends: Sequence[str], use: InviteUse | None) -> tuple[str, ...]:
     return (*tags, *(each for each in backends if not _TAG.fullmatch(each)))[:REGION_COUNT_MAX]
 
 
+def use_of(node: NodeRecord, invite: bytes) -> int:
+    """The use of an invite that admitted a node or its source; 0 if it joined with another."""
+    tags = filter(None, map(_TAG.fullmatch, node.storage_backends))
+    return max((int(tag[2]) for tag in tags if invite.hex().startswith(tag[1])), default=0)
+
+
 def last_use(trust: TrustState, org: bytes, invite: bytes) -> int:
     """The highest use of an invite among the organisation's known node records; 0 if none."""
+    return max((use_of(node, invite) for node in _nodes_of(trust, org)), default=0)
+
+
+def is_exposed(trust: TrustState, org: bytes, invite: bytes) -> bool:
+    """Whether a node that joined with an invite was revoked as compromised.
+
+    It is read from the trust state, so a standby's or the keepers' revocation counts too.
+    """
+    joined = {node.inception for node in _nodes_of(trust, org) if use_of(node, invite)}
+    revocations = (signed.record for signed in trust.records_of(RevocationRecord))
+    return any(
+        record.subject in joined and (record.org, record.reason) == (org, COMPROMISED)
+        for record in revocations
+        if isinstance(record, RevocationRecord)
+    )
+
+
+def _nodes_of(trust: TrustState, org: bytes) -> list[NodeRecord]:
     records = (signed.record for signed in trust.records_of(NodeRecord))
-    own = (each for each in records if isinstance(each, NodeRecord) and each.org == org)
-    tags = filter(None, (_TAG.fullmatch(text) for each in own for text in each.storage_backends))
-    return max((int(tag[2]) for tag in tags if invite.hex().startswith(tag[1])), default=0)
+    return [record for record in records if isinstance(record, NodeRecord) and record.org == org]

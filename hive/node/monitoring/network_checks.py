@@ -15,7 +15,6 @@ from hive.node.presentation.views import View
 from hive.node.reporting.logs import UPGRADE_HINT, described
 from hive.transport.addresses import is_numeric
 from hive.transport.datagrams.udp import UdpConfig
-from hive.trust.records import NodeRecord
 from hive.wire.version import OWN
 
 ADDRESSES_SHOWN_MAX: Final = 4
@@ -134,9 +133,8 @@ def _alone(node: Node) -> list[View]:
 
 def _knows_others(node: Node) -> bool:
     """Whether the federation has other nodes with valid records."""
-    now = clocks.read()
-    nodes = [node.records.live_chain(each.id, now) for each in node.trust.records_of(NodeRecord)]
-    return any(chain is not None and chain.identity != node.own.inception for chain in nodes)
+    active = node.roster.active(clocks.read().wall_us // 1_000)
+    return any(member.node != node.own.inception for member in active)
 
 
 def _unresolved(node: Node) -> list[View]:

@@ -26,7 +26,7 @@ from hive.protocol import refusals
 from hive.protocol.authoring import PARKED_US_MAX
 from hive.protocol.refusals import Fault, Reason, Refusal
 from hive.trust.capability import REMEMBER
-from hive.trust.records import IssuerRecord, NodeRecord
+from hive.trust.records import IssuerRecord
 from hive.wire.clock import SECOND_US, is_too_far_ahead
 from hive.wire.ids import Inception
 
@@ -167,10 +167,9 @@ def _silent_issuers(node: Node) -> str:
     known = {chain.identity for chain in issuers}
     orgs = {chain.org: chain.org_name for chain in issuers if chain.identity in silent}
     names: dict[bytes, list[str]] = {}
-    for each in trust.records_of(NodeRecord):
-        assert isinstance(each.record, NodeRecord)
-        if each.record.inception != node.own.inception:
-            names.setdefault(each.record.org, []).append(each.record.name)
+    for member in node.roster.members():
+        if member.node != node.own.inception:
+            names.setdefault(member.org, []).append(member.name)
     who = [
         name + (f" [{listed_names(names[org])}]" if org in names else "")
         for org, name in orgs.items()

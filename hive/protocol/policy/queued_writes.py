@@ -159,3 +159,8 @@ def outbox_as_in(newer: StoreReader, restored: StoreReader) -> Iterator[Write]:
             yield DropMeta(old.slot)
             yield Drops(drops.last + 1, drops.last + 1).to_write()
     yield from (PutMeta(slot, each.to_body()) for slot, each in kept.items())
+
+
+def has_queued_writes(reader: StoreReader) -> bool:
+    following = reader.meta_after(_PREFIX)
+    return following is not None and following[0].startswith(_PREFIX)

@@ -61,6 +61,8 @@ RESTORED: Final = "restored"
 _MARK: Final = Fields((Integer(), Integer()))
 _WRITES_AT_ONCE: Final = 1_000
 _PAGE: Final = 256
+_BACKUP_SUFFIX: Final = ".hive-partial"
+"""A backup is staged among the operator's files, and a folder of this name is deleted first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +88,7 @@ def back_up(store: LmdbStore, destination: Path, *, allow_damage: bool = False) 
     Raises `StateError` where the directory holds something and `StoreError` where the copy
     cannot be written or does not verify; nothing is left behind then.
     """
-    partial = _staging_path(destination)
+    partial = _staging_path(destination, _BACKUP_SUFFIX)
     try:
         partial.mkdir(parents=True, mode=0o700)
         store.copy_to(partial)
@@ -107,7 +109,7 @@ def encrypt_backup(
     plain: Path, destination: Path, passphrase: bytes, entropy: Callable[[int], bytes]
 ) -> None:
     """Writes an encrypted copy of a backup into a new directory; a failure leaves nothing there."""
-    partial = _staging_path(destination)
+    partial = _staging_path(destination, _BACKUP_SUFFIX)
     try:
         partial.mkdir(parents=True, mode=0o700)
         encrypt(plain, partial / ENCRYPTED_FILE, passphrase, entropy)
@@ -382,10 +384,10 @@ def require_empty(directory: Path) -> None:
         )
 
 
-def _staging_path(directory: Path) -> Path:
+def _staging_path(directory: Path, suffix: str = ".partial") -> Path:
     """Checks that `directory` is absent or empty, and returns a cleared staging path beside it."""
     require_empty(directory)
-    partial = directory.with_name(directory.name + ".partial")
+    partial = directory.with_name(directory.name + suffix)
     shutil.rmtree(partial, ignore_errors=True)
     return partial
 

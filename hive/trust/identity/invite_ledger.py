@@ -138,6 +138,7 @@ class InviteLedger:
 
     `last_use_seen` gives the highest use of an invite that the caller knows from node records. It
     is ahead of a ledger whose disk was reverted. `is_name_taken` says whether a member has a name.
+    `is_exposed` says whether a compromised node has a reusable invite, which cancels it.
     """
 
     def __init__(
@@ -145,9 +146,12 @@ class InviteLedger:
         invite_count_max: int = 1_024,
         last_use_seen: Callable[[Digest], int] = lambda invite: 0,
         is_name_taken: Callable[[str], bool] = lambda name: False,
+        is_exposed: Callable[[Digest], bool] = lambda invite: False,
     ) -> None:
         self._invite_count_max = invite_count_max
-        self._last_use_seen, self._is_name_taken = last_use_seen, is_name_taken
+        self._last_use_seen = last_use_seen
+        self._is_name_taken = is_name_taken
+        self._is_exposed = is_exposed
         self._issued: dict[Digest, IssuedInvite] = {}
 
     def issue(self, invite: Invite, now_ms: int, uses: int = 1) -> None:
@@ -237,6 +241,9 @@ class InviteLedger:
             reason, what = InviteReason.USED, f"is used up: it was already used {times}"
         elif now_ms > issued.invite.not_after_ms:
             reason, what = InviteReason.EXPIRED, "has expired"
+        elif issued.uses_max > 1 and self._is_exposed(issued.invite.id):
+            reason = InviteReason.CANCELLED
+            what = "was cancelled, because a node that joined with it is compromised"
         else:
             return None
         return InviteRefusal(reason, f"the invite for {issued.invite.name!r} {what}", issued.invite)
