@@ -11,9 +11,10 @@ from pathlib import Path
 from typing import Any
 
 from hive.errors import ConfigError, StoreError
+from hive.node import toml_text
 
 from ..common.files import replace_file
-from . import jsonc, toml_edits
+from . import jsonc
 
 
 class SettingsFile:
@@ -65,7 +66,7 @@ class SettingsFile:
         """Removes the member at this path and those above it, as far as they have become empty."""
         for depth in range(len(names), 0, -1):
             parent = self.member(*names[: depth - 1])
-            was_empty = toml_edits.value_at(self._original, names[:depth]) in ({}, [])
+            was_empty = _value_at(self._original, names[:depth]) in ({}, [])
             if not (was_empty or parent.get(names[depth - 1], True)):
                 del parent[names[depth - 1]]
 
@@ -73,11 +74,9 @@ class SettingsFile:
         """The new content; None if nothing is left."""
         if _same(wanted := self.data, self._original):
             return self.before
-        if self.path.suffix == ".toml":
-            text = toml_edits.edited(self._text, wanted)
-        else:
-            text = wanted if self.path.suffix == ".js" else jsonc.edited(self._text, wanted)
+        edited = toml_text.edited if self.path.suffix == ".toml" else jsonc.edited
         try:
+            text = wanted if self.path.suffix == ".js" else edited(self._text, wanted)
             is_exact = _same(self._parsed(text), wanted)
         except ValueError:
             is_exact = False
@@ -107,6 +106,12 @@ class SettingsFile:
         else:
             self.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             replace_file(self.path, content)
+
+
+def _value_at(value: Any, path: tuple[str, ...]) -> Any:
+    for name in path:
+        value = value.get(name) if isinstance(value, dict) else value
+    return value
 
 
 def _same(one: object, other: object) -> bool:

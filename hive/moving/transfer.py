@@ -131,7 +131,7 @@ def _models(old: Node) -> Path | str:
 def _write_settings(old: Home, new: Home, plan: Plan, network: NodeConfig) -> NodeConfig:
     """Returns the settings for the transfer, which needs all of the destination."""
     before, joined = (config.load(each.config_file, environment={}) for each in (old, new))
-    config.write(new.config_file, moved_settings(before, joined, network, plan))
+    config.write(new.config_file, moved_settings(before, joined, network, plan), old.config_file)
     settings = new.settings()
     return replace(settings, interest=(plan.into,)) if settings.interest else settings
 

@@ -525,11 +525,13 @@ def as_text(config: NodeConfig) -> str:
     """Every setting that differs from its default, readable by `load`."""
     fields = dataclasses.fields(NodeConfig)
     changed = [field.name for field in fields if getattr(config, field.name) != field.default]
-    return _HEADING + _lines({name: getattr(config, name) for name in changed})
+    return _HEADING + _toml({name: getattr(config, name) for name in changed})
 
 
-def _lines(settings: Mapping[str, Any]) -> str:
-    return "".join(f"{name} = {_toml(value)}\n" for name, value in settings.items())
+def _toml(settings: Mapping[str, Any], layout: str = "") -> str:
+    from hive.node.toml_text import edited  # most commands only read, and need no editor
+
+    return edited(layout, settings)
 
 
 def add_missing(path: Path, settings: Mapping[str, Any]) -> None:
@@ -537,28 +539,37 @@ def add_missing(path: Path, settings: Mapping[str, Any]) -> None:
     present = _from_file(path) if path.exists() else {}
     if missing := {name: value for name, value in settings.items() if name not in present}:
         before = path.read_bytes() + b"\n# Added by hive.\n" if path.exists() else _HEADING.encode()
-        write_private(path, before + _lines(missing).encode())
+        write_private(path, before + _toml(missing).encode())
 
 
-def write(path: Path, config: NodeConfig) -> None:
-    """Replaces the file with `as_text(config)`."""
+def write(path: Path, config: NodeConfig, layout: Path | None = None) -> None:
+    """Saves the settings. The file keeps its comments and mode, or gets those of `layout`."""
+    layout = layout or path
+    try:
+        text = _edited(layout.read_bytes().decode("utf-8-sig"), config)
+    except (FileNotFoundError, ValueError):  # a new file, or one that does not parse
+        text = as_text(config)
     partial = path.with_suffix(".partial")
+    partial.touch()
     if "@" in config.proxy:  # it has a password
-        partial.touch()
         partial.chmod(0o600)
-    partial.write_text(as_text(config), encoding="utf-8")
+    elif layout.exists():
+        partial.chmod(layout.stat().st_mode | 0o200)
+    partial.write_bytes(text.encode())
     partial.replace(path)
 
 
+def _edited(text: str, config: NodeConfig) -> str:
+    """A default is written only where the file has that setting, whose line may have a comment."""
+    present = tomllib.loads(text)
+    values = {}
+    for field in dataclasses.fields(NodeConfig):
+        value = getattr(config, field.name)
+        if value != field.default or field.name in present:
+            values[field.name] = list(value) if isinstance(value, tuple) else value
+    return _toml(values, text)
+
+
 def amend(path: Path, **settings: Any) -> None:
-    """Changes some settings of a file. It keeps no comments."""
+    """Changes some settings of a file."""
     write(path, dataclasses.replace(load(path, environment={}), **settings))
-
-
-def _toml(value: object) -> str:
-    if isinstance(value, tuple):
-        return "[" + ", ".join(_toml(item) for item in value) + "]"
-    if isinstance(value, int):
-        return str(value).lower()
-    escaped = str(value).replace("\\", "\\\\").replace('"', '\\"')
-    return f'"{escaped}"'

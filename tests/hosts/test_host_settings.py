@@ -244,3 +244,14 @@ def test_an_install_creates_the_agent_and_proves_what_it_wrote(served, user, mon
     assert read(user) == before
     monkeypatch.setattr(proof, "prove", lambda _: [])
     assert "Conversations are not stored" in laptop.type("mcp", "install", "codex").stdout
+
+
+def test_the_undo_keeps_what_was_added_after_hives_tables(user):
+    write(user, {".codex/config.toml": (before := "model = 'o'\n")})
+    install(user, "codex", approves=True)
+    later = "\n# mine\n[tui]\nx = 1\n"
+    with (user / ".codex/config.toml").open("a") as file:
+        file.write(f"{later}\n[mcp_servers.hive.env]\nA = 'b'\n# last\n")
+    install(user, "codex", approves=True, captures=True)
+    install(user, "codex", undo=True)
+    assert read(user) == {".codex/config.toml": f"{before}{later}# last\n"}

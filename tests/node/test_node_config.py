@@ -88,3 +88,14 @@ def test_an_invalid_setting_is_refused_with_a_hint(tmp_path: Path, text: str) ->
     with pytest.raises(ConfigError) as caught:
         config.load(file, {})
     assert caught.value.hint
+
+
+def test_a_change_keeps_the_comments_and_the_mode(tmp_path: Path) -> None:
+    text = "# mine\nname = 'a'\nudp_port = 1  # firewall\noutbox = true # trains\n# end"
+    (file := tmp_path / "config.toml").write_text(text, "utf-8-sig")
+    file.chmod(0o600)
+    config.amend(file, udp_port=2, outbox=False, bootstrap=("127.0.0.1:1",))
+    assert file.read_text().startswith(text.replace("1", "2").replace("true", "false"))
+    assert config.load(file, {}).bootstrap == ("127.0.0.1:1",)
+    config.write(moved := tmp_path / "moved.toml", config.load(file, {}), layout=file)
+    assert (moved.read_text(), moved.stat().st_mode & 0o777) == (file.read_text(), 0o600)
