@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shlex
 import sys
 from pathlib import Path
@@ -113,3 +114,29 @@ def settings(host: str, command: list[str], env: dict[str, str]) -> tuple[dict[s
     if host == "vscode":
         data = {"servers": {"hive": {"type": "stdio", **server}}}
     return data, json.dumps(data, indent=2)
+
+
+def settings_paths(host: str) -> tuple[Path, Path]:
+    """The files of the server and of the hooks."""
+
+    def folder(variable: str, default: str = "") -> Path:
+        return Path(os.environ.get(variable) or Path.home() / default).absolute()
+
+    match host:
+        case "claude-code":
+            hooks = folder("CLAUDE_CONFIG_DIR", ".claude") / "settings.json"
+            return folder("CLAUDE_CONFIG_DIR") / ".claude.json", hooks
+        case "codex":
+            base = folder("CODEX_HOME", ".codex")
+            base = base.resolve() if os.environ.get("CODEX_HOME") else base  # as Codex does
+            return base / "config.toml", base / "hooks.json"
+        case "gemini":
+            both = folder("GEMINI_CLI_HOME") / ".gemini/settings.json"
+            return both, both
+        case "opencode":
+            base = folder("XDG_CONFIG_HOME", ".config") / "opencode"
+            choices = [base / "opencode.json", base / "opencode.jsonc"]
+            present = [each for each in choices if each.exists()]
+            own = [each for each in present if b'"hive"' in each.read_bytes()]
+            return (own or present or choices[:1])[-1], base / "plugins/hive.js"
+    return Path.home() / ".cursor/mcp.json", Path.home() / ".cursor/hooks.json"

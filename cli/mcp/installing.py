@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import os
 import re
 import shlex
 from pathlib import Path
@@ -16,7 +15,7 @@ from typing import Any, Final, NamedTuple
 
 from hive.errors import ConfigError
 
-from .hosts import INSTALLABLE, program, settings
+from .hosts import INSTALLABLE, program, settings, settings_paths
 from .settings_files import SettingsFile
 
 CLAUDE_RULE: Final = "mcp__hive"
@@ -82,32 +81,6 @@ def edit(setup: Setup, *, undo: bool) -> list[SettingsFile]:
     if undo:
         saved.data.clear()
     return [each for each in (saved, *files.values()) if each.after() != each.before]
-
-
-def settings_paths(host: str) -> tuple[Path, Path]:
-    """The files of the server and of the hooks."""
-
-    def folder(variable: str, default: str = "") -> Path:
-        return Path(os.environ.get(variable) or Path.home() / default).absolute()
-
-    match host:
-        case "claude-code":
-            hooks = folder("CLAUDE_CONFIG_DIR", ".claude") / "settings.json"
-            return folder("CLAUDE_CONFIG_DIR") / ".claude.json", hooks
-        case "codex":
-            base = folder("CODEX_HOME", ".codex")
-            base = base.resolve() if os.environ.get("CODEX_HOME") else base  # as Codex does
-            return base / "config.toml", base / "hooks.json"
-        case "gemini":
-            both = folder("GEMINI_CLI_HOME") / ".gemini/settings.json"
-            return both, both
-        case "opencode":
-            base = folder("XDG_CONFIG_HOME", ".config") / "opencode"
-            choices = [base / "opencode.json", base / "opencode.jsonc"]
-            present = [each for each in choices if each.exists()]
-            own = [each for each in present if b'"hive"' in each.read_bytes()]
-            return (own or present or choices[:1])[-1], base / "plugins/hive.js"
-    return Path.home() / ".cursor/mcp.json", Path.home() / ".cursor/hooks.json"
 
 
 def _edit_server(file: SettingsFile, saved: SettingsFile, setup: Setup, undo: bool) -> bool:

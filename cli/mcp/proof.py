@@ -9,7 +9,7 @@ from typing import Any, Final
 from hive.errors import StateError
 from hive.node import clocks
 
-from .hosts import INSTALLABLE
+from .hosts import INSTALLABLE, settings_paths
 from .installing import Setup
 
 TIMEOUT_S: Final = 120
@@ -24,9 +24,11 @@ def prove(setup: Setup) -> list[str]:
     tools, written = _ask(setup, ("tools/list", {}), _call("memory_store", **stored))
     id = json.loads(written["content"][0]["text"])["id"]
     start, prompt, _ = INSTALLABLE[setup.host].events
+    transcript = settings_paths(setup.host)[1].with_name("installation-check.jsonl")
+    evidence = {} if setup.host == "opencode" else {"transcript_path": str(transcript)}
     try:
         for event in ({"hook_event_name": start}, {"hook_event_name": prompt, "prompt": text}):
-            _require_output(setup.hook, json.dumps(event), text)
+            _require_output(setup.hook, json.dumps(event | evidence), text)
     finally:
         _ask(setup, _call("memory_delete", id=id))
     return [

@@ -78,6 +78,8 @@ class Person:
 
     def hook(self, host, project, name, **fields):
         hooks = json.loads((self.folder / HOOK_FILES[host]).read_text())["hooks"]
+        transcript = (self.folder / HOOK_FILES[host]).with_name("session.jsonl")
+        fields.setdefault("transcript_path", str(transcript))
         event = {"hook_event_name": name, "cwd": str(self.folder / project), **fields}
         return self.run(hooks[name][-1]["hooks"][0]["command"], project, json.dumps(event))
 

@@ -13,6 +13,7 @@ from cli.mcp.hooks import Event, read_event
 from cli.mcp.installing import Setup, edit
 from hive.node.layout import control_socket
 from tests.cli.shell import Laptop
+from tests.hosts.repositories import repository
 
 WIKIPEDIA = Path(__file__).parents[3] / "shared/data/recall/wikipedia-sentences.json"
 CSV = "The CSV export must use semicolons because the customer opens it in German Excel."
@@ -184,7 +185,7 @@ def test_a_withdrawn_prompt_does_not_use_up_its_memory(project):
     assert after(answer) == [CSV]  # a rewind leaves no trace
 
 
-def test_an_installed_hook_answers_only_its_own_host(project):
+def test_an_installed_hook_answers_only_its_own_host(project, user, monkeypatch):
     def install(host, undo=False):
         for each in edit(Setup(host, Path(project.home), "me"), undo=undo):
             each.save(each.after())
@@ -195,8 +196,14 @@ def test_an_installed_hook_answers_only_its_own_host(project):
         assert {each.exit_code for each in outputs.values()} == {0}
         return [host for host, done in outputs.items() if CSV in done.stdout]
 
+    monkeypatch.setenv("CLAUDECODE", "1")  # inherited by whatever starts in its shell
+    start = {"hook_event_name": "SessionStart", "source": "clear", "session_id": "a"}
     events = {
-        "claude-code": {"hook_event_name": "SessionStart"},
+        "by hand": {"prompt": TASK},
+        "claude-code": start | {"transcript_path": f"{user}/.claude/projects/shop/a.jsonl"},
+        "codex": start | {"cwd": "/", "transcript_path": None},
+        "devin": start,
+        "unknown": start | {"cwd": "/", "transcript_path": f"{user}/.claude/../other/log.json"},
         "cursor": {"hook_event_name": "sessionStart", "cursor_version": "3.20"},
         "gemini": {"hook_event_name": "BeforeAgent", "prompt": TASK},
         "vscode": {"hookEventName": "SessionStart"},
@@ -205,11 +212,11 @@ def test_an_installed_hook_answers_only_its_own_host(project):
     project.remember(CSV)
     assert answered() == list(events)  # written by hand
     install("claude-code")
-    assert answered() == ["claude-code"]
+    assert answered() == ["by hand", "claude-code"]
     install("cursor")
-    assert answered() == ["claude-code", "cursor"]
+    assert answered() == ["by hand", "claude-code", "cursor"]
     install("cursor", undo=True)
-    assert answered() == ["claude-code"]
+    assert answered() == ["by hand", "claude-code"]
 
 
 def test_variables_of_the_shell_do_not_disable_an_installed_hook(project, monkeypatch):
@@ -218,3 +225,13 @@ def test_variables_of_the_shell_do_not_disable_an_installed_hook(project, monkey
     monkeypatch.setenv("HIVE_URL", "jdbc:hive2://warehouse.invalid")
     words = "mcp", "hook", f"--home={project.home}", "--agent=me", f"--project={project.folder}"
     assert CSV in project.type(*words, stdin=TASK).stdout
+
+
+def test_only_claude_codes_events_follow_its_project_variable(project, user, monkeypatch):
+    project.remember(CSV)
+    monkeypatch.setenv("CLAUDE_PROJECT_DIR", str(project.folder))
+    monkeypatch.setenv("CLAUDECODE", "1")
+    elsewhere = str(repository(user / "payroll"))
+    assert project.hook(cwd=elsewhere, transcript_path=f"{user}/.claude/projects/a.jsonl") == [CSV]
+    for transcript in (None, f"{user}/.codex/sessions/a.jsonl"):
+        assert project.hook(cwd=elsewhere, transcript_path=transcript) == []
