@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from hive.api.erasure.names import ERASERS
 from hive.node.inventory import text_places
 from hive.node.inventory.declarations import INVENTORY
 from hive.node.inventory.files import undeclared_files
@@ -24,7 +25,10 @@ def test_each_name_is_declared_once_and_all_text_has_a_place():
     for field in ("files", "tables", "meta"):
         counts = Counter(name for item in INVENTORY for name in getattr(item, field))
         assert [name for name, count in counts.items() if count > 1] == []
-    assert [x.contents for x in INVENTORY if bool(x.place) == (x.erasure is Erasure.NO_TEXT)] == []
+    for item in INVENTORY:
+        assert bool(item.place) == (item.erasure in (Erasure.ERASED, Erasure.MANUAL)), item
+        assert bool(item.name_eraser) == (item.erasure is Erasure.NAMES), item
+    assert {item.name_eraser for item in INVENTORY} == {"", *ERASERS}
     assert set(text_places.PLACES) == set(text_places._NodePlace.__subclasses__())
 
 

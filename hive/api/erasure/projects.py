@@ -10,6 +10,7 @@ from typing import Final
 
 from hive.memory.erasure.terms import Term
 from hive.node.hosts.project_table import Entry
+from hive.node.inventory.items import ErasedNames
 from hive.node.node import Node
 from hive.trust.capability import covers_namespace
 
@@ -26,11 +27,11 @@ def project_warnings(node: Node, term: Term, prefix: str) -> list[str]:
     ]
 
 
-async def erase_unused_projects(node: Node, term: Term, prefix: str) -> bool:
-    """Returns whether any was removed. Its bytes stay until the next erasure pass."""
-    return await node.projects.remove(
+async def erase_unused_projects(node: Node, term: Term, prefix: str, dry_run: bool) -> ErasedNames:
+    is_changed = not dry_run and await node.projects.remove(
         lambda entry: _mentions(node, entry, term, prefix) and not _is_needed(node, entry)
     )
+    return ErasedNames(needs_pass=is_changed)
 
 
 def _mentions(node: Node, entry: Entry, term: Term, prefix: str) -> bool:

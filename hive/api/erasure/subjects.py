@@ -15,12 +15,12 @@ from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import SubjectEntry, Warned
 from hive.api.calls.schema import Range
 from hive.api.calls.strict_interest import notice_for
-from hive.api.erasure.captures import erase_capture_errors
 from hive.api.erasure.cases import record_case, stored_cases
 from hive.api.erasure.certificates import Certificate, CertifiedRequest, outstanding
 from hive.api.erasure.erasing import Erasure, sent_requests
+from hive.api.erasure.names import erase_names
 from hive.api.erasure.pending import as_target
-from hive.api.erasure.projects import erase_unused_projects, project_warnings
+from hive.api.erasure.projects import project_warnings
 from hive.api.erasure.receipts import (
     Wait,
     collect_receipts,
@@ -208,11 +208,12 @@ async def subject_erase(
             await erasure.forget(reason or f"subject request {case.hex()[:12]}")
             if answering and erasure.having("forgotten", "awaiting_approval"):
                 await _accept(call, answering, reason)
-    call.warnings += await erase_capture_errors(call.node, wanted, prefix, dry_run=dry_run)
+    names = await erase_names(call.node, wanted, prefix, dry_run=dry_run)
+    call.warnings += names.warnings
     if dry_run:
         erasure.predict_approvals()
     else:
-        await erasure.remove_bytes(is_due=await erase_unused_projects(call.node, wanted, prefix))
+        await erasure.remove_bytes(is_due=names.needs_pass)
 
     def erased(match: Match, entry: SubjectEntry) -> ErasedEntry:
         return {**entry, "outcome": erasure.outcomes[match.id]}

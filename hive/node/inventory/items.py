@@ -41,6 +41,8 @@ class Move(Enum):
 class Erasure(Enum):
     NO_TEXT = "has no text"
     """It holds no memory's text, key or source."""
+    NAMES = "names, by `subject erase`"
+    """It holds no memory's text either, but names of folders, which can be a person's."""
     ERASED = "erased"
     MANUAL = "delete it yourself"
     """The node signs no erasure receipt while it exists."""
@@ -65,3 +67,13 @@ class Item(NamedTuple):
     """Namespaces in which the node itself writes."""
     place: str = ""
     """For an item with text: the class in `text_places` that erases or reports it."""
+    name_eraser: str = ""
+    """For an item with names: its eraser in `hive.api.erasure.names`."""
+
+
+class ErasedNames(NamedTuple):
+    """The result of an item's `name_eraser`."""
+
+    warnings: tuple[str, ...] = ()
+    needs_pass: bool = False
+    """Whether their bytes stay in the store until an erasure pass."""
