@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import closing, suppress
+from datetime import datetime
 from pathlib import Path
 from typing import Any, Final
 
@@ -24,6 +26,8 @@ WAIT_S: Final = 2
 """Codex gives the hook at most 3 s, so the capture runs in a process that can outlive it."""
 RETRY_COUNT_MAX: Final = 16
 """The failed captures that one capture repeats."""
+FORK_PAUSE_MS: Final = 2_000
+"""In a fork, the first pause of this length ends the messages that Codex copied."""
 BATCH_COUNT_MAX: Final = 256
 BATCH_BYTES_MAX: Final = 2**20
 
@@ -93,8 +97,7 @@ def _capture(session: Session, wanted: Capture) -> None:
     with connect(session.home, **agent_options(agent)) as client:
         project = open_project(client, repository_of(wanted.folder), session.home)
         agent = agent or client.call("destination")["author"]  # a token may name it
-    if project.is_off:
-        return
+    # Also if the project is off: the node then records which messages it must never capture.
     for batch in _batches(_messages(session, Path(wanted.transcript))):
         send(session, agent, project.name, batch)
 
@@ -114,8 +117,23 @@ def _messages(session: Session, transcript: Path) -> list[dict[str, Any]]:
         raise
     if count := document.left_out_count:
         session.say(f"warning: lines of {transcript} that could not be read: {count}")
+    items = [item.as_argument() for item in document.items if item.kind == MESSAGE_KIND]
+    if copied_ms := _fork_time_ms(transcript):
+        for item in items:
+            if item.get("created_at_ms", 0) - copied_ms >= FORK_PAUSE_MS:
+                break
+            copied_ms = item.pop("created_at_ms", copied_ms)
     # The node checks this too, but the pieces of one message may fall into two batches.
-    return without_credentials([x.as_argument() for x in document.items if x.kind == MESSAGE_KIND])
+    return without_credentials(items)
+
+
+def _fork_time_ms(transcript: Path) -> int:
+    """When a Codex session was forked, or 0. The copied messages have that time, not their own."""
+    with transcript.open("rb") as file, suppress(ValueError, RecursionError):  # another format
+        match json.loads(file.readline()):
+            case {"timestamp": str(time), "payload": {"forked_from_id": str()}}:
+                return round(datetime.fromisoformat(time).timestamp() * 1_000)
+    return 0
 
 
 def _batches(items: list[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:

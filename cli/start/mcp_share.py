@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+import time
 
 import click
 
@@ -94,10 +95,14 @@ def off(session: Session, undo: bool) -> None:
 
     Installed hosts then get, store and capture nothing there. The project's memories stay.
     """
+    from hive.node import clocks
+
     from ..mcp.projects import current_repository
     from .sharing.reachability import ensure_running
 
     repository = current_repository()
     ensure_running(session)
     found = session.call("project_switch", repository=repository.as_argument(), is_off=not undo)
+    if undo:  # a message that is dated only to this second would count as said while off
+        time.sleep(1 - clocks.read().wall_us / 1e6 % 1)
     session.emit(found, f"hive is {'on' if undo else 'off'} in {repository.name}.")

@@ -27,6 +27,7 @@ from hive.node.concurrency.committing import commit_in_order
 from hive.node.hosts import capture_history as history
 from hive.node.hosts import capture_marks
 from hive.node.hosts.masking import masked, masked_words, without_credentials
+from hive.node.hosts.off_periods import said_while_off
 from hive.node.hosts.privacy import require_private
 from hive.node.node import Node
 from hive.wire.ids import DeltaId, Digest, RecordId
@@ -63,23 +64,27 @@ async def capture(
 ) -> Captured:
     """Store the messages that a project's conversations lack, without secrets.
 
-    It fails if another organisation may hold or read them. Erased messages are left out.
+    It fails if another organisation may hold or read them. Erased messages are left out, and so
+    are those from a time when the project was off.
     """
     node, api, host = call.node, Api(call.node), Caller(find_agent(call.node, author))
     await api.prepare(host)
     as_host = Call(node, call.shared, host, None, read_only=True)
     found = project_named(as_host, project)
     namespace = call.namespace(found.conversations)
-    require_private(node, namespace)
     result = Captured(namespace=namespace, ids=[], queued=False)
-    if found.is_off or not items:
+    items = await _without_off_periods(call, project, without_credentials(items))
+    if found.is_off:
+        return result
+    require_private(node, namespace)
+    if not items:
         return result
     prefix = Project(found.personal, "").conversations
     names = {namespace, *(f"{prefix}/{name}" for name in found.other_names)}
     own = _OwnCaptures(as_host.chain.name, names)
     async with call.shared.locks.of(_LOCK):
         await _update_history(node, prefix, namespace)
-        if not (new := await _new_messages(node, own, without_credentials(items))):
+        if not (new := await _new_messages(node, own, items)):
             return result
         require_private(node, namespace)  # a policy may have arrived meanwhile
         request = {"items": list(new.values()), "namespace": namespace, "queue": True}
@@ -90,6 +95,33 @@ async def capture(
         await _update_history(node, prefix, namespace)
     call.warnings += done.get("warnings", ())
     return {**result, "ids": done["ids"], "queued": bool(done.get("queued"))}
+
+
+async def _without_off_periods(call: Call, project: str, items: Sequence[Item]) -> list[Item]:
+    """Records the digests of what it leaves out, because a fork can repeat that with new times."""
+    entry = call.node.projects.named(project)
+    times_ms = [item.get("created_at_ms") or 0 for item in items]
+    verdicts = said_while_off(entry, times_ms, call.now_ms)
+    kept = []
+    exclusions = []
+    for item, time_ms, was_off in zip(items, times_ms, verdicts, strict=True):
+        if not was_off:
+            kept.append(item)
+        elif time_ms or entry.is_off:
+            await trio.lowlevel.checkpoint()
+            content = checked_content(item)
+            digest = history.digest_of(_stored_text(content.text), content.tags)
+            exclusions.append(history.exclusion(digest))
+    if exclusions:
+        await commit_in_order(call.node.store, exclusions)
+    if undated := len(items) - len(kept) - len(exclusions):
+        call.warnings.append(f"undated messages left out, as hive may have been off: {undated}")
+    return kept
+
+
+def _stored_text(text: str) -> str:
+    """A mask can be longer than a short password."""
+    return masked(text).encode()[:TEXT_BYTES_MAX].decode(errors="ignore")
 
 
 async def _update_history(node: Node, prefix: str, namespace: str) -> None:
@@ -115,8 +147,7 @@ async def _new_messages(node: Node, own: _OwnCaptures, items: Sequence[Item]) ->
         await trio.lowlevel.checkpoint()
         content = checked_content(item)
         earlier_text = masked_words(content.text)  # as release 0.5 stored it
-        # A mask can be longer than a short password.
-        text = masked(content.text).encode()[:TEXT_BYTES_MAX].decode(errors="ignore")
+        text = _stored_text(content.text)
         digests = [history.digest_of(x, content.tags) for x in dict.fromkeys((text, earlier_text))]
         if digests[0] in found or capture_marks.was_erased(node.store, earlier_text, content.tags):
             continue

@@ -33,6 +33,11 @@ def entry(digest: str, id: bytes) -> PutMeta:
     return PutMeta(f"{ENTRY_META}{digest}/{id.hex()}", b"1")
 
 
+def exclusion(digest: str) -> PutMeta:
+    """Keeps a message from being captured. Like an erased one, it has a copy that is absent."""
+    return entry(digest, bytes(32))
+
+
 def copies_of(store: StoreReader, digest: str) -> list[DeltaId]:
     """The ids under which a message was captured. Those of queued copies are provisional."""
     return [id for _, id in _entries(store, f"{ENTRY_META}{digest}/")]

@@ -1,0 +1,109 @@
+"""Which repository has a project, and which only reads it."""
+
+import shutil
+
+import pytest
+
+from hive.node.hosts.identification import KnownProjects
+from hive.node.hosts.project_table import Entry, decode_entries, encode_entries
+from hive.node.hosts.repositories import Repository, repository_of
+from tests.hosts.repositories import repository
+
+ANN = Repository("notes", "notes", "path1", origin="ann", former_origins=("old",))
+TEAM = ANN._replace(path="path2", origin="team")
+
+
+class Table:
+    def __init__(self, *entries, shared=(), used=()):
+        self.entries = list(entries)
+        self.shared = set(shared)
+        self.used = set(used)
+
+    def open(self, found):
+        known = KnownProjects(self.entries, self.is_private, self.used.__contains__)
+        entry, replaced = known.identify(found)
+        others = [old for old in self.entries if old not in replaced]
+        self.entries = decode_entries(encode_entries([*others, entry]))
+        return entry
+
+    def is_private(self, entry):
+        return not (entry.bound or entry.name in self.shared)
+
+
+@pytest.mark.parametrize(
+    ("entries", "state"),
+    [
+        ([], {"used": ["notes-old"]}),
+        ([], {"shared": ["notes-old"]}),
+        ([Entry("notes-old", "old", bound="commons/notes", changed_ms=1)], {}),
+        ([Entry("notes-old", "old", is_off=True)], {}),
+    ],
+)
+def test_one_repository_keeps_a_project_of_release_6_and_another_reads_it(entries, state):
+    table = Table(*entries, **state)
+    before = entries[0] if entries else Entry()
+    for _ in range(2):
+        first = table.open(TEAM)
+        second = table.open(ANN)
+        assert (first.name, first.origin, first.bound) == ("notes-old", "old", before.bound)
+        assert (second.name, second.other_names, second.bound) == ("notes-ann", (), "")
+        assert second.read_names == (first.name, *first.other_names)
+        assert first.is_off == second.is_off == before.is_off
+
+
+def test_two_projects_of_one_repository_become_the_shared_one():
+    table = Table(shared=["notes-old"], used=["notes-ann"])
+    over_https = ANN._replace(former_origins=())
+    table.open(over_https)
+    for clone in (ANN, over_https):
+        entry = table.open(clone)
+        assert (entry.name, entry.other_names) == ("notes-old", ("notes-ann",))
+
+
+def test_a_former_digest_does_not_claim_a_project_of_this_release():
+    table = Table(shared=["notes-old"])
+    table.open(Repository("notes", "notes", "path3", origin="old"))
+    assert table.open(ANN._replace(released_origin="old")).name == "notes-ann"
+
+
+@pytest.mark.parametrize("has_birth_times", [True, False])
+@pytest.mark.parametrize("is_shared", [True, False])
+def test_no_copy_clone_or_successor_gets_the_project(tmp_path, has_birth_times, is_shared):
+    def entry_of(folder):
+        found = repository_of(str(folder))
+        return table.open(found if has_birth_times else found._replace(inode=""))
+
+    table = Table()
+    name = entry_of(original := repository(tmp_path / "shop")).name
+    table.shared = {name} if is_shared else set()
+    copy = shutil.copytree(original, tmp_path / "copy/shop")
+    assert entry_of(copy).name != name
+    assert entry_of(copy).read_names == (() if is_shared else (name,))
+    client = shutil.copytree(original, tmp_path / "client")
+    (client / ".git/config").write_text('[remote "origin"]\nurl = https://example.org/client')
+    assert entry_of(client).name != name
+    assert entry_of(repository(tmp_path / "clone/shop", str(original))).name != name
+    assert entry_of(original).name == name
+    shutil.rmtree(original)
+    assert entry_of(repository(original)).name != name
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("origin", ["", "https://example.org/acme/health"])
+def test_a_namespace_with_the_folders_name_is_read_and_never_shared(in_world, tmp_path, origin):
+    here = {"repository": repository_of(str(repository(tmp_path / "health", origin))).as_argument()}
+
+    @in_world
+    async def scenario(world):
+        await world.call("acme-1", "remember", text="zqdiagnosis", namespace="acme/health")
+        name = (await world.call("acme-1", "project", **here))["name"]
+        read = await world.call("acme-1", "context", project=name, prefix="acme")
+        assert [memory["text"] for memory in read["memories"]] == ["zqdiagnosis"]
+        await world.call("acme-1", "project_invite", name="bell", **here)
+        await world.settle()
+        shared = (await world.call("acme-1", "project", **here))["namespace"]
+        await world.call("acme-1", "remember", text="zqwork", namespace=shared)
+        await world.call("acme-1", "remember", text="zqdiagnosis two", namespace="acme/health")
+        await world.settle()
+        assert world.files_containing("bell-1", "zqwork")
+        assert not world.files_containing("bell-1", "zqdiagnosis")
