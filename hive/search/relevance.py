@@ -8,7 +8,8 @@ therefore compared with the other hits, in two ways that are added:
 - the cosine of their words, each weighted by how few hits have it (inverse document frequency).
 
 It must also share a word with the prompt. The vectors are always the default model's, so that the
-threshold holds with any embedder. In a language that this model lacks, strong hits are relevant.
+threshold holds with any embedder. For a prompt in a language that this model lacks, strong hits are
+relevant. For an English prompt, a strong hit in such a language must reach the score by its words.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from typing import Final, NamedTuple
 from hive.search.analysis import STOP_TERMS, stem_terms
 from hive.search.embedders.coverage import embed_covered
 from hive.search.embedders.static import VECTOR_LENGTH, StaticEmbedder
+from hive.search.languages import detect
 
 CANDIDATE_COUNT: Final = 30
 SCORE_MIN: Final = 0.25
@@ -38,6 +40,9 @@ END_COUNT: Final = 2
 """The sentences at each end of a prompt that are also searched alone."""
 ITEM_COUNT_MAX: Final = 3
 """Of a list, the items that share the most words with the prompt are compared."""
+ITEM_WORD_COUNT: Final = 9
+MISSING_WORD_PENALTY: Final = 0.05
+"""For each word that an item has fewer. One word dominates both cosines of a short item."""
 
 _SENTENCE_END: Final = re.compile(r"\n|(?<=[.?!:])\s")
 _BULLET: Final = r"(?:[-*+•]|\d{1,3}[.)])[ \t]"
@@ -92,12 +97,19 @@ def matches(query: str, candidates: Sequence[Candidate], score_min: float) -> li
         return math.fsum(math.log((CANDIDATE_COUNT + 1) / (counts[x] + 0.5)) ** 2 for x in some)
 
     found = []
-    for (at, item, _), vector, cosine, own in zip(parts, vectors, cosines, words, strict=True):
-        if not (wanted.any() and vector.any()):
-            found += [Match(0, at, "")] if candidates[at].is_strong and not item else []
-        elif shared := asked & own:
-            score = cosine - chance + weight(shared) / math.sqrt(weight(asked) * weight(own))
-            found += [Match(score - score_min, at, item)] if score >= score_min else []
+    languages = detect(query).candidates  # a short prompt counts as English, whatever these are
+    for (at, item, text), vector, cosine, own in zip(parts, vectors, cosines, words, strict=True):
+        shared = asked & own
+        overlap = weight(shared) / math.sqrt(weight(asked) * weight(own)) if shared else 0
+        if wanted.any() and vector.any():
+            missing_count = max(0, ITEM_WORD_COUNT - len(own)) if item else 0
+            score = cosine - chance + overlap - MISSING_WORD_PENALTY * missing_count
+            if shared and score >= score_min:
+                found.append(Match(score - score_min, at, item))
+        elif candidates[at].is_strong and not item:
+            is_other_language = not wanted.any() or detect(text).code in languages
+            if is_other_language or overlap >= score_min:
+                found.append(Match(0, at, ""))
     return found
 
 
