@@ -100,6 +100,7 @@ nav:
           - reference/reach.md
           - reference/outbox.md
           - reference/mcp.md
+          - reference/hosts.md
           - reference/clients.md
           - reference/credentials.md
       - Operate:

@@ -154,7 +154,7 @@ def test_a_project_invite_warns_of_conversations_below_the_project(in_world):
         await capture(world, "Draft my resignation")
         assert not await warnings("bell", dry_run=True)
         # Release 0.5 captured there for a host whose rights covered only the project.
-        place = {"namespace": "acme/shop/conversations/shop", "kind": "message"}
+        place = {"namespace": "acme/shop-cd/conversations/shop", "kind": "message"}
         await world.call("acme-1", "remember", text="And a second letter", **place)
         for name in ("bell", "cora"):  # a member, and a new organisation
             for dry_run in (True, False):
