@@ -9,10 +9,11 @@ import trio
 
 from hive.node.config import NodeConfig
 from hive.node.home import Home
+from hive.node.starting import is_listening
 from hive.store.lmdb.store import LmdbStore
 from hive.store.lock import StoreInUse, StoreOpenHere
 
-from .session import STORE_WAIT_S, Session
+from .session import STORE_WAIT_S
 
 _FIRST_PAUSE_S: Final = 0.02
 _PAUSE_S_MAX: Final = 0.5
@@ -23,14 +24,13 @@ class WaitingHome(Home):
     """A home whose `open_store` waits, unless another node runs. Call that in a trio thread."""
 
     def open_store(self, settings: NodeConfig, may_be_read_only: bool = False) -> LmdbStore:
-        session = Session(self.path, is_json=False, passphrase_fd=None)
         waited_s = 0.0
         while True:
             try:
                 return super().open_store(settings, may_be_read_only)
             except StoreInUse as error:
                 is_late = waited_s > STORE_WAIT_S
-                if is_late or isinstance(error, StoreOpenHere) or session.is_node_running():
+                if is_late or isinstance(error, StoreOpenHere) or is_listening(self.path):
                     raise
             trio.from_thread.check_cancelled()
             pause_s = min(_FIRST_PAUSE_S + waited_s / 10, _PAUSE_S_MAX)

@@ -106,6 +106,7 @@ def run(
     from hive.node.node import up as node_up
     from hive.node.reporting import systemd
     from hive.node.reporting.log_files import LogFiles
+    from hive.node.starting import announce_node
     from hive.server.control import serve
     from hive.server.dashboard import server as dashboard
     from hive.store.lock import StoreInUse
@@ -162,7 +163,8 @@ def run(
 
     gc.collect()  # the first collection is long, and must not pause a running node
     try:
-        trio.run(partial(node_up, home, settings, passphrase, control=servers, ready=ready))
+        with announce_node(session.home):
+            trio.run(partial(node_up, home, settings, passphrase, control=servers, ready=ready))
     except (BaseExceptionGroup, HiveError) as raised:
         error = _innermost(raised)
         if isinstance(error, StoreInUse) and home.socket.exists():

@@ -17,9 +17,10 @@ from hive.client.graph import GraphMethods
 from hive.client.links import Link as Link
 from hive.client.links import require_signable
 from hive.client.remote import Remote
-from hive.client.requests import Token, credentials_for, is_url
+from hive.client.requests import Credentials, Token, credentials_for, is_url
 from hive.errors import ConfigError, TransportError
 from hive.node.layout import CONFIG_FILE, absent, control_socket
+from hive.node.starting import wait_for_start
 from hive.system import exists
 
 if TYPE_CHECKING:
@@ -195,7 +196,8 @@ def connect(
 
     With `opens_store=False` a stopped node is a `TransportError`. Use it beside `hive up`, which
     cannot start while a client holds the store. `patience_s` is the timeout of each call to a
-    running node; None waits as long as the node responds.
+    running node; None waits as long as the node responds. A node that is starting is awaited for
+    `patience_s`, or else for two minutes.
 
     Raises `ConfigError` if there is no home, `StateError` if the store is in use or a passphrase
     is missing, `StoreError`, `TransportError`, and `OSError` if the home is inaccessible.
@@ -236,15 +238,33 @@ def _link(
     folder = Path(home)
     if not exists(folder / CONFIG_FILE):
         raise absent(folder / CONFIG_FILE)
-    if (socket := control_socket(folder)).exists():
-        try:
-            return Remote(socket, patience_s, credentials)
-        except (ConnectionRefusedError, FileNotFoundError):
-            pass  # the socket of a node that was killed
+    if remote := _running_node(folder, patience_s, credentials):
+        return remote
     # The client-only distribution has no embedded node.
     if not opens_store or find_spec(".embedded", __package__) is None:
         raise TransportError(f"no node is running in {home}", hint="start it with `hive up`")
     from hive.client.embedded import Embedded
     from hive.node.home import Home
+    from hive.store.lock import StoreInUse
 
-    return Embedded(Home(folder), passphrase, credentials)
+    try:
+        return Embedded(Home(folder), passphrase, credentials)
+    except StoreInUse:
+        if remote := _running_node(folder, patience_s, credentials):  # it has started meanwhile
+            return remote
+        raise
+
+
+def _running_node(home: Path, patience_s: float | None, credentials: Credentials) -> Remote | None:
+    """A connection to the home's node, after waiting for its start. None if it is stopped."""
+
+    def attempt() -> Remote | None:
+        try:
+            return Remote(control_socket(home), patience_s, credentials)
+        except (ConnectionRefusedError, FileNotFoundError):  # a killed node leaves its socket
+            return None
+
+    if remote := attempt():
+        return remote
+    wait_for_start(home, patience_s)
+    return attempt()
