@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from functools import partial
@@ -13,7 +14,7 @@ import trio
 from hive.api.audit.recording import record_answer, record_failure
 from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, MUST_SEE_TIMEOUT_S
 from hive.api.calls.bounds import is_small
-from hive.api.calls.call import OPERATOR, Call, Caller, SharedState, find_agent
+from hive.api.calls.call import OPERATOR, Call, Caller, SharedState, agent_name, find_agent
 from hive.api.calls.mistakes import namespace_warnings, require_unambiguous, time_warnings
 from hive.api.calls.offline_window import confine_to_own, own_part
 from hive.api.calls.operation import Operation
@@ -35,6 +36,7 @@ from hive.errors import (
     StateError,
 )
 from hive.node import clocks
+from hive.node.concurrency import turns
 from hive.node.credentials.task_scope import TaskScope
 from hive.node.credentials.task_tokens import TASK_TOKEN_PREFIX
 from hive.node.network import first_catch_up
@@ -46,6 +48,8 @@ from hive.wire.ids import Inception
 
 Verb = Callable[..., Awaitable[View]]
 
+SLOW_CALL_S: Final = 1.0
+"""A call is logged if it takes this much longer than it asked to wait."""
 _SHARED: Final[WeakKeyDictionary[Node, SharedState]] = WeakKeyDictionary()
 _COPYING: Final = ("backup", "repair")
 """What a read-only home serves besides reads. `repair` is refused unless it is a dry run."""
@@ -114,15 +118,89 @@ class Api:
         return OPERATOR if agent is None else self.as_agent(agent)
 
     async def call(
-        self, verb: str, arguments: Mapping[str, Any], caller: Caller = OPERATOR
+        self,
+        verb: str,
+        arguments: Mapping[str, Any],
+        caller: Caller = OPERATOR,
+        patience: turns.Patience = turns.UNLIMITED,
     ) -> View:
-        """Runs the operation named `verb`; raises a `HiveError`."""
+        """Runs the operation named `verb` when it is the agent's turn; raises a `HiveError`."""
         found = find_operation(verb) if isinstance(verb, str) else None
         if found is None:
             known = [name for name, op in operations().items() if op.agents or caller.is_operator]
             raise ConfigError(
                 f"unknown operation {str(verb)[:ECHO_MAX]!r}", hint=f"one of {', '.join(known)}"
             )
+        named = arguments if isinstance(arguments, Mapping) else {}
+        began_at = trio.current_time()
+        turn = None
+        try:
+            # The operator's own operations, such as `status` and `stop`, never queue.
+            if found.agents and turns.current() is None:
+                turn = await self._take_turn(found, named, caller, patience)
+            result = await self._run_audited(found, arguments, caller)
+        except Exception as error:
+            self._observe(found, named, caller, began_at, error)
+            raise
+        finally:
+            if turn:
+                self.node.calls.end(turn)
+        self._observe(found, named, caller, began_at, None)
+        return result
+
+    async def _take_turn(
+        self,
+        found: Operation,
+        arguments: Mapping[str, Any],
+        caller: Caller,
+        patience: turns.Patience,
+    ) -> turns.Turn:
+        """An agent has a lane each for reads, writes and the rest, so that its own import delays
+        neither its recalls nor the renewal of a claim."""
+        is_sheddable = (found.is_read or found.is_write) and not arguments.get("wait_s")
+        patience = turns.Patience(
+            patience.wait_s_max if is_sheddable else math.inf,
+            patience.is_gone if found.read_only else None,
+        )
+        agent = caller.agent or self._named_agent(arguments)
+        lane = (agent, found.is_read, found.is_write)
+        return await self.node.calls.take(lane, found.name, patience)
+
+    def _named_agent(self, arguments: Mapping[str, Any]) -> str:
+        """The agent that the operator acts as. The arguments need not be valid."""
+        name = arguments.get("agent")
+        return name[:ECHO_MAX] if name and isinstance(name, str) else self.node.settings.agent
+
+    def _observe(
+        self,
+        found: Operation,
+        arguments: Mapping[str, Any],
+        caller: Caller,
+        began_at: float,
+        error: Exception | None,
+    ) -> None:
+        """Counts a finished call, and logs it if it was slow. An error's message may quote text."""
+        duration_s = trio.current_time() - began_at
+        self.node.metrics.calls[found.name].add(duration_s, error)
+        wait_s = arguments.get("wait_s")
+        if duration_s - SLOW_CALL_S < (max(wait_s, 0) if isinstance(wait_s, int | float) else 0):
+            return
+        if caller.agent:
+            agent = agent_name(self.node, caller.agent)
+        else:
+            agent = self._named_agent(arguments) if found.agents else ""
+        self.node.log.write(
+            "info",
+            "slow_call",
+            operation=found.name,
+            agent=agent,
+            duration_ms=round(1_000 * duration_s),
+            outcome="ok" if error is None else type(error).__name__,
+        )
+
+    async def _run_audited(
+        self, found: Operation, arguments: Mapping[str, Any], caller: Caller
+    ) -> View:
         calls: list[Call] = []
         try:
             return await self._run(found, arguments, caller, calls.append)

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import re
 import ssl
+import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+import anyio
 import httpx2
 
 from hive.api.errors import from_plain
@@ -19,6 +21,8 @@ from hive.client.requests import Token, to_json
 from hive.errors import ConfigError, TransportError, Unauthenticated
 
 READ_S: Final = 300
+RETRY_S_MAX: Final = 30
+"""The most that the pauses between the attempts of a shed call add up to."""
 KEEP_ALIVE_S: Final = 2
 """Shorter than the server's idle timeout, so that no request races a closing connection."""
 _TOKEN: Final = re.compile(r"\w+|[\w-]+\.[\w-]+\.[\w-]*", re.ASCII)
@@ -30,6 +34,25 @@ class NotSent(TransportError):
     """No connection was made, so the request had no effect."""
 
 
+class _Retries:
+    """Decides whether to repeat a call that the node refused for load, and so did not run."""
+
+    def __init__(self, timeout: httpx2.Timeout) -> None:
+        self._left_s = min(RETRY_S_MAX, timeout.read or RETRY_S_MAX)
+
+    def pause_s(self, response: httpx2.Response) -> int | None:
+        """The pause before the next attempt; None if the response is final."""
+        if response.status_code not in (429, 503):
+            return None
+        try:
+            pause_s = max(1, int(response.headers["retry-after"]))
+            is_shed = response.json()["code"] == "ResourceError"
+        except (KeyError, TypeError, ValueError):
+            return None  # another error, or a proxy's: the call may have run
+        self._left_s -= pause_s
+        return pause_s if is_shed and self._left_s > 0 else None
+
+
 class HttpLink:
     """The synchronous connection pool; threads may share it."""
 
@@ -38,8 +61,13 @@ class HttpLink:
 
     def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
-        with _transport_errors(self._http):
-            return _result(self._http.post(_path(verb), content=to_json(verb, arguments)))
+        retries = _Retries(self._http.timeout)
+        while True:
+            with _transport_errors(self._http):
+                response = self._http.post(_path(verb), content=to_json(verb, arguments))
+            if (pause_s := retries.pause_s(response)) is None:
+                return _result(response)
+            time.sleep(pause_s)
 
     def close(self) -> None:
         """Closes the connections."""
@@ -54,8 +82,13 @@ class AsyncHttpLink:
 
     async def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
-        with _transport_errors(self._http):
-            return _result(await self._http.post(_path(verb), content=to_json(verb, arguments)))
+        retries = _Retries(self._http.timeout)
+        while True:
+            with _transport_errors(self._http):
+                response = await self._http.post(_path(verb), content=to_json(verb, arguments))
+            if (pause_s := retries.pause_s(response)) is None:
+                return _result(response)
+            await anyio.sleep(pause_s)
 
     async def aclose(self) -> None:
         """Closes the connections."""
@@ -84,7 +117,7 @@ def http_options(
     is_local = parsed.host in ("localhost", "::1") or parsed.host.startswith("127.")
     return {
         "base_url": parsed,
-        "headers": {**fixed, "Content-Type": "application/json"},
+        "headers": {**fixed, "Content-Type": "application/json", "Prefer": f"wait={READ_S}"},
         "auth": partial(_with_current_token, token) if callable(token) else None,
         "timeout": httpx2.Timeout(wait_s, connect=min(wait_s, CONNECT_S)),
         "limits": httpx2.Limits(max_connections=32, keepalive_expiry=KEEP_ALIVE_S),

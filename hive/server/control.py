@@ -15,6 +15,7 @@ import contextlib
 import json
 import resource
 import socket
+from functools import partial
 from typing import Any, Final
 
 import trio
@@ -23,7 +24,9 @@ from hive.api.calls.pacing import encode_result
 from hive.api.errors import to_plain
 from hive.api.service import Api
 from hive.errors import HiveError, MalformedFrame, StateError, StoreError
+from hive.node.concurrency.turns import UNLIMITED, Patience
 from hive.node.node import Node
+from hive.server.hangup import has_hung_up
 
 LINE_BYTES_MAX: Final = 256 * 1024 * 1024
 CHUNK_BYTES: Final = 256 * 1024
@@ -129,6 +132,7 @@ async def _turn_away(stream: trio.SocketStream, count: int) -> None:
 async def _session(api: Api, stream: trio.SocketStream, answering: _Answering) -> None:
     """One client; whatever it says wrongly ends its session and nothing else."""
     buffer = bytearray()
+    patience = Patience(is_gone=partial(has_hung_up, stream.socket))
     try:
         async with stream:
             while True:
@@ -139,7 +143,7 @@ async def _session(api: Api, stream: trio.SocketStream, answering: _Answering) -
                 with trio.CancelScope(shield=True) as scope:
                     answering[scope] = None
                     try:
-                        await stream.send_all(await _answered(api, line))
+                        await stream.send_all(await _answered(api, line, patience))
                     finally:
                         del answering[scope]
     except (trio.BrokenResourceError, trio.ClosedResourceError, MalformedFrame):
@@ -161,10 +165,10 @@ async def _line(stream: trio.SocketStream, buffer: bytearray) -> bytes | None:
     return line
 
 
-async def _answered(api: Api, line: bytes) -> bytes:
+async def _answered(api: Api, line: bytes, patience: Patience = UNLIMITED) -> bytes:
     """The answer; a defect of ours ends this request and not the node."""
     try:
-        return await encode_result(await _run(api, line), b'{"ok":', b"}\n")
+        return await encode_result(await _run(api, line, patience), b'{"ok":', b"}\n")
     except HiveError as error:
         return _failure(error)
     except Exception as defect:  # noqa: BLE001 (told to the user and the log; the node goes on)
@@ -174,7 +178,7 @@ async def _answered(api: Api, line: bytes) -> bytes:
         return _failure(failed)
 
 
-async def _run(api: Api, line: bytes) -> dict[str, Any]:
+async def _run(api: Api, line: bytes, patience: Patience) -> dict[str, Any]:
     malformed = MalformedFrame("not a control request", hint="use the hive client")
     try:
         request = json.loads(line)
@@ -184,7 +188,7 @@ async def _run(api: Api, line: bytes) -> dict[str, Any]:
     token, agent = request.get("token"), request.get("as_agent")
     if not (isinstance(token, str | None) and isinstance(agent, str | None)):
         raise malformed
-    return await api.call(name, request.get("arguments", {}), api.identify(token, agent))
+    return await api.call(name, request.get("arguments", {}), api.identify(token, agent), patience)
 
 
 def _failure(error: HiveError) -> bytes:

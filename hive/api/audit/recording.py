@@ -89,7 +89,8 @@ async def record_answer(
         for name, ids in found.items()
     ]
     reads += _denials(base, denied)
-    command = RecordReads(tuple(reads), expects_more=call.shared.reading_count > 0)
+    expects_more = call.shared.reading_count > 0 or node.calls.queued_count > 0
+    command = RecordReads(tuple(reads), expects_more=expects_more)
     await _record(node, command, was_carried_out=bool(call.stored))
 
 

@@ -17,6 +17,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
 from hive.errors import NotFound, NotYetReplicated
 from hive.memory.namespaces import is_namespace
+from hive.node.concurrency import turns
 from hive.protocol.commands import Subscribe
 
 POLL_S: Final = 0.01
@@ -41,7 +42,8 @@ async def await_writes(call: Call, ids: Sequence[str], prefix: str, timeout_s: f
                 hint="try again, or ask the node that took the write; this node must be running "
                 "and hold the namespace, and the agent must be allowed to read it",
             )
-        await trio.sleep_until(min(deadline, trio.current_time() + pause_s))
+        with turns.waiting():
+            await trio.sleep_until(min(deadline, trio.current_time() + pause_s))
         pause_s = min(POLL_S_MAX, pause_s * 1.5)
         if _has_arrived(call, missing[0]):
             missing = await _missing(call, missing)

@@ -16,6 +16,7 @@ from hive.api.calls.results import Claim, Warned
 from hive.api.calls.schema import ECHO_MAX, Range
 from hive.errors import Conflict, QuorumNotMet, StateError
 from hive.node import clocks
+from hive.node.concurrency import turns
 from hive.node.coordination.lost_tables import is_damaged, was_lost_recently
 from hive.node.coordination.requests import Ordering, is_coordinated
 from hive.node.monitoring.writes import with_nodes
@@ -196,7 +197,7 @@ async def _require_may_write(call: Call, namespace: str) -> None:
     while refusal := node.writes.refusal(call.agent, namespace):
         if refusal.reason not in (NO_LEASE, NOT_FRESH) or trio.current_time() >= deadline:
             raise refused(Declined(with_nodes(node, refusal, namespace)))
-        await trio.sleep(POLL_S)
+        await turns.sleep(POLL_S)
 
 
 def _require_one_orderer(call: Call, namespace: str) -> None:

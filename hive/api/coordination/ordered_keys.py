@@ -22,6 +22,7 @@ from hive.memory.deltas.bodies import TARGET_COUNT_MAX, Content
 from hive.memory.deltas.delta import ACTION_OF, Kind
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
+from hive.node.concurrency import turns
 from hive.node.coordination.outcomes import removal_record
 from hive.node.coordination.requests import Ordering, is_coordinated
 from hive.node.coordination.table import KeyTable
@@ -82,7 +83,7 @@ class OrderedKeys:
                     "or write the key without a condition",
                 )
             row = self._node.store.last_row()
-            await trio.sleep(pause_s)
+            await turns.sleep(pause_s)
             pause_s = min(POLL_S_MAX, pause_s * 2)
             if row != self._node.store.last_row() or pause_s == POLL_S_MAX:
                 await self._node.key_order.learn(self._table)

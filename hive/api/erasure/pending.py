@@ -24,6 +24,7 @@ from hive.memory.deltas.authoring import Draft, Pen, attach, compose
 from hive.memory.deltas.bodies import Content, body_for
 from hive.memory.deltas.delta import SALT_BYTES, Kind
 from hive.memory.deltas.log import Held, State
+from hive.node.concurrency import turns
 from hive.policy.actions import Action, Proposal
 from hive.protocol.policy.held_writes import PendingContent, WantContent, forget_of
 from hive.trust.capability import FORGET_ANY, FORGET_OWN, covers_namespace
@@ -77,9 +78,10 @@ async def with_drafts(call: Call, actions: Sequence[Action]) -> list[PendingWrit
             drafts = [each.to_draft() for each in answer.drafts]
             write.drafts = _unsigned(call, write.action.proposal, drafts) if drafts else []
 
-    async with trio.open_nursery() as nursery:
-        for write in found:
-            nursery.start_soon(fetch, write)
+    with turns.waiting():
+        async with trio.open_nursery() as nursery:
+            for write in found:
+                nursery.start_soon(fetch, write)
     return found
 
 

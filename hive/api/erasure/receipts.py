@@ -36,6 +36,7 @@ from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import BodyState
 from hive.memory.proofs.bundle import needed_records
 from hive.node import clocks
+from hive.node.concurrency import turns
 from hive.node.erasure.former_holders import former_holder_labels, former_holder_warnings
 from hive.node.erasure.remains import remains_of, versions_of
 from hive.node.presentation.labels import NodeLabels
@@ -178,11 +179,12 @@ async def collect_receipts(
         found[held.delta.id] = _reported(call, holders, rows)
 
     await paced_map(plan, erased)
-    async with trio.open_nursery() as nursery:
-        for holder, asked in questions.items():
-            queue = iter(asked)
-            for _ in asked[:ASKED_OF_ONE_AT_ONCE]:
-                nursery.start_soon(ask, holder, queue)
+    with turns.waiting():
+        async with trio.open_nursery() as nursery:
+            for holder, asked in questions.items():
+                queue = iter(asked)
+                for _ in asked[:ASKED_OF_ONE_AT_ONCE]:
+                    nursery.start_soon(ask, holder, queue)
     async with call.shared.editing:
         await paced_map(merge, erased)
         if writes:

@@ -25,6 +25,7 @@ from hive.memory.deltas.bodies import ForgetBody, LinkBody, LinkBodyV2, searchab
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.metadata import parse_metadata
+from hive.node.concurrency import turns
 from hive.node.presentation import views
 from hive.node.storage.row_epochs import NO_EPOCH
 from hive.protocol.ports import Row
@@ -201,7 +202,7 @@ async def changes(
             at.epoch = await call.node.storage.row_epochs.epoch_of(at.row)
             page["cursor"] = seal_cursor(key, at.to_bytes(is_remote=reach == "federation"))
             return page
-        await trio.sleep(POLL_S)
+        await turns.sleep(POLL_S)
 
 
 @dataclass(slots=True)

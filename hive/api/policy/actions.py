@@ -21,6 +21,7 @@ from hive.api.policy.changes import Changes, changes, exposed_conversations
 from hive.errors import NotFound, NotPermitted, QuorumNotMet, StateError
 from hive.memory.deltas.bodies import ForgetBody
 from hive.node.approvals.pending_writes import written_by
+from hive.node.concurrency import turns
 from hive.node.presentation import views
 from hive.node.presentation.labels import NodeLabels
 from hive.policy.actions import COMMENT_BYTES_MAX, VOTE, WITHDRAW, Action, approver_of
@@ -181,7 +182,7 @@ async def policy_approve(
     action = await _vote(call, id, comment, approves=True)
     with trio.move_on_after(wait_s):
         while action.state in ("prepared", "approved"):
-            await trio.sleep(POLL_S)
+            await turns.sleep(POLL_S)
             action = call.node.approvals.refreshed(action)
     found = await _view_with_ids(call, action)
     if "note" in found:

@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 import trio
 
+from hive.node.concurrency import turns
 from hive.protocol.limits.backoff import Delays
 from hive.wire.clock import SECOND_US
 
@@ -41,7 +42,7 @@ async def until(
 ) -> bool:
     """Polls until the condition holds. Returns False if the time ran out first."""
     with trio.move_on_after(timeout_s):
-        while not condition():  # noqa: ASYNC110 (the sans-I/O peer has no events to wait on)
-            await trio.sleep(poll_s)
+        while not condition():  # the sans-I/O peer has no events to wait on
+            await turns.sleep(poll_s)
         return True
     return False

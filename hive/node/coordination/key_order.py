@@ -28,6 +28,7 @@ from hive.memory.life_cycle import key_digest, without_displaced
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.reissue import origins_of
 from hive.node import clocks
+from hive.node.concurrency import turns
 from hive.node.concurrency.pacing import paced_map
 from hive.node.concurrency.waiting import delays_s
 from hive.node.coordination.displaced import DisplacedVersions, Displacement, displacements
@@ -113,10 +114,11 @@ class KeyOrder(StoreFollower):
         for state in states:
             is_read = any(covers_namespace(state.order.prefix, name) for name in namespaces)
             if is_read and state.failed_at_s is None:
-                async with state.lock:
-                    with suppress(QuorumNotMet, StateError):  # the reads that mark states warn
-                        if state.failed_at_s is None:
-                            await self._check(state)
+                with turns.waiting():
+                    async with state.lock:
+                        with suppress(QuorumNotMet, StateError):  # the reads that mark states warn
+                            if state.failed_at_s is None:
+                                await self._check(state)
 
     async def await_commits(self, stored: Sequence[Held]) -> None:
         """Like `settle`, and gives the writers of these deltas a moment to commit them."""
@@ -127,7 +129,7 @@ class KeyOrder(StoreFollower):
             waiting = (each.delta for each in stored if each.delta.id in graph.uncommitted)
             if not any(each.header.hlc >> 16 > new_ms for each in waiting):
                 return
-            await trio.sleep(POLL_S)
+            await turns.sleep(POLL_S)
 
     async def corrected(self, filter: RecallFilter, namespaces: Sequence[str]) -> RecallFilter:
         """`GraphIndexer.corrected`, after `settle`, and without the displaced versions."""

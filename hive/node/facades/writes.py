@@ -6,12 +6,11 @@ from collections.abc import Sequence
 from functools import lru_cache, partial
 from typing import Final, NamedTuple
 
-import trio
-
 from hive.memory.deltas.authoring import Draft, Unsigned
 from hive.memory.deltas.log import Head
 from hive.memory.proofs.bundle import needed_records
 from hive.node import clocks
+from hive.node.concurrency import turns
 from hive.protocol.commands import Author
 from hive.protocol.durability.commands import CheckWrite
 from hive.protocol.durability.placement import lag_bound_s, required_classes
@@ -84,7 +83,7 @@ class Writes:
         while True:
             if not self._healing.delays(author, namespace, clocks.read()):
                 return
-            await trio.sleep(STEP_US / SECOND_US)
+            await turns.sleep(STEP_US / SECOND_US)
 
     def durability_classes(self, namespace: str, requested: str = "") -> tuple[str, ...]:
         """The classes above `local` that the policy and the caller require."""

@@ -22,7 +22,7 @@ UPGRADE_HINT: Final = (
 APART_COUNT_MAX: Final = 1_024
 """The most addresses with an incompatible protocol version that are remembered."""
 _LEVELS = {"debug": 10, "info": 20, "warning": 30, "error": 40}
-_REPEAT_FIELDS = ("reason", "peer", "state")
+_REPEAT_FIELDS = ("reason", "peer", "state", "operation", "agent")
 """Lines with the same event and the same values for these fields count as repeats."""
 
 

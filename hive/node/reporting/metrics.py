@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
 from typing import Final
 
 from hive.node import clocks
+from hive.node.reporting.calls import CallStatistics
 from hive.protocol import events
 from hive.protocol.refusals import REASONS
 
@@ -18,6 +19,8 @@ class Metrics:
     def __init__(self) -> None:
         self.refused: Counter[str] = Counter()
         self.counts: Counter[str] = Counter()
+        self.calls: defaultdict[str, CallStatistics] = defaultdict(CallStatistics)
+        """By the name of a declared operation."""
         self.arrivals: deque[tuple[bytes, int]] = deque(maxlen=ARRIVAL_COUNT_MAX)
         """The ids of the newest deltas, each with the wall time in µs at which it was durable."""
 

@@ -10,6 +10,7 @@ import trio
 from hypercorn.events import Event, RawData, Updated
 from hypercorn.trio.tcp_server import TCPServer
 
+from hive.server.hangup import has_hung_up
 from hive.server.http.direct import DirectServer
 
 SEND_S: Final = 10
@@ -29,6 +30,10 @@ class Connection(trio.abc.HalfCloseableStream):
         self.is_last_request = False
         """Ends the connection after the next response. A client that retries at once then waits
         in the accept queue, where it costs the node nothing."""
+
+    def has_hung_up(self) -> bool:
+        """Whether the client has closed the connection."""
+        return has_hung_up(self.socket)
 
     def abort(self) -> None:
         """Closes the socket and cancels the tasks that serve it."""

@@ -27,6 +27,7 @@ from hive.errors import (
     TransportError,
     Unauthenticated,
 )
+from hive.node.concurrency.turns import Overloaded
 from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.server.errors import REQUEST_BYTES_MAX, internal_error
 from hive.server.http.direct import BODY_BUFFERED
@@ -95,7 +96,7 @@ class Guard:
                 await exchange.read_body(int(headers.get("content-length", 0)), limit)
                 await app(scope, exchange.receive, exchange.send)
         except (HiveError, Rejected) as error:
-            if isinstance(error, Rejected) and error.is_shed:
+            if isinstance(error, Overloaded):
                 self._api.node.driver.metrics.counts["http_calls_shed"] += 1
                 scope["state"]["connection"].is_last_request = True
             is_401 = isinstance(error, Unauthenticated)
@@ -129,9 +130,8 @@ class Guard:
     @contextmanager
     def _admitted(self, account: str) -> Iterator[None]:
         if self._running[account] >= CONCURRENT_COUNT_MAX:
-            message = f"more than {CONCURRENT_COUNT_MAX} requests at once"
-            hint = "retry in a second, with fewer calls at once; open streams count too"
-            raise Rejected(429, ResourceError(message, hint=hint), is_shed=True)
+            message = f"more than {CONCURRENT_COUNT_MAX} requests at once, counting open streams"
+            raise Overloaded(message, is_over_share=True)
         if not self._buckets.take(account, int(trio.current_time() * 10**6)):
             hint = "retry in a second; the operator can raise http_requests_per_s"
             raise Rejected(429, ResourceError(f"more than {self._rate} requests/s", hint=hint))

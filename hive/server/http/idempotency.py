@@ -25,6 +25,7 @@ from hive.api.calls.pacing import encode_result
 from hive.api.errors import to_problem
 from hive.errors import ConfigError, HiveError, LocalError, Refused, StateError, StoreError
 from hive.node import clocks
+from hive.node.concurrency.turns import Overloaded
 from hive.node.reporting.logs import Log
 from hive.protocol.refusals import APPROVAL_REQUIRED
 from hive.server.http.problems import JSON, PROBLEM_JSON, Rejected
@@ -149,7 +150,7 @@ def _replay(is_same: bool, status: int, body: bytes) -> Response:
 def _may_have_effect(error: HiveError) -> bool:
     if isinstance(error, Refused):
         return error.reason == APPROVAL_REQUIRED.code or bool(error.ids)
-    return not isinstance(error, LocalError)
+    return not isinstance(error, LocalError | Overloaded)
 
 
 def _without_text(result: dict[str, Any]) -> dict[str, Any]:

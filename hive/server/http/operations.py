@@ -7,7 +7,7 @@ import re
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 import trio
 from starlette.requests import Request
@@ -19,11 +19,16 @@ from hive.api.calls.schema import ECHO_MAX
 from hive.api.registry import find_operation
 from hive.api.service import Api, validate
 from hive.errors import ConfigError, NotFound, TransportError
+from hive.node.concurrency.turns import Patience
 from hive.server.http.idempotency import KEY_PATTERN, IdempotencyKeys
 from hive.server.http.problems import JSON, Rejected
 from hive.server.http.shedding import mark_idle
 
 T = TypeVar("T")
+
+WAIT_S_MAX: Final = 0.5
+"""The longest wait for a turn, unless the request has `Prefer: wait=SECONDS` (RFC 7240)."""
+_PREFERRED_WAIT: Final = re.compile(r'(?:^|,)\s*wait\s*=\s*"?([0-9]{1,9})\b', re.IGNORECASE)
 
 
 def endpoint(api: Api, keys: IdempotencyKeys) -> Callable[[Request], Awaitable[Response]]:
@@ -35,7 +40,7 @@ def endpoint(api: Api, keys: IdempotencyKeys) -> Callable[[Request], Awaitable[R
         if operation is None:
             raise NotFound(f"unknown operation {name[:ECHO_MAX]!r}", hint="/docs lists them")
         arguments = await read_arguments(request)
-        run = partial(api.call, name, arguments, request.auth)
+        run = partial(api.call, name, arguments, request.auth, _patience(request))
         key = request.headers.get("idempotency-key")
         if key is not None and not re.fullmatch(KEY_PATTERN, key):
             raise ConfigError(
@@ -58,6 +63,12 @@ def endpoint(api: Api, keys: IdempotencyKeys) -> Callable[[Request], Awaitable[R
         return Response(await encode_result(result), media_type=JSON)
 
     return call
+
+
+def _patience(request: Request) -> Patience:
+    preferred = _PREFERRED_WAIT.search(request.headers.get("prefer", ""))
+    wait_s_max = int(preferred[1]) if preferred else WAIT_S_MAX
+    return Patience(wait_s_max, request.scope["state"]["connection"].has_hung_up)
 
 
 async def while_connected(receive: Receive, run: Callable[[], Awaitable[T]]) -> T | None:

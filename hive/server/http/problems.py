@@ -10,6 +10,7 @@ from starlette.responses import Response
 
 from hive.api.errors import to_problem
 from hive.errors import HiveError
+from hive.node.concurrency.turns import Overloaded
 
 JSON: Final = "application/json"
 PROBLEM_JSON: Final = "application/problem+json"
@@ -19,16 +20,18 @@ _HEADERS: Final = {401: {"WWW-Authenticate": 'Bearer realm="hive"'}, 429: {"Retr
 class Rejected(Exception):
     """An error that is sent with another status than the usual one for its class."""
 
-    def __init__(self, status: int, error: HiveError, *, is_shed: bool = False) -> None:
-        """`is_shed`: the request was refused for load, and can be repeated later."""
-        self.status, self.error, self.is_shed = status, error, is_shed
+    def __init__(self, status: int, error: HiveError) -> None:
+        self.status = status
+        self.error = error
 
 
 def problem(error: HiveError | Rejected, headers: Mapping[str, str] | None = None) -> Response:
     """The response for an error."""
     if isinstance(error, Rejected):
         body = to_problem(error.error, error.status)
-        headers = _HEADERS[429] if error.is_shed else headers
+    elif isinstance(error, Overloaded):
+        body = to_problem(error, 429 if error.is_over_share else 503)
+        headers = _HEADERS[429]
     else:
         body = to_problem(error)
     status = body["status"]

@@ -1,7 +1,7 @@
-"""Refuses calls while the node is overloaded, first those of the agents that have the most.
+"""Keeps calls in progress from taking every HTTP connection.
 
-The measure of load is the number of calls in progress, which grows as soon as calls arrive faster
-than the node answers them. Nothing waits here, so a slow call never holds up another.
+Overload is handled by `hive.node.concurrency.turns`. But clients that choose to wait there hold a
+connection each, and another agent's call must still reach that queue.
 
 An agent's share is 128 calls divided by the number of agents with calls in progress, and at least
 one. Long polls, streams and routes without a token do not count. A task token counts for its agent.
@@ -17,15 +17,13 @@ from typing import Final
 
 from starlette.types import Scope
 
-from hive.errors import ResourceError
-from hive.server.http.problems import Rejected
+from hive.node.concurrency.turns import Overloaded
 
 BUSY_COUNT: Final = 128
 """With this many calls in progress, each agent is held to an equal share of them."""
 FULL_COUNT: Final = 224
 """With this many, every call is refused. It is below the connection limit, so that clients get
 a response rather than a reset."""
-_HINT: Final = "nothing was done; retry in a second, with fewer calls at once or on another node"
 _RELEASE: Final = "hive.release_load"
 
 
@@ -38,13 +36,13 @@ class LoadShedder:
 
     @contextmanager
     def admitted(self, agent: str, scope: Scope) -> Iterator[None]:
-        """Counts a call until the block ends or `mark_idle` is called. Raises `Rejected`."""
+        """Counts a call until the block ends or `mark_idle` is called. Raises `Overloaded`."""
         own = self._counts[agent]
         if self._total >= BUSY_COUNT and own and own >= (share := BUSY_COUNT // len(self._counts)):
             message = f"the node is overloaded, and allows each agent {share or 1} calls at once"
-            raise Rejected(429, ResourceError(message, hint=_HINT), is_shed=True)
+            raise Overloaded(message, is_over_share=True)
         if self._total >= FULL_COUNT:
-            raise Rejected(503, ResourceError("the node is overloaded", hint=_HINT), is_shed=True)
+            raise Overloaded("the node is overloaded")
         self._add(agent, 1)
         scope[_RELEASE] = [lambda: self._add(agent, -1)]
         try:

@@ -17,6 +17,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from hive.api.calls.arguments import require_namespace
 from hive.api.service import Api
 from hive.errors import ConfigError
+from hive.node.concurrency.turns import Patience
 from hive.server.mcp.server import Context, make_server
 from hive.server.mcp.tools import PROFILES
 
@@ -71,7 +72,9 @@ class McpEndpoint:
         assert context.request is not None
         if name == "changes" and arguments.get("wait_s"):
             self._on_long_poll(context.request.scope)
-        result = await self._api.call(name, arguments, context.request.auth)
+        # A host does not repeat a refused tool call, so the call waits as long as the host does.
+        patience = Patience(is_gone=context.request.scope["state"]["connection"].has_hung_up)
+        result = await self._api.call(name, arguments, context.request.auth, patience)
         return result, self._api.node.own.org.hex()
 
 

@@ -23,6 +23,7 @@ def test_the_agent_with_most_calls_is_shed_first_and_then_everybody(tmp_path, mo
     monkeypatch.setattr(shedding, "BUSY_COUNT", 4)
     monkeypatch.setattr(shedding, "FULL_COUNT", 5)
     monkeypatch.setattr(guard, "BODY_S", 600)
+    monkeypatch.setattr("hive.client.http.RETRY_S_MAX", 0)
     admitted, admit = [], shedding.LoadShedder._add
     monkeypatch.setattr(
         shedding.LoadShedder, "_add", lambda *given: admit(*given) or admitted.append(given[2])

@@ -28,6 +28,7 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Final, TypeVar
@@ -37,6 +38,7 @@ import trio
 from hive.errors import HiveError
 from hive.memory.deltas.authority import org_in
 from hive.memory.deltas.log import Held
+from hive.node.concurrency import turns
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.reporting.logs import Log
 from hive.node.runtime.embedding import Embedding
@@ -125,10 +127,15 @@ class Vectoriser(StoreFollower):
         self._changed.set()
         try:
             self._require_working()
-            if not (vector := await self._embed_question(query.text)):
+            with turns.waiting() if self._embedding.is_remote else nullcontext():
+                vector = await self._embed_question(query.text)
+            if not vector:
                 return query, f"{WORDS_ONLY}: the embedding model cannot read this question."
             if not self._is_daemon or last - self.row <= CATCH_UP_ROWS:
-                with trio.move_on_after(catch_up_s if self._is_daemon else COMMAND_S):
+                with (
+                    trio.move_on_after(catch_up_s if self._is_daemon else COMMAND_S),
+                    turns.waiting(),
+                ):
                     await self.catch_up()
         except ModelUnavailable as error:
             return query, f"{WORDS_ONLY}: {error}."

@@ -1,0 +1,338 @@
+"""The queue in which calls take turns: start-time fair queueing (Goyal et al., 1996).
+
+Calls share one interpreter, so running many at once only makes all of them late. They wait in
+lanes instead, and a lane is charged the time that its calls run. **The lane that has used the least
+time goes next.** An idle lane saves no credit.
+
+A running call cannot be interrupted. Its time counts while it runs, though, so the next call starts
+beside it once it is ahead by twice that call's expected time, and after `BLOCK_S_MAX` at the
+latest. So similar calls run one at a time, and a short call does not wait for a long one to end.
+
+A call that waits for anything but this node's CPU does so inside `waiting()`. It then holds
+no turn and is not charged. It then goes on without queueing again, because it may hold a lock.
+
+A call is refused only before it starts, and only if its `Patience` allows that. The queue reads
+only trio's clock, so it is deterministic in virtual time. The servers' connection limits bound it.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import deque
+from collections.abc import Callable, Hashable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Final, NamedTuple
+
+import trio
+
+from hive.errors import ResourceError
+from hive.protocol.limits.bounded import BoundedMap
+
+BLOCK_S_MAX: Final = 1.0
+"""The longest that one running call keeps another from starting."""
+DEBT_S_MAX: Final = 2.0
+"""How far a lane can be ahead of the others, so that one very long call does not starve it."""
+FIRST_COST_S: Final = 0.01
+"""The expected time of an operation that has not run yet."""
+LANE_COUNT_MAX: Final = 4_096
+FEW_COUNT: Final = 8
+BURST_S: Final = 1.0
+OVERLOADED_S: Final = 5.0
+"""The node counts as overloaded for this long after a call would have waited too long behind at
+least `FEW_COUNT` others, in a queue that has not been empty for `BURST_S`. So neither a slow
+machine with few callers nor a single burst causes refusals."""
+LATE_MULTIPLE: Final = 1.5
+"""Under overload, a queued call is refused once it has waited this multiple of its limit."""
+SWEEP_S: Final = 0.1
+"""How often the queue looks for calls that are late, or whose client has gone."""
+NEWEST_FIRST_S: Final = 2.0
+"""After a client gave up, its lane serves the newest call first for this long. The oldest would
+be answered just too late."""
+YIELD_EVERY_S: Final = 0.0005
+YIELD_COUNT_MAX: Final = 16
+
+
+class Overloaded(ResourceError):
+    """The call was refused before it started, so it can be repeated."""
+
+    def __init__(self, message: str, *, is_over_share: bool = False) -> None:
+        """`is_over_share`: the agent has other calls waiting."""
+        hint = "nothing was done; retry in a second, with fewer calls at once or on another node"
+        super().__init__(message, hint=hint)
+        self.is_over_share = is_over_share
+
+
+class Patience(NamedTuple):
+    """How long a client waits for its call's turn."""
+
+    wait_s_max: float = math.inf
+    is_gone: Callable[[], bool] | None = None
+    """Whether the client has closed its connection."""
+
+
+UNLIMITED: Final = Patience()
+
+
+class _Lane:
+    def __init__(self) -> None:
+        self.used_s = 0.0
+        """Its position on the queue's virtual clock, without its running calls."""
+        self.queued: deque[Turn] = deque()
+        self.costs_s: dict[str, float] = {}
+        """The moving average of each operation's running time."""
+        self.newest_first_until = -math.inf
+
+
+class Turn:
+    """One call. It is queued, then running or `waiting()`, until `end`."""
+
+    def __init__(self, queue: CallQueue, lane: _Lane, operation: str, patience: Patience) -> None:
+        self.queue = queue
+        self.lane = lane
+        self.operation = operation
+        self.patience = patience
+        self.task = trio.lowlevel.current_task()
+        self.arrived_at = trio.current_time()
+        self.used_s = 0.0
+        self.is_refusable = False
+        self.refusal: Overloaded | None = None
+        self.decided = trio.Event()
+
+
+_CURRENT: Final = ContextVar[Turn | None]("turn", default=None)
+
+
+def current() -> Turn | None:
+    """This task's turn. A task that a call has spawned has none."""
+    turn = _CURRENT.get()
+    return turn if turn and turn.task is trio.lowlevel.current_task() else None
+
+
+@contextmanager
+def waiting() -> Iterator[None]:
+    """Lets other calls run during the block. It may be nested, and used outside a call."""
+    turn = current()
+    if turn is None or not turn.queue.pause(turn):
+        yield
+        return
+    try:
+        yield
+    finally:
+        turn.queue.resume(turn)
+
+
+async def sleep(seconds: float) -> None:
+    """`trio.sleep` that holds no turn."""
+    with waiting():
+        await trio.sleep(seconds)
+
+
+class CallQueue:
+    """The calls of one node."""
+
+    def __init__(self, width: int = 1) -> None:
+        """`width` is the number of calls that can usefully run at once."""
+        self.queued_count = 0
+        self._width = width
+        self._lanes: BoundedMap[Hashable, _Lane] = BoundedMap(LANE_COUNT_MAX)
+        self._backlogged: dict[_Lane, None] = {}
+        self._running: dict[Turn, float] = {}
+        """When each running call started or resumed."""
+        self._costs_s: dict[str, float] = {}
+        """The latest average of any lane, for a lane that has not run the operation."""
+        self._virtual_s = 0.0
+        self._last_task_id = 0
+        self._unyielded_s = 0.0
+        """The running time of calls since the dispatcher last yielded."""
+        self._busy_since: float | None = None
+        """When the dispatcher started; None while it does not run."""
+        self._overloaded_until = -math.inf
+        self._dispatcher_sleep = trio.CancelScope()
+
+    async def take(self, key: Hashable, operation: str, patience: Patience = UNLIMITED) -> Turn:
+        """Waits for a turn in the lane `key`, which this task must `end`. Raises `Overloaded`."""
+        lane = self._lanes.pop(key) or _Lane()  # so that the least recently used is evicted
+        self._lanes.put(key, lane)
+        if not lane.queued:
+            lane.used_s = max(lane.used_s, self._virtual_s)
+        turn = Turn(self, lane, operation, patience)
+        try:
+            if self._backlogged or self._start_time(turn) > turn.arrived_at:
+                self._enqueue(turn)
+                await turn.decided.wait()
+            else:
+                self._start(turn)
+                if self._last_task_id != id(turn.task):
+                    # Calls that never yield would otherwise never meet in the queue.
+                    self._last_task_id = id(turn.task)
+                    await trio.lowlevel.checkpoint()
+        except BaseException:
+            if not self.pause(turn) and turn in lane.queued:
+                self._dequeue(turn)
+            raise
+        if turn.refusal:
+            raise turn.refusal
+        _CURRENT.set(turn)
+        return turn
+
+    def end(self, turn: Turn) -> None:
+        """Charges the call's lane, and lets the next call start."""
+        _CURRENT.set(None)
+        self.pause(turn)
+        cost_s = min(turn.used_s, DEBT_S_MAX)
+        average_s = (2 * turn.lane.costs_s.get(turn.operation, cost_s) + cost_s) / 3
+        turn.lane.costs_s[turn.operation] = average_s
+        self._costs_s[turn.operation] = average_s
+
+    def pause(self, turn: Turn) -> bool:
+        """Stops charging a call. Returns whether it was running."""
+        started_at = self._running.pop(turn, None)
+        if started_at is None:
+            return False
+        elapsed_s = trio.current_time() - started_at
+        turn.used_s += elapsed_s
+        turn.lane.used_s = min(turn.lane.used_s + elapsed_s, self._virtual_s + DEBT_S_MAX)
+        if self._backlogged:
+            # The clock must also advance while every call comes from a lane that was idle.
+            self._virtual_s += min(elapsed_s, DEBT_S_MAX) / (len(self._backlogged) + 1)
+            self._unyielded_s += elapsed_s
+            self._dispatcher_sleep.cancel()
+        return True
+
+    def resume(self, turn: Turn) -> None:
+        """Undoes `pause`."""
+        turn.lane.used_s = max(turn.lane.used_s, self._virtual_s)
+        self._running[turn] = trio.current_time()
+
+    # Whose turn it is.
+
+    def _cost_s(self, turn: Turn) -> float:
+        usual_s = self._costs_s.get(turn.operation, FIRST_COST_S)
+        return turn.lane.costs_s.get(turn.operation, usual_s)
+
+    def _next(self, now: float) -> Turn:
+        heads = (
+            lane.queued[-1 if now < lane.newest_first_until else 0] for lane in self._backlogged
+        )
+        return min(heads, key=lambda turn: (max(now, self._start_time(turn)), turn.lane.used_s))
+
+    def _start_time(self, turn: Turn) -> float:
+        """When the running calls stop blocking this one."""
+        if len(self._running) < self._width:
+            return -math.inf
+        # The margin doubles with each running call of the lane, in case the estimate is too low.
+        own_count = sum(other.lane is turn.lane for other in self._running)
+        position_s: float = turn.lane.used_s + self._cost_s(turn) * 2 ** min(1 + own_count, 16)
+        ends = sorted(
+            started_at + min(BLOCK_S_MAX, position_s - other.lane.used_s)
+            for other, started_at in self._running.items()
+        )
+        return ends[-self._width]
+
+    def _start(self, turn: Turn) -> None:
+        self._virtual_s = max(self._virtual_s, turn.lane.used_s)
+        self._running[turn] = trio.current_time()
+
+    async def _dispatch(self) -> None:
+        """Starts queued calls until none is left."""
+        sweep_at = trio.current_time() + SWEEP_S
+        while self._backlogged:
+            await self._yield_to_servers()
+            now = trio.current_time()
+            if now >= sweep_at:
+                self._sweep(now)
+                sweep_at = now + SWEEP_S
+            if not self._backlogged:
+                break
+            turn = self._next(now)
+            start_at = self._start_time(turn)
+            if start_at <= now:
+                self._dequeue(turn)
+                self._start(turn)
+                turn.decided.set()
+            else:
+                with trio.move_on_at(min(start_at, sweep_at)) as self._dispatcher_sleep:
+                    await trio.sleep_forever()
+        self._busy_since = None
+
+    async def _yield_to_servers(self) -> None:
+        """Lets new requests reach the queue, which takes each several passes of the event loop.
+
+        Behind calls that run on the event loop, they would otherwise wait unseen in their sockets.
+        """
+        used_s = self._unyielded_s
+        self._unyielded_s = 0.0
+        until = trio.current_time() + used_s / 4
+        for _ in range(min(YIELD_COUNT_MAX, int(used_s / YIELD_EVERY_S))):
+            await trio.lowlevel.checkpoint()
+            if trio.current_time() >= until:
+                return
+
+    # Joining and leaving the queue.
+
+    def _enqueue(self, turn: Turn) -> None:
+        if self._busy_since is None:
+            self._busy_since = turn.arrived_at
+            trio.lowlevel.spawn_system_task(self._dispatch)
+        if turn.patience.wait_s_max < math.inf:
+            self._require_short_wait(turn, is_burst=turn.arrived_at < self._busy_since + BURST_S)
+        if not turn.lane.queued:
+            self._backlogged[turn.lane] = None
+            self._dispatcher_sleep.cancel()
+        turn.lane.queued.append(turn)
+        self.queued_count += 1
+
+    def _require_short_wait(self, turn: Turn, *, is_burst: bool) -> None:
+        ahead_count, wait_s = self._ahead_of(turn)
+        turn.is_refusable = ahead_count >= FEW_COUNT or bool(turn.lane.queued)
+        if not turn.is_refusable or wait_s <= turn.patience.wait_s_max:
+            return
+        if ahead_count >= FEW_COUNT and not is_burst:
+            self._overloaded_until = turn.arrived_at + OVERLOADED_S
+        if turn.arrived_at < self._overloaded_until:
+            raise _too_late(turn)
+
+    def _ahead_of(self, turn: Turn) -> tuple[int, float]:
+        """How many queued calls would start before a new one, and how long it would wait."""
+        own = turn.lane.queued
+        position_s = turn.lane.used_s + sum(map(self._cost_s, own))
+        count = 0
+        work_s = 0.0
+        for lane in self._backlogged:
+            used_s = lane.used_s
+            for other in lane.queued:
+                if used_s > position_s:
+                    break
+                count += 1
+                used_s += self._cost_s(other)
+            work_s += used_s - lane.used_s
+        # The costs omit what else the node does. The wait of the lane's oldest call includes it.
+        waited_s = turn.arrived_at - own[0].arrived_at if own else 0.0
+        return count, max(work_s / self._width, waited_s)
+
+    def _sweep(self, now: float) -> None:
+        for turn in [turn for lane in self._backlogged for turn in lane.queued]:
+            wait_s_max, is_gone = turn.patience
+            waited_s = now - turn.arrived_at
+            is_late = turn.is_refusable and waited_s > LATE_MULTIPLE * wait_s_max
+            if is_gone and waited_s >= SWEEP_S and is_gone():
+                self._dequeue(turn)
+                turn.lane.newest_first_until = now + NEWEST_FIRST_S
+                turn.refusal = Overloaded("the client closed its connection while the call waited")
+                turn.decided.set()
+            elif is_late and now < self._overloaded_until:
+                self._dequeue(turn)
+                turn.refusal = _too_late(turn)
+                turn.decided.set()
+
+    def _dequeue(self, turn: Turn) -> None:
+        turn.lane.queued.remove(turn)
+        self.queued_count -= 1
+        if not turn.lane.queued:
+            del self._backlogged[turn.lane]
+
+
+def _too_late(turn: Turn) -> Overloaded:
+    message = f"the node is overloaded: the call would wait over {turn.patience.wait_s_max:g} s"
+    return Overloaded(message, is_over_share=bool(turn.lane.queued))

@@ -1,0 +1,150 @@
+"""The call queue in virtual time. A call's work is a sleep on one simulated CPU."""
+
+import math
+from collections import Counter
+from functools import partial, wraps
+
+import pytest
+import trio
+from trio.testing import MockClock
+
+from hive.node.concurrency import turns
+from hive.node.concurrency.turns import UNLIMITED, CallQueue, Overloaded, Patience
+
+HTTP = Patience(0.5)
+
+
+def virtual(test):
+    @wraps(test)
+    def run(**parameters):
+        trio.run(partial(test, **parameters), clock=MockClock(autojump_threshold=0))
+
+    return run
+
+
+class Service:
+    def __init__(self):
+        self.queue = CallQueue()
+        self.cpu = trio.Lock()
+        self.steps = Counter()
+        self.outcomes = Counter()
+
+    async def call(self, agent, step_s, patience=UNLIMITED, step_count=1):
+        began = trio.current_time()
+        try:
+            turn = await self.queue.take(agent, "recall", patience)
+        except Overloaded:
+            self.outcomes["refused" if trio.current_time() == began else "dropped"] += 1
+            return
+        try:
+            for _ in range(step_count):
+                async with self.cpu:
+                    await trio.sleep(step_s)
+                self.steps[agent] += 1
+        finally:
+            self.queue.end(turn)
+        self.outcomes["in time" if trio.current_time() - began <= 1 else "late"] += 1
+
+    async def repeat(self, *arguments):
+        while True:
+            await self.call(*arguments)
+
+    async def offer(self, agent_count, cost_s, load, wait_s_max, timeout_s):
+        """Offers `load` times the work of 200 calls."""
+        async with trio.open_nursery() as nursery:
+            for number in range(200 * load):
+                gone_at = trio.current_time() + timeout_s
+                patience = Patience(wait_s_max, lambda at=gone_at: trio.current_time() > at)
+                nursery.start_soon(self.call, number % agent_count, cost_s, patience)
+                await trio.sleep(cost_s / load)
+
+
+@pytest.mark.parametrize(
+    ("agent_count", "cost_s", "load"), [(1, 0.05, 2), (4, 0.05, 5), (4, 0.15, 2), (1_000, 0.05, 5)]
+)
+@virtual
+async def test_overload_costs_only_the_excess_which_is_refused_early(agent_count, cost_s, load):
+    service = Service()
+    await service.offer(agent_count, cost_s, load, 0.5, math.inf)
+    assert service.outcomes["in time"] >= 140
+    assert service.outcomes["refused"] > service.outcomes["dropped"]
+
+
+@virtual
+async def test_clients_that_give_up_instead_of_being_refused_lose_only_the_excess():
+    service = Service()
+    await service.offer(4, 0.05, 2, math.inf, 1)
+    assert service.outcomes["in time"] >= 170
+
+
+@virtual
+async def test_a_single_burst_is_served_in_full():
+    service = Service()
+    async with trio.open_nursery() as nursery:
+        for _ in range(60):
+            nursery.start_soon(service.call, "agent", 0.05, HTTP)
+    assert service.steps["agent"] == 60
+
+
+@virtual
+async def test_a_slow_machine_with_few_callers_refuses_nothing():
+    service = Service()
+    with trio.move_on_after(30):
+        async with trio.open_nursery() as nursery:
+            for _ in range(turns.FEW_COUNT):
+                nursery.start_soon(service.repeat, "agent", 0.9, HTTP)
+    assert service.outcomes.keys() == {"in time", "late"}
+    assert service.queue.queued_count == 0
+
+
+@pytest.mark.parametrize("step_count", [1, 40])
+@virtual
+async def test_a_quiet_agent_waits_for_little_of_a_busy_agents_work(step_count):
+    service = Service()
+    await service.call("quiet", 0.02)
+    await service.call("busy", 0.02, UNLIMITED, step_count)
+    async with trio.open_nursery() as nursery:
+        for _ in range(50):
+            nursery.start_soon(service.repeat, "busy", 0.02, UNLIMITED, step_count)
+        for number in range(10):
+            await trio.sleep(0.307)
+            before = service.steps["busy"]
+            await service.call("quiet", 0.02, HTTP)
+            assert service.steps["quiet"] == number + 2
+            assert service.steps["busy"] - before <= 4
+        nursery.cancel_scope.cancel()
+
+
+@virtual
+async def test_agents_share_time_and_not_calls():
+    service = Service()
+    with trio.move_on_after(10):
+        async with trio.open_nursery() as nursery:
+            for _ in range(4):
+                nursery.start_soon(service.repeat, "long", 0.02, UNLIMITED, 10)
+                nursery.start_soon(service.repeat, "short", 0.02)
+    assert 0.4 <= service.steps["short"] / service.steps.total() <= 0.6
+
+
+@virtual
+async def test_a_waiting_call_holds_no_turn_and_is_not_charged():
+    queue = CallQueue()
+
+    async def poll():
+        turn = await queue.take("agent", "changes", HTTP)
+        with turns.waiting():
+            await turns.sleep(60)
+        queue.end(turn)
+        assert (trio.current_time(), turn.used_s) == (60, 0)
+
+    async with trio.open_nursery() as nursery:
+        for _ in range(50):
+            nursery.start_soon(poll)
+
+
+@virtual
+async def test_a_call_that_hangs_does_not_stop_the_queue():
+    service = Service()
+    await service.queue.take("agent", "recall")
+    await service.call("agent", 0.02)
+    assert service.outcomes == {"in time": 1}
