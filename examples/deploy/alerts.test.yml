@@ -167,6 +167,41 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'hive_calls_duration_seconds_bucket{instance="bad", operation="recall", le="1"}', values: "0+80x60"}
+      - {series: 'hive_calls_duration_seconds_bucket{instance="bad", operation="recall", le="2.5"}', values: "0+100x60"}
+      - {series: 'hive_calls_duration_seconds_bucket{instance="bad", operation="recall", le="+Inf"}', values: "0+100x60"}
+      - {series: 'hive_calls_duration_seconds_bucket{instance="good", operation="recall", le="1"}', values: "0+95x60"}
+      - {series: 'hive_calls_duration_seconds_bucket{instance="good", operation="recall", le="2.5"}', values: "0+100x60"}
+      - {series: 'hive_calls_duration_seconds_bucket{instance="good", operation="recall", le="+Inf"}', values: "0+100x60"}
+      - {series: 'hive_calls_duration_seconds_bucket{instance="good", operation="changes", le="1"}', values: "0+0x60"}
+      - {series: 'hive_calls_duration_seconds_bucket{instance="good", operation="changes", le="2.5"}', values: "0+100x60"}
+      - {series: 'hive_calls_duration_seconds_bucket{instance="good", operation="changes", le="+Inf"}', values: "0+100x60"}
+    alert_rule_test:
+      - alertname: HiveCallsSlow
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, operation: recall, severity: warning}
+            exp_annotations:
+              summary: Over a tenth of the calls of this operation take more than a second. See `slow_call` in the log, and hive_index_backlog_rows.
+
+  - interval: 1m
+    input_series:
+      - {series: 'hive_calls_total{instance="bad", operation="recall"}', values: "0+100x60"}
+      - {series: 'hive_calls_total{instance="good", operation="recall"}', values: "0+100x60"}
+      - {series: 'hive_calls_errors_total{instance="bad", operation="recall", cause="node"}', values: "0+3x60"}
+      - {series: 'hive_calls_errors_total{instance="bad", operation="recall", cause="overload"}', values: "0+3x60"}
+      - {series: 'hive_calls_errors_total{instance="good", operation="recall", cause="node"}', values: "0+3x60"}
+      - {series: 'hive_calls_errors_total{instance="good", operation="recall", cause="caller"}', values: "0+90x60"}
+    alert_rule_test:
+      - alertname: HiveCallsFailing
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, operation: recall, severity: warning}
+            exp_annotations:
+              summary: Over 5% of the calls of this operation fail because of the node or its load. Run `hive doctor`.
+
+  - interval: 1m
+    input_series:
       - {series: 'hive_roster_voters_lost{instance="bad"}', values: "1+0x60"}
       - {series: 'hive_roster_voters_lost{instance="good"}', values: "0+0x58 1 1"}
     alert_rule_test:

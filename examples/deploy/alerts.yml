@@ -31,6 +31,24 @@ groups:
         annotations:
           summary: Replication, receipts, leases or claims make no progress. `hive doctor` names the peer.
 
+      - alert: HiveCallsSlow
+        expr: >-
+          histogram_quantile(0.9,
+          rate(hive_calls_duration_seconds_bucket{operation=~"get|recall|remember|search"}[5m])) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Over a tenth of the calls of this operation take more than a second. See `slow_call` in the log, and hive_index_backlog_rows.
+
+      - alert: HiveCallsFailing
+        expr: >-
+          sum without (cause) (rate(hive_calls_errors_total{cause=~"node|overload"}[5m]))
+          / rate(hive_calls_total[5m]) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Over 5% of the calls of this operation fail because of the node or its load. Run `hive doctor`.
+
       - alert: HiveVoterLost
         expr: hive_roster_voters_lost > 0
         for: 5m

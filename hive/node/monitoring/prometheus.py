@@ -6,15 +6,23 @@ from fixed sets, never from peers.
 
 from __future__ import annotations
 
+import os
+import resource
+import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
+from itertools import accumulate
+from pathlib import Path
 from typing import Final
 
+from hive import system
 from hive.federation.renewal import ends_of
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.monitoring import custody, fleet, partners, progress, renewals
 from hive.node.monitoring.writes import default_writes
 from hive.node.node import Node
+from hive.node.reporting.calls import BUCKETS_S, CallStatistics
 from hive.protocol import events as ev
 from hive.protocol.membership.place import Level
 from hive.protocol.refusals import REASONS, Fault
@@ -26,17 +34,22 @@ Labels = tuple[tuple[str, str], ...]
 
 @dataclass(frozen=True, slots=True)
 class MetricFamily:
-    """One counter or gauge, with a sample for each set of labels."""
+    """One counter, gauge or histogram, with a sample for each set of labels."""
 
     name: str
     kind: str
     help: str
     samples: tuple[tuple[Labels, int | float], ...]
+    series: tuple[tuple[str, Labels, int | float], ...] = ()
+    """A histogram's samples, each with the suffix of its name."""
 
     def text(self) -> str:
         """The family in the Prometheus text format."""
         lines = [f"# HELP {self.name} {_help(self.help)}", f"# TYPE {self.name} {self.kind}"]
         lines += [f"{self.name}{_labels(labels)} {value}" for labels, value in self.samples]
+        lines += [
+            f"{self.name}{suffix}{_labels(labels)} {value}" for suffix, labels, value in self.series
+        ]
         return "\n".join(lines) + "\n"
 
 
@@ -449,6 +462,74 @@ def _store(node: Node) -> Iterator[MetricFamily]:
     yield one("hive_store_namespaces", "gauge", "Namespaces held.", len(tuple(spaces)))
 
 
+def _calls(node: Node) -> Iterator[MetricFamily]:
+    calls = {name: CallStatistics() for name in _MAIN_OPERATIONS} | dict(node.metrics.calls)
+    counts = {name: statistics.count for name, statistics in calls.items()}
+    yield by("hive_calls_total", "counter", "Finished calls, failed ones too.", "operation", counts)
+    yield by_both(
+        "hive_calls_errors_total",
+        "counter",
+        "Failed calls, by whether the caller, the node or overload was the cause.",
+        ("operation", "cause"),
+        {name: statistics.errors for name, statistics in calls.items()},
+    )
+    yield MetricFamily(
+        "hive_calls_duration_seconds",
+        "histogram",
+        "Durations of the calls that were not shed, including their wait for a turn.",
+        (),
+        tuple(sample for name in sorted(calls) for sample in _histogram(name, calls[name])),
+    )
+    yield one("hive_calls_queued", "gauge", "Calls waiting for a turn.", node.calls.queued_count)
+
+
+def _histogram(operation: str, calls: CallStatistics) -> Iterator[tuple[str, Labels, int | float]]:
+    label = ("operation", operation)
+    for bound, count in zip((*BUCKETS_S, "+Inf"), accumulate(calls.buckets), strict=True):
+        yield "_bucket", (label, ("le", str(bound))), count
+    yield "_sum", (label,), round(calls.total_s, 4)
+    yield "_count", (label,), sum(calls.buckets)
+
+
+def _indexes(node: Node) -> Iterator[MetricFamily]:
+    backlogs = {"search": node.indexer.backlog_count, "graph": node.graph.backlog_count}
+    if node.storage.postgres:
+        backlogs["postgres"] = node.storage.postgres.backlog_count
+    yield by("hive_index_backlog_rows", "gauge", "Stored rows not yet indexed.", "index", backlogs)
+    sizes = {"search": node.indexer.size_bytes, "graph": node.graph.size_bytes}
+    yield by(
+        "hive_index_bytes",
+        "gauge",
+        "The search index's memory, and the graph's files.",
+        "index",
+        sizes,
+    )
+
+
+def _disk(node: Node) -> Iterator[MetricFamily]:
+    volume = shutil.disk_usage(node.home.store)
+    yield one("hive_disk_free_bytes", "gauge", "Free space on the store's volume.", volume.free)
+    yield one("hive_disk_size_bytes", "gauge", "Size of the store's volume.", volume.total)
+
+
+def _process(node: Node) -> Iterator[MetricFamily]:
+    usage = resource.getrusage(resource.RUSAGE_SELF)
+    cpu_s = round(usage.ru_utime + usage.ru_stime, 3)
+    yield one("process_cpu_seconds_total", "counter", "User and system CPU time.", cpu_s)
+    yield one("process_resident_memory_bytes", "gauge", "Resident memory.", system.resident_bytes())
+    started_s = node.metrics.started_at_us // 1_000_000
+    yield one("process_start_time_seconds", "gauge", "Unix time of the node's start.", started_s)
+    limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    yield one("process_max_fds", "gauge", "Limit of open file descriptors.", limit)
+    with suppress(FileNotFoundError):  # a system without /proc has no such metrics
+        open_count = len(os.listdir("/proc/self/fd"))
+        yield one("process_open_fds", "gauge", "Open file descriptors.", open_count)
+        size = int(Path("/proc/self/statm").read_bytes().split()[0]) * resource.getpagesize()
+        yield one("process_virtual_memory_bytes", "gauge", "Virtual memory.", size)
+
+
+_MAIN_OPERATIONS: Final = ("get", "recall", "remember", "search")
+"""Exported from the start. Another operation appears with its first call."""
 _KINDS: Final = {
     ev.MEMBERSHIP: "membership",
     ev.DISCOVERY: "discovery",
@@ -475,5 +556,6 @@ _PARTS: Final[tuple[Callable[[Node], Iterator[MetricFamily]], ...]] = (
         _discovery,
         _providers,
     ),
+    *(_calls, _indexes, _disk, _process),
     *(_replication, _trust, _inbox, _transport, _store),
 )

@@ -17,6 +17,7 @@ class Metrics:
     """Counts since this process started."""
 
     def __init__(self) -> None:
+        self.started_at_us = clocks.read().wall_us
         self.refused: Counter[str] = Counter()
         self.counts: Counter[str] = Counter()
         self.calls: defaultdict[str, CallStatistics] = defaultdict(CallStatistics)

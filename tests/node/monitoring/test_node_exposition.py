@@ -36,13 +36,15 @@ def read(text: str) -> Found:
         elif line.startswith("# TYPE "):
             _, _, name, kind = line.split(" ")
             assert name == helped
-            assert kind in ("counter", "gauge")
+            assert kind in ("counter", "gauge", "histogram")
             families[name], kinds[name] = {}, kind
         else:
             matched = SAMPLE.fullmatch(line)
             assert matched is not None, line
             name, labels = matched.group(1), tuple(re.findall(LABEL, matched.group(2) or ""))
-            assert name == helped, "samples stand below their family"
+            suffixes = ("_bucket", "_sum", "_count") if kinds.get(helped) == "histogram" else ("",)
+            assert name in [helped + suffix for suffix in suffixes], "samples follow their family"
+            families.setdefault(name, {})
             assert labels not in families[name], "a sample is told once"
             families[name][labels] = float(matched.group(matched.lastindex or 0))
     for name, kind in kinds.items():
@@ -64,8 +66,11 @@ def test_every_component_of_a_node_exports_metrics(tmp_path: Path) -> None:
 
             await until(is_in_ring, "two regions meet in their ring")
             families = read((await one.call("exposition"))["text"])
-            told = {name.split("_")[1] for name in families}
+            told = {name.split("_")[1] for name in families if not name.startswith("process_")}
             assert told == MACHINES | {
+                "calls",
+                "disk",
+                "index",
                 "progress",
                 "transport",
                 "store",

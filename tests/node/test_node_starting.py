@@ -1,0 +1,68 @@
+"""Clients wait for a node that is starting. The node's progress is counted in their polls."""
+
+import socket
+from contextlib import ExitStack
+from types import SimpleNamespace
+
+import pytest
+
+from cli.common.session import Session
+from hive import TransportError, connect
+from hive.node import starting
+from hive.node.layout import CONFIG_FILE, control_socket
+from hive.store.lock import StoreLock
+
+
+@pytest.fixture
+def process(tmp_path):
+    """Stands for `hive up` in `tmp_path`, before it listens."""
+    (tmp_path / CONFIG_FILE).touch()
+    (tmp_path / "store").mkdir()
+    with ExitStack() as stack:
+        stack.enter_context(starting.announce_node(tmp_path))
+        yield stack
+
+
+def at_third_poll(monkeypatch, action):
+    polls = []
+
+    def sleep(seconds):
+        polls.append(seconds)
+        if len(polls) == 3:
+            action()
+
+    monkeypatch.setattr(starting, "time", SimpleNamespace(sleep=sleep))
+    return polls
+
+
+@pytest.mark.parametrize("caller", ["connect", "command"])
+def test_a_client_waits_until_the_node_listens(tmp_path, process, monkeypatch, caller):
+    path = control_socket(tmp_path)
+    path.parent.mkdir(mode=0o700, exist_ok=True)
+    listener = process.enter_context(socket.socket(socket.AF_UNIX))
+    listener.bind(str(path))
+    polls = at_third_poll(monkeypatch, listener.listen)
+    if caller == "connect":
+        with connect(tmp_path) as client:
+            assert not client.is_embedded
+    else:
+        assert Session(tmp_path, False, None).is_node_running()
+    assert len(polls) == 3
+
+
+def test_the_wait_ends_when_the_start_fails(tmp_path, process, monkeypatch):
+    polls = at_third_poll(monkeypatch, process.close)
+    with pytest.raises(TransportError, match="no node is running"):
+        connect(tmp_path, opens_store=False)
+    assert len(polls) == 3
+
+
+def test_patience_bounds_the_wait(tmp_path, process):
+    with pytest.raises(TransportError, match="still starting"):
+        connect(tmp_path, patience_s=0.01)
+
+
+def test_a_process_does_not_wait_for_a_node_that_waits_for_its_store(tmp_path, process):
+    assert starting.is_starting(tmp_path)
+    process.callback(StoreLock(tmp_path / "store").release)
+    assert not starting.is_starting(tmp_path)
