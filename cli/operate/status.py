@@ -100,11 +100,15 @@ def _writes(found: _Report) -> _Rows:
 
 def _store(found: _Report) -> _Rows:
     store = found["store"]
-    used = f"{_size(store['bytes_used'])} of {_size(store['bytes_max'])} used"
+    capacity = store.get("capacity_bytes", store["bytes_max"])
+    used = f"{_size(store['bytes_used'])} of {_size(capacity)} used"
     yield "Store", used + "; it is nearly full" * store["is_warning"]
     if len(shares := store.get("shares", ())) > 1:
         yield "", _listed(f"{_size(each['bytes'])} by {each['org_name']}" for each in shares)
         yield "", f"each organisation is guaranteed {_size(store['guaranteed_bytes'])}"
+    if held_back := store.get("held_back"):
+        names = _listed(f"{held['org_name']} ({held['resource']})" for held in held_back)
+        yield "Held back", f"{names}; see `hive doctor`"
     if "replication" not in found:
         yield "Namespaces", _listed(store["namespaces"])
     if "" not in store["interest"]:

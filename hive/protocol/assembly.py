@@ -201,7 +201,7 @@ class Assembly:
             freshness=Freshness(config.freshness, trust),
             quarantine=Quarantine(),
             budgets=Budgets(config.budget, own.peer, partial(home_of, known)),
-            quotas=StorageQuotas(config.quota, trust.org_of),
+            quotas=StorageQuotas(config.quota, trust.org_of, own.org),
             epochs=ports.epochs,
             custody=ports.custody,
             contacts=contacts,
@@ -225,7 +225,9 @@ class Assembly:
         if ports.trust is None:
             core.trust.own_org = core.own.org
             core.trust.use_store(RecordArchive(core.reader), core.custody.holds, retention.dropped)
-        self.write_queue = WriteQueue(core, config.expiry, retention, self.watermark_check)
+        self.write_queue = WriteQueue(
+            core, config.expiry, retention, self.watermark_check, ports.measure_space
+        )
         self.collector = Collector(core, config.collection, self.write_queue)
         self.retirement = Retirement(core, self.write_queue, self.collector)
         self.head_pages = HeadPages(core, self.write_queue)

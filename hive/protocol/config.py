@@ -23,6 +23,7 @@ from hive.protocol.ingress.deferred import DeferredConfig
 from hive.protocol.ingress.verdicts import IngressConfig
 from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.limits.rate_limits import BudgetConfig
+from hive.protocol.limits.space import Space
 from hive.protocol.machine import Token
 from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.rings import HierarchyConfig
@@ -94,6 +95,8 @@ class PeerPorts:
     """Called while writes are held, if the host checks them before they are carried out."""
     is_index_awaited: Callable[[], bool] = lambda: False
     """Whether a query waits for the search index to load or catch up. Long scans then slow down."""
+    measure_space: Callable[[], Space] = Space
+    """The room on the volume and in the search index. By default both are unlimited."""
     is_past_window: Callable[[str, int], bool] = lambda namespace, at_ms: False
     """Whether the offline window has ended, by that time, for others' entries in a namespace."""
     make_discovery: Callable[..., Discovery] = Discovery

@@ -35,11 +35,11 @@ from hive.protocol.machine import Token, Verify, earliest
 from hive.protocol.messages import Deltas, WantRecords
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutForget
-from hive.protocol.reconciliation.events import Replied
+from hive.protocol.reconciliation.events import ReconcileRequested, Replied
 from hive.protocol.refusals import Refusal
 from hive.protocol.replication import Replication
-from hive.wire.clock import MonotonicUs, Now
-from hive.wire.ids import PeerId, RecordId
+from hive.wire.clock import SECOND_US, MonotonicUs, Now
+from hive.wire.ids import Inception, PeerId, RecordId
 from hive.wire.schema import Record
 
 WANTED_COUNT_MAX: Final = 64
@@ -64,8 +64,25 @@ class Dispatcher(Component):
         super().__init__(write_queue.core)
         self.ingress, self.write_queue, self.authoring = ingress, write_queue, authoring
         self.fork_proofs, self.replication = fork_proofs, replication
+        self._review_at_us = 0
         self._imports: dict[RequestId, int] = {}
         """The envelope count of each import whose deltas are still in ingress."""
+
+    def _review_held_back(self, now: Now) -> Effects:
+        """Fetches the logs of organisations that have room again, and scans those of the rest."""
+        if now.monotonic_us < self._review_at_us:
+            return []
+        self._review_at_us = now.monotonic_us + SECOND_US
+        reconciler = self.replication.reconciler
+        effects: Effects = []
+        for peer in self.ingress.held_back.release():
+            reconciler.reconsider_all()
+            effects += self.replication.reconcile(ReconcileRequested(peer), now)
+        for peer, header, first, last in self.ingress.held_back.due_scans(now.monotonic_us):
+            if peer in self.core.connected:
+                log = (Inception(header.author), Inception(header.writer), header.namespace)
+                effects.append(SendFrame(peer, reconciler.want_chain(*log, first, last)))
+        return effects
 
     def cost(self, message: Record) -> Cost | None:
         """Ingress charges for each delta, so only an empty frame is charged here."""
@@ -102,7 +119,7 @@ class Dispatcher(Component):
         return earliest(self.ingress.missing.deadline)
 
     def ticked(self, now: Now) -> Effects:
-        return self.dispatch(self.ingress.ticked(now), now)
+        return [*self.dispatch(self.ingress.ticked(now), now), *self._review_held_back(now)]
 
     def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
         return self.dispatch(self.ingress.verified(token, verdicts, now), now)

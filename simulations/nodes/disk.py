@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import shutil
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
@@ -13,6 +14,7 @@ from hive.errors import HiveError
 from hive.node.config import NodeConfig
 from hive.node.home import Home
 from hive.protocol.ports import StoreReader, Write
+from hive.store.errors import fault_of
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
 from hive.store.memory_store import Done
 
@@ -20,6 +22,7 @@ from .determinism import Environment
 
 TICK_US: Final = 50
 """A commit takes one to three of these, far less than a delivery."""
+AMPLE_BYTES: Final = 1 << 40
 
 Image: TypeAlias = Mapping[str, bytes | None]
 """The contents of a home by relative path, parents first. A folder has None."""
@@ -27,10 +30,26 @@ Watcher: TypeAlias = Callable[[StoreReader, Sequence[Write]], None]
 """Called before each commit."""
 
 
+@dataclass(slots=True)
+class Volume:
+    """A simulated volume that holds only the home. A run never reads the real volume's space."""
+
+    size_bytes: int | None = None
+    """None for a volume that always has `AMPLE_BYTES` free."""
+
+
 @dataclass(frozen=True, slots=True)
 class SimulatedHome(Home):
     environment: Environment
     watchers: list[Watcher] = field(default_factory=list, compare=False)
+    volume: Volume = field(default_factory=Volume, compare=False)
+
+    def free_bytes(self) -> int:
+        """Negative if the files do not fit. Only the store's commits fail then."""
+        if self.volume.size_bytes is None:
+            return AMPLE_BYTES
+        files = (path for path in self.path.rglob("*") if path.is_file())
+        return self.volume.size_bytes - sum(path.stat().st_size for path in files)
 
     def open_store(self, settings: NodeConfig, may_be_read_only: bool = False) -> LmdbStore:
         config = LmdbStoreConfig(map_bytes_max=settings.map_bytes_max)
@@ -68,8 +87,12 @@ class _Store(LmdbStore):
     def __init__(self, home: SimulatedHome, config: LmdbStoreConfig) -> None:
         super().__init__(home.store, config)
         self._environment, self._watchers = home.environment, home.watchers
+        self._home = home
         self._queued: deque[tuple[Sequence[Write], Done]] = deque()
         self._delayed: list[tuple[Sequence[Write], Done]] | None = None
+
+    def free_disk_bytes(self) -> int:
+        return max(0, self._home.free_bytes())
 
     def hold(self) -> None:
         self._delayed = self._delayed or []
@@ -96,6 +119,8 @@ class _Store(LmdbStore):
         super().close()
 
     def _commit(self, batches: Sequence[Sequence[Write]]) -> None:
+        if not self.free_disk_bytes():
+            raise fault_of(OSError(errno.ENOSPC, "No space left on device"))
         for watch in self._watchers:
             watch(self, [write for batch in batches for write in batch])
         super()._commit(batches)

@@ -8,10 +8,11 @@ from dataclasses import asdict
 from typing import NamedTuple
 
 from hive.node import clocks
+from hive.protocol.limits.space import Resource
 from hive.protocol.membership.cell import Tally
 from hive.protocol.membership.place import Level
 from hive.protocol.peer import Peer
-from hive.wire.ids import PeerId
+from hive.wire.ids import Inception, PeerId
 
 
 class Queues(NamedTuple):
@@ -90,6 +91,15 @@ class Statistics:
     def guaranteed_bytes(self) -> int:
         """The part of the store that each organisation can rely on."""
         return self._core.quotas.guaranteed_bytes
+
+    @property
+    def capacity_bytes(self) -> int:
+        """The size that the store can reach, within its limit and on its volume."""
+        return self._core.quotas.capacity_bytes
+
+    def held_back(self) -> dict[Inception, Resource]:
+        """The organisations whose deltas are refused, with the resource that is short."""
+        return self._peer.ingress.held_back.resources()
 
     def store_shares(self) -> list[StoreShare]:
         """Each organisation's use of the store, largest first."""

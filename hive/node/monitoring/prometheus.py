@@ -1,7 +1,7 @@
 """A node's metrics in the Prometheus text format.
 
 Names are `hive_<component>_<quantity>` with a unit, and counters end in `_total`. Label values come
-from fixed sets, never from peers.
+from fixed sets, or are the names of member organisations.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from hive.federation.renewal import ends_of
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.monitoring import custody, fleet, partners, progress, renewals
+from hive.node.monitoring.shares import held_back
 from hive.node.monitoring.writes import default_writes
 from hive.node.node import Node
 from hive.node.reporting.calls import BUCKETS_S, CallStatistics
@@ -221,6 +222,14 @@ def _costs(node: Node) -> Iterator[MetricFamily]:
         shares,
     )
     yield one("hive_quota_orgs", "gauge", "Organisations with data in the store.", len(totals))
+    yield MetricFamily(
+        "hive_quota_held_back",
+        "gauge",
+        "1 for each organisation that is above its share of a resource that is short.",
+        tuple(
+            ((("org", org), ("resource", resource.value)), 1) for org, resource in held_back(node)
+        ),
+    )
 
 
 def _membership(node: Node) -> Iterator[MetricFamily]:

@@ -23,6 +23,7 @@ from hive.node.monitoring import (
     recovery,
     renewals,
     seals,
+    shares,
     writes,
 )
 from hive.node.monitoring.embedder import embedder_status
@@ -46,7 +47,6 @@ from hive.wire.clock import HLC_AHEAD_MS_MAX, iso_time
 from hive.wire.ids import Digest, RecordId
 
 DAY_MS: Final = 86_400_000
-SHARES_SHOWN_MAX: Final = 64
 TRIAL_META: Final = "trial"
 NO_AGENT: Final = "This node has no agent, so it cannot write or recall memories."
 _SEVERITIES: Final = ("error", "warning", "info")
@@ -118,8 +118,7 @@ def status(node: Node, held: Digest) -> View:
             },
             "damaged_entries": node.store.damaged_count,
             "bodies_ended": node.facades.storage.status().expired_body_count,
-            "guaranteed_bytes": node.facades.statistics.guaranteed_bytes,
-            "shares": _shares(node),
+            **shares.status(node),
         },
         **({"custody": devices} if (devices := custody.status(node)) else {}),
         "erasure": erasure.status(node),
@@ -134,23 +133,6 @@ def status(node: Node, held: Digest) -> View:
         "healed_forks": len(node.history.healed_forks()),
         "replica_digest": held.hex(),
     }
-
-
-def _shares(node: Node) -> list[View]:
-    """Each organisation's storage use, largest first."""
-    names = {}
-    for signed in node.trust.records_of(OrgRecord):
-        assert isinstance(signed.record, OrgRecord)
-        names[signed.record.inception] = signed.record.name
-    return [
-        {
-            "org_name": names.get(share.org, ""),
-            "bytes": share.bytes_count,
-            "logs": share.log_count,
-            "entities": share.entity_count,
-        }
-        for share in node.facades.statistics.store_shares()[:SHARES_SHOWN_MAX]
-    ]
 
 
 def _org_name(node: Node) -> str:
@@ -215,6 +197,7 @@ def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
         *partners.findings(node),
         *renewals.findings(node, clocks.read().wall_us // 1_000),
         *_store_findings(node),
+        *shares.findings(node),
         *erasure.findings(node),
         *postgres.findings(node),
         *custody.findings(node),

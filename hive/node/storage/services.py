@@ -13,12 +13,14 @@ if TYPE_CHECKING:
     from hive.node.runtime.maintenance.scrubber import Scrubber
     from hive.node.runtime.queries.questions import Questions
     from hive.node.storage.row_epochs import RowEpochs
+    from hive.node.storage.space import SpaceMeter
 
 
 class StorageServices:
     """`Node` sets each attribute while it is built."""
 
     row_epochs: RowEpochs
+    space: SpaceMeter
     scrubber: Scrubber
     eraser: Eraser
     embedding: Embedding

@@ -170,6 +170,7 @@ def residency_matches_policy(judgement: Judgement, view: View) -> Verdict | None
 
 
 FIRST_CONCLUDING_STEP: Final = 10
+POLICY_STEP: Final = 12
 LAST_STEP: Final = 13
 
 
@@ -674,6 +675,7 @@ class Ingress:
         self._opening = tuple(s.run for s in steps if s.number < FIRST_CONCLUDING_STEP)
         self._concluding = tuple(s.run for s in steps if s.number >= FIRST_CONCLUDING_STEP)
         self._acknowledging = tuple(s.run for s in steps if s.number == LAST_STEP)
+        self._policy = tuple(step.run for step in steps if step.number == POLICY_STEP)
         self._repeated = tuple(s.run for s in steps if 5 <= s.number < FIRST_CONCLUDING_STEP)
         timed = [step for step in steps if step.run in _JUDGED_AT_ADMISSION]
         self._timed = tuple(s.run for s in timed)
@@ -721,6 +723,10 @@ class Ingress:
     def acknowledge(self, judgement: Judgement) -> Verdict:
         """Repeats step 13 once the receipt is signed, just before a write is acknowledged."""
         return self._run(self._acknowledging, judgement)
+
+    def check_policy(self, judgement: Judgement) -> Verdict:
+        """Runs step 12 on a verified delta that cannot be appended to its log."""
+        return self._run(self._policy, judgement)
 
     def _run(
         self, checks: tuple[Callable[[Judgement, View], Verdict | None], ...], judgement: Judgement

@@ -16,7 +16,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final
 
-from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import Continuation, State, continuation, head_after
 from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.memory.deltas.run import Run, alone, name_in_untrusted
@@ -25,6 +25,7 @@ from hive.protocol import refusals
 from hive.protocol.ingress.batches import Committer, IngressBatch, forgets_in, split_run
 from hive.protocol.ingress.checks import Ingress
 from hive.protocol.ingress.deferred import DeferredConfig, DeferredQueue
+from hive.protocol.ingress.held_back import HeldBack
 from hive.protocol.ingress.local_batches import LocalBatches
 from hive.protocol.ingress.missing_records import MissingRecords
 from hive.protocol.ingress.outcomes import (
@@ -50,7 +51,7 @@ from hive.protocol.ingress.verdicts import (
     refusal_of,
 )
 from hive.protocol.machine import Token, Verify
-from hive.protocol.ports import PutBody, Truncate, Write
+from hive.protocol.ports import Forget, PutBody, PutForget, Truncate, Write
 from hive.protocol.refusals import Refusal
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import Now
@@ -76,6 +77,7 @@ class IngressPipeline:
         self._verifying_bytes = 0
         self._released: list[Arrival] = []
         self.waiting = DeferredQueue(config, self._view.budgets.org_of)
+        self.held_back = HeldBack(self._view.quotas)
         self._bodies: dict[DeltaId, None] = {}
         """Bodies being committed for stored headers, so that each is charged only once."""
         self._body_writes: dict[Token, DeltaId] = {}
@@ -267,6 +269,10 @@ class IngressPipeline:
     def _on_verdict(self, judgement: Judgement, verdict: Verdict) -> list[Output]:
         sender = judgement.arrival.sender
         match verdict:
+            case Waiting(reason=refusals.GAP) if self._is_blocked(judgement):
+                return self._hold_back(judgement, Refusal(refusals.OVER_QUOTA), is_next=False)
+            case Refusal(reason=refusals.OVER_QUOTA):
+                return self._hold_back(judgement, verdict, is_next=True)
             case Waiting():
                 return [*self._wait(judgement, verdict), _not_taken(judgement.arrival)]
             case Forked():
@@ -287,6 +293,48 @@ class IngressPipeline:
                 return [_not_taken(judgement.arrival)]
             case Passed():
                 return []
+
+    def _is_blocked(self, judgement: Judgement) -> bool:
+        if judgement.leaf is None:
+            return False
+        chain = judgement.run.chain
+        head = self._view.store.head(chain)
+        return self.held_back.is_blocked(judgement.leaf.org, chain, head.sequence if head else 0)
+
+    def _hold_back(self, judgement: Judgement, refusal: Refusal, *, is_next: bool) -> list[Output]:
+        """Refuses the next delta of a log for a quota, or a later run of a blocked log."""
+        sender = judgement.arrival.sender
+        if judgement.leaf is not None and sender is not None:
+            record = self.held_back.refused if is_next else self.held_back.scanned
+            record(judgement.leaf.org, judgement.run, sender, judgement.now.monotonic_us)
+        refused = DeltaRefused(refusal, sender, judgement.lone_id, judgement.run.count)
+        return [*self._apply_refused_forget(judgement), refused, _not_taken(judgement.arrival)]
+
+    def _apply_refused_forget(self, judgement: Judgement) -> list[Output]:
+        """Erases the stored targets of a forget that a quota keeps out of its log.
+
+        It stores at most one entry for each live delta, so it needs no quota. A revoked signer is
+        excluded, because only the log can show that its seal covers the forget.
+        """
+        if judgement.header.kind != Kind.FORGET:
+            return []
+        signers = (judgement.leaf, judgement.writer)
+        if any(signer is None or self._view.trust.is_revoked(signer) for signer in signers):
+            return []
+        if not isinstance(self._ingress.check_policy(judgement), Passed):
+            return []
+        writes = tuple(
+            write
+            for write in self._forgets_of_held(judgement.run.opening)
+            if isinstance(write, PutForget) and self._has_live_target(write.forget)
+        )
+        return [StoreWrites(self._next_token(), writes)] if writes else []
+
+    def _has_live_target(self, forget: Forget) -> bool:
+        target = self._view.store.delta(forget.target)
+        if target is None or self._view.store.state(forget.target) is not State.LIVE:
+            return False
+        return forget.binds(target.header, self._view.trust.org_of)
 
     def _wait(self, judgement: Judgement, waiting: Waiting) -> list[Output]:
         arrival = replace(judgement.arrival, is_charged=judgement.is_charged)

@@ -1,9 +1,12 @@
 """Storage quotas per organisation (ingress step 13).
 
 Each delta is charged to its author's organisation. Three limits apply: bytes, logs and entities per
-namespace; the number of namespaces; and, when the store is nearly full, a guaranteed share.
-`reserved_permille` of the store is divided equally between organisations and the rest is first
-come, first served.
+namespace; the number of namespaces; and a guaranteed share of each resource that runs short. The
+resources are the store's size limit, the disk and the search index. `reserved_permille` of each is
+divided equally between organisations, and the rest is first come, first served.
+
+The node's own organisation may also use the reserved part: all of it on the disk and in the index,
+and in the store whatever the others are not guaranteed.
 
 Usage is checkpointed with the last row counted, and later rows are recounted at start. Removals
 below the checkpoint are recorded in the transaction that makes them. Forgets have a separate
@@ -23,6 +26,13 @@ from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.run import Alone, Run
+from hive.protocol.limits.space import (
+    INDEX_BYTES_PER_BYTE,
+    UNLIMITED,
+    IndexForecast,
+    Resource,
+    Space,
+)
 from hive.protocol.ports import PutMeta, Row, StoreReader, Usage
 from hive.wire.codec import Array, Fields, Integer, Octets, Text, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES, Inception, RecordId
@@ -49,6 +59,12 @@ _KEPT: Final = Fields(
     )
 )
 _KEPT_BYTES_MAX: Final = 256 * 1024 * 1024
+_INDEXED_KINDS: Final = (Kind.MEMORY, Kind.SUPERSEDE, Kind.INVALIDATE)
+_SHORTAGES: Final = {
+    Resource.STORE: "the store fills up (map_mib_max)",
+    Resource.DISK: "the disk fills up",
+    Resource.INDEX: "the search index fills up (search_memory_mib_max)",
+}
 _Counts: TypeAlias = dict[Inception, dict[str, "Count"]]
 
 
@@ -107,7 +123,8 @@ class _OrgOf(Protocol):
 class StorageQuotas:
     """Tracks each organisation's usage of one store, and checks it against the quotas."""
 
-    def __init__(self, config: QuotaConfig, org_of: _OrgOf) -> None:
+    def __init__(self, config: QuotaConfig, org_of: _OrgOf, own_org: bytes = b"") -> None:
+        self._own_org = own_org
         self._config = config
         self._org_of = org_of
         self._counts: _Counts = {}
@@ -121,7 +138,11 @@ class StorageQuotas:
         """What each organisation's cut-off deltas take. They still count against its share."""
         self._usage = Usage(0, 1)
         self._org_count = 1
-        self._since_usage = 0
+        self._space = UNLIMITED
+        self._forecast = IndexForecast()
+        self.charged_bytes = 0
+        """The sum of all charges since the start. Refunds do not lower it."""
+        self._observed_charged_bytes = 0
         self._unsaved_count = 0
 
     # Queries.
@@ -155,7 +176,7 @@ class StorageQuotas:
         entities, most = kinds.count(Kind.ENTITY), self._config.namespace_entities_max
         if entities and count.entities + entities > most:
             return f"{most} entities in {namespace} (quota_namespace_entities_max)"
-        return self._lacks_share(org, size, is_forget=is_forget)
+        return self._lacks_share(org, kinds, size)
 
     def limit_exceeded_by_body(self, delta: Delta, size: int) -> str:
         """The limit that adding a body to a stored header would exceed, or an empty string.
@@ -170,7 +191,7 @@ class StorageQuotas:
         is_forget = header.kind == Kind.FORGET
         return self._lacks_bytes(
             count, header.namespace, size, is_forget=is_forget
-        ) or self._lacks_share(org, size, is_forget=is_forget)
+        ) or self._lacks_share(org, (header.kind,), size)
 
     def _lacks_bytes(self, count: Count, namespace: str, size: int, *, is_forget: bool) -> str:
         most = self._config.namespace_bytes_max
@@ -179,28 +200,85 @@ class StorageQuotas:
         what = "bytes of forgets" if is_forget else "bytes"
         return f"{most} {what} in {namespace} (quota_namespace_mib_max)"
 
-    def _lacks_share(self, org: Inception, size: int, *, is_forget: bool) -> str:
-        """Once the unreserved part is full, limits each organisation to its guaranteed share."""
+    def _lacks_share(self, org: Inception, kinds: Sequence[int], size: int) -> str:
+        resource = self.short_resource(org, kinds, size)
+        if resource is None:
+            return ""
+        share = self.guaranteed_index_bytes if resource is Resource.INDEX else self.guaranteed_bytes
+        return f"the limit of {share} bytes per organisation as {_SHORTAGES[resource]}"
+
+    def short_resource(self, org: Inception, kinds: Sequence[int], size: int) -> Resource | None:
+        """The resource that is short, and of which some deltas would exceed the share."""
         if self._org_count < 2 or self._usage.is_full:  # a full store refuses by itself
-            return ""
-        most = self._usage.bytes_max
-        used = self._usage.bytes_used + self._since_usage
-        if used * FULL <= most * (FULL - self._config.reserved_permille):
-            return ""
+            return None
+        is_own = org == self._own_org
+        capacity = self._usage.bytes_max if is_own else self.capacity_bytes
+        used = self._usage.bytes_used + self.unobserved_bytes
+        # A run is checked as a whole, so all but its last delta count as used.
+        if used + size - size // len(kinds) > self._unreserved(capacity):
+            share = self._share_of(capacity)
+            is_above = self._taken(org, is_forget=kinds[0] == Kind.FORGET) + size > share
+            if is_above and (not is_own or used + size + self._owed_to_others(share) > capacity):
+                return Resource.STORE if capacity == self._usage.bytes_max else Resource.DISK
+        if not is_own and self._exceeds_index_share(org, size) and _is_indexed(kinds):
+            return Resource.INDEX
+        return None
+
+    def _exceeds_index_share(self, org: Inception, size: int) -> bool:
+        index = self._space.index
+        needed = INDEX_BYTES_PER_BYTE * size
+        return (
+            index is not None
+            and self._forecast.total_bytes + needed > self._unreserved(index.bytes_max)
+            and self._forecast.bytes_of(org) + needed > self.guaranteed_index_bytes
+        )
+
+    def _taken(self, org: Inception, *, is_forget: bool) -> int:
         taken = self._totals.get(org, Count()).taken_by(is_forget=is_forget)
         taken += 0 if is_forget else self.cut_off_bytes.get(org, 0)
-        share = self.guaranteed_bytes
-        if taken + self._record_bytes.get(org, 0) + size <= share:
-            return ""
-        return f"the limit of {share} bytes per organisation as the store fills up (map_mib_max)"
+        return taken + self._record_bytes.get(org, 0)
+
+    def _owed_to_others(self, share: int) -> int:
+        """The unused part of the other organisations' shares."""
+        used = sum(
+            min(share, self._taken(org, is_forget=is_forget))
+            for org in self._totals
+            if org != self._own_org
+            for is_forget in (False, True)
+        )
+        return 2 * share * (self._org_count - 1) - used
+
+    def _unreserved(self, capacity: int) -> int:
+        return capacity * (FULL - self._config.reserved_permille) // FULL
+
+    def _reserved_per_org(self, capacity: int) -> int:
+        return capacity * self._config.reserved_permille // FULL // self._org_count
+
+    def _share_of(self, capacity: int) -> int:
+        return capacity if self._org_count < 2 else self._reserved_per_org(capacity) // 2
+
+    @property
+    def capacity_bytes(self) -> int:
+        """The size that the store can reach, within its limit and on its volume."""
+        return min(self._usage.bytes_max, self._space.disk_capacity_bytes)
 
     @property
     def guaranteed_bytes(self) -> int:
         """The bytes that every organisation can always use. Forgets get the same amount again."""
-        if self._org_count < 2:
-            return self._usage.bytes_max
-        reserved = self._usage.bytes_max * self._config.reserved_permille // FULL
-        return reserved // self._org_count // 2
+        return self._share_of(self.capacity_bytes)
+
+    @property
+    def guaranteed_index_bytes(self) -> int:
+        """The index memory that every organisation can always use; 0 without an embedded index."""
+        return self._reserved_per_org(self._space.index.bytes_max) if self._space.index else 0
+
+    @property
+    def unobserved_bytes(self) -> int:
+        """The charges that the last measurement of the store does not include."""
+        return self.charged_bytes - self._observed_charged_bytes
+
+    def has_data(self, org: Inception, namespace: str) -> bool:
+        return namespace in self._counts.get(org, ())
 
     def totals(self) -> list[tuple[Inception, Count]]:
         """Each organisation's total usage, sorted by its inception."""
@@ -212,20 +290,48 @@ class StorageQuotas:
 
     # Updates.
 
-    def observe(self, usage: Usage, org_count: int) -> None:
-        """Records how full the store is, and how many organisations share it."""
-        self._usage, self._org_count, self._since_usage = usage, max(1, org_count), 0
+    def observe(
+        self,
+        usage: Usage,
+        org_count: int,
+        space: Space = UNLIMITED,
+        last_row: int = 0,
+        in_flight_bytes: int = 0,
+    ) -> None:
+        """Records how full the resources are, and how many organisations share them.
+
+        `in_flight_bytes` of the charges are not committed yet, so `usage` lacks them.
+        """
+        if space.index is not None:
+            if self._space.index is None:
+                self._start_forecast()
+            self._forecast.observe(space.index, last_row, is_writing=in_flight_bytes > 0)
+        self._usage = usage
+        self._space = space
+        self._org_count = max(1, org_count)
+        self._observed_charged_bytes = self.charged_bytes - in_flight_bytes
+
+    def _start_forecast(self) -> None:
+        """After a start, the whole store counts as unindexed until the index has caught up."""
+        self._forecast = IndexForecast()
+        for org, count in self._totals.items():
+            self._forecast.charge(org, count.taken_by(is_forget=False))
 
     def charge(self, org: Inception, run: Run) -> None:
         """Charges for an admitted run."""
         self._count(org, run, 1)
-        self._since_usage += size_of_run(run)
+        self._note_growth(org, run.kinds, size_of_run(run))
+
+    def _note_growth(self, org: Inception, kinds: Sequence[int], size: int) -> None:
+        self.charged_bytes += size
+        if _is_indexed(kinds):
+            self._forecast.charge(org, size)
 
     def charge_record(self, org: Inception, bytes_count: int, count: int = 1) -> None:
         """Charges for `count` stored trust records with `bytes_count` bytes in total."""
         size = bytes_count + count * ROW_BYTES
         self._record_bytes[org] = self._record_bytes.get(org, 0) + size
-        self._since_usage += size
+        self.charged_bytes += max(0, size)
 
     def refund(self, org: Inception, run: Run) -> None:
         """Reverses `charge` for a run that will not be stored."""
@@ -248,6 +354,8 @@ class StorageQuotas:
         org = self._org_of(RecordId(delta.header.leaf))
         if org is None:
             return
+        if bytes_count < 0:  # a body that arrives after its header
+            self._note_growth(org, (delta.header.kind,), -bytes_count)
         released = _counted(delta, bytes_count, is_whole=is_cut)
         self._add(org, delta.header.namespace, released, -1)
         self._unsaved_count += 1
@@ -293,9 +401,9 @@ class StorageQuotas:
             for held in page:
                 org = self._org_of(RecordId(held.delta.header.leaf))
                 if org is not None:
-                    self.charge(org, Alone(held.delta, None))
+                    self._count(org, Alone(held.delta, None), 1)
                 row = held.row
-        self._since_usage = 0
+        self._observed_charged_bytes = self.charged_bytes
 
     def snapshot(self, reader: StoreReader) -> tuple[PutMeta, ...]:
         """The writes for a new checkpoint, if `snapshot_every_count` changes have accumulated.
@@ -330,6 +438,10 @@ class StorageQuotas:
             for namespace, count in spaces.items()
         )
         return PutMeta(name, encode((self._checkpoint_row, counts)))
+
+
+def _is_indexed(kinds: Sequence[int]) -> bool:
+    return any(kind in _INDEXED_KINDS for kind in kinds)
 
 
 def _parse_kept(kept: bytes | None) -> tuple[int, tuple[tuple[Any, ...], ...]]:

@@ -7,7 +7,7 @@ until durable.
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from typing import Final, TypeAlias
 
 from hive.memory.deltas.delta import Delta, Header
@@ -22,6 +22,7 @@ from hive.protocol.events import Effect, IssuersChanged, Reply, RequestId, SignA
 from hive.protocol.gc.record_retention import RecordRetention
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.quota import size_of, size_of_body
+from hive.protocol.limits.space import Space
 from hive.protocol.machine import Token, Verify
 from hive.protocol.persistence.cut_off import CutOffKeeper
 from hive.protocol.ports import (
@@ -50,6 +51,8 @@ from hive.wire.clock import SECOND_US, Hlc, Now
 from hive.wire.ids import DeltaId, Digest, RecordId
 
 OBSERVE_INTERVAL_US: Final = SECOND_US
+OBSERVE_DIVISOR: Final = 32
+"""Charges are estimates, so the store is also measured after this fraction of its capacity."""
 """Time between checks of how full the store is."""
 AWAITED_COUNT_MAX: Final = 4_096
 """Forgets remembered for targets that have not arrived, so that those bodies are not charged."""
@@ -71,8 +74,14 @@ class WriteQueue(Component):
         config: ExpiryConfig,
         leaves: RecordRetention,
         watermarks: WatermarkCheck | None = None,
+        measure_space: Callable[[], Space] = Space,
     ) -> None:
         super().__init__(core)
+        self._measure_space = measure_space
+        self._charges: dict[Token, int] = {}
+        """The bytes that were charged to the quotas for each write in flight."""
+        self._submitted_bytes = 0
+        """`StorageQuotas.charged_bytes` at the latest write."""
         self.expiry = Expiry(core, config, watermarks)
         self.cut_off = CutOffKeeper(core, config, self.expiry)
         self._affected: dict[Token, tuple[DeltaId, ...]] = {}
@@ -114,6 +123,8 @@ class WriteQueue(Component):
         brought = self.leaves.dependencies_of(writes)
         self._changes[token] = self._changed_by(writes)
         self._release(writes, token)
+        self._charges[token] = self.core.quotas.charged_bytes - self._submitted_bytes
+        self._submitted_bytes = self.core.quotas.charged_bytes
         writes += self.core.quotas.removal_writes()
         if any(map(_rewrites_history, writes)):
             writes += invalidate_marks(self.core.reader)
@@ -202,6 +213,7 @@ class WriteQueue(Component):
             self.cut_off.stored(self._affected.pop(token, ()))
             self.leaves.stored(self._added_records.pop(token, ()))
             self._sweeps.pop(token, None)
+            self._charges.pop(token, None)
             done.append((token, self._changes.pop(token, ())))
         self._end_erasing({token: None for token, _ in done})
         return done
@@ -235,6 +247,7 @@ class WriteQueue(Component):
                 None if token == self._truncation_token else self._truncation_token
             )
             self._changes.pop(token, None)
+            self._charges.pop(token, None)
             self._sweeps.pop(token, None)
             self._affected.pop(token, None)
             self.leaves.refused(self._added_records.pop(token, ()))
@@ -253,6 +266,8 @@ class WriteQueue(Component):
 
     def after_commit(self) -> Effects:
         """The writes that follow from those that have just become durable."""
+        if self.core.quotas.unobserved_bytes * OBSERVE_DIVISOR > self.core.quotas.capacity_bytes:
+            self._observe()
         return [*self._store_any(self.cut_off.consequences()), *self.continue_cuts()]
 
     def _store_any(self, writes: tuple[Write, ...]) -> Effects:
@@ -276,8 +291,15 @@ class WriteQueue(Component):
         self._retries += writes
 
     def _observe(self) -> None:
-        reader, quotas = self.core.reader, self.core.quotas
-        quotas.observe(reader.usage(), self.core.trust.org_count)
+        reader = self.core.reader
+        quotas = self.core.quotas
+        quotas.observe(
+            reader.usage(),
+            self.core.trust.org_count,
+            self._measure_space(),
+            reader.last_row(),
+            in_flight_bytes=sum(self._charges.values()),
+        )
         quotas.cut_off_bytes = reader.cut_off_bytes()
 
     def _release(self, writes: Sequence[Write], token: Token) -> None:

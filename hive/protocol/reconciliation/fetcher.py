@@ -270,6 +270,10 @@ class Fetcher:
         """Clears the log's backoff, because deltas that were refused may be accepted now."""
         self._fruitless = {k: v for k, v in self._fruitless.items() if not k.endswith(chain)}
 
+    def reconsider_all(self) -> None:
+        """Clears every backoff."""
+        self._fruitless.clear()
+
     def _suspend_claims(self, peer: PeerId, now_us: MonotonicUs) -> None:
         """Withholds exclusive claims from a peer for a while, because it did not deliver."""
         self._note_fruitless(peer, b"", now_us)

@@ -152,6 +152,7 @@ class Reconciler:
         """Peers with which no session has ended since they connected."""
         self.is_fetching, self.reconsider = self._fetcher.is_fetching, self._fetcher.reconsider
         self.pushed, self.is_asking = self._fetcher.pushed, self._fetcher.is_asking
+        self.reconsider_all = self._fetcher.reconsider_all
         self.is_claimed = self._fetcher.is_claimed
         self.malformed_count = 0
         self.ignored_count = 0

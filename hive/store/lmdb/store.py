@@ -172,6 +172,14 @@ class LmdbStore(LmdbReader):
         """Writes and waits for the disk; raises `StoreFull`, `StoreError` or `StateError`."""
         self._writer.apply(writes)
 
+    def free_disk_bytes(self) -> int:
+        """The free space on the store's volume; unlimited if the file system does not report it."""
+        try:
+            volume = shutil.disk_usage(self.directory)
+        except OSError:
+            return sys.maxsize
+        return volume.free if volume.total else sys.maxsize
+
     def looks_consistent(self) -> bool:
         """A quick check of the index tables; `reindex` makes the full one."""
         with self.view() as (txn, tables):

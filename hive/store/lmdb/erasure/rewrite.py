@@ -46,7 +46,7 @@ from hive.store.lmdb.transaction import WriteTransaction
 
 SCRUBBED_META: Final = "scrubbed"
 SPARE_BYTES: Final = 16 << 20
-"""Disk space that a rewrite leaves for concurrent writes."""
+SPARE_BYTES_MIN: Final = 1 << 20
 CATCH_UP_ROUNDS: Final = 4
 _SWEPT_TABLES: Final = ("receipts", "receipt_ids", "groves")
 _PROGRESS: Final = Struct(">QQ")
@@ -127,9 +127,15 @@ def rewrite(
         raise fault_of(error) from None
 
 
+def spare_bytes(store_bytes: int) -> int:
+    """The disk space that a rewrite leaves for concurrent writes. A small store is copied fast."""
+    return min(SPARE_BYTES, max(SPARE_BYTES_MIN, store_bytes // 2))
+
+
 def _require_space(store: LmdbStore) -> None:
-    needed = store.usage().bytes_used + SPARE_BYTES
-    if shutil.disk_usage(store.directory).free < needed:
+    used = store.usage().bytes_used
+    needed = used + spare_bytes(used)
+    if store.free_disk_bytes() < needed:
         raise DiskFull(
             f"rewriting the store needs {needed >> 20} MiB of free disk space",
             hint="free space, then run `hive compact`",

@@ -1,0 +1,138 @@
+"""Tracks the organisations whose deltas this node refuses because they exceed a share.
+
+A log has no gaps, so one refused delta also blocks the forgets after it. This node therefore
+*scans* the rest of such a log: it requests and verifies the deltas without storing them, and
+ingress applies the forgets among them to the stored targets. The scan remembers its position, and
+continues whenever reconciliation brings the refused delta again.
+
+When the refused delta would fit, the organisation is released and reconciliation fetches its logs.
+Nothing here is saved: after a restart, the next refusal starts a new scan.
+"""
+
+from __future__ import annotations
+
+from dataclasses import field
+from typing import Final, NamedTuple
+
+from hive.lazy_dataclass import dataclass
+from hive.memory.deltas.delta import Header
+from hive.memory.deltas.run import Run
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.limits.quota import StorageQuotas, size_of_run
+from hive.protocol.limits.space import Resource
+from hive.wire.clock import SECOND_US
+from hive.wire.ids import Digest, Inception, PeerId
+
+LOG_COUNT_MAX: Final = 4_096
+"""Per organisation. An evicted log is scanned again after its next refusal."""
+SOURCE_COUNT_MAX: Final = 4
+SCAN_DELTA_COUNT: Final = 1_024
+"""Deltas in one request."""
+SCAN_COUNT_MAX: Final = 16
+"""Requests per organisation in one call of `due_scans`."""
+SCAN_PAUSE_US: Final = 5 * SECOND_US
+"""A scan waits this long for deltas that may still be in transit."""
+
+
+class Scan(NamedTuple):
+    """A range to request from a peer, of the log that `header` belongs to."""
+
+    peer: PeerId
+    header: Header
+    first: int
+    last: int
+
+
+@dataclass(slots=True)
+class _Log:
+    refused: Header
+    scanned_sequence: int
+    """Every delta up to this position has been seen."""
+    scan_at_us: int
+    requested_sequence: int | None = None
+    """The end of the range that was requested last."""
+    sources: list[PeerId] = field(default_factory=list)
+    """The peers that may have later deltas. The last one is asked first."""
+
+    def add_source(self, peer: PeerId) -> None:
+        others = [source for source in self.sources if source != peer]
+        self.sources = [*others, peer][-SOURCE_COUNT_MAX:]
+
+
+class _Org(NamedTuple):
+    """The latest refusal of an organisation's deltas, and its blocked logs."""
+
+    resource: Resource
+    kinds: tuple[int, ...]
+    size: int
+    sender: PeerId
+    logs: BoundedMap[Digest, _Log]
+
+
+class HeldBack:
+    def __init__(self, quotas: StorageQuotas) -> None:
+        self._quotas = quotas
+        self._orgs: dict[Inception, _Org] = {}
+
+    def resources(self) -> dict[Inception, Resource]:
+        """The resource that is short, for each organisation that is held back. Thread-safe."""
+        return {org: held.resource for org, held in self._orgs.copy().items()}
+
+    def refused(self, org: Inception, run: Run, sender: PeerId, now_us: int) -> None:
+        """Records a refusal by the quota check, if a share was the cause."""
+        size = size_of_run(run)
+        resource = self._quotas.short_resource(org, run.kinds, size)
+        if resource is None:
+            return
+        logs = self._orgs[org].logs if org in self._orgs else BoundedMap(LOG_COUNT_MAX)
+        self._orgs[org] = _Org(resource, run.kinds, size, sender, logs)
+        log = logs.get(run.chain) or _Log(run.first, run.last_sequence, now_us + SCAN_PAUSE_US)
+        log.refused = run.first
+        log.scanned_sequence = max(log.scanned_sequence, run.last_sequence)
+        log.add_source(sender)
+        logs.put(run.chain, log)
+
+    def is_blocked(self, org: Inception, chain: Digest, head_sequence: int) -> bool:
+        """Whether the delta after the log's head was refused."""
+        log = self._orgs[org].logs.get(chain) if org in self._orgs else None
+        return log is not None and log.refused.sequence == head_sequence + 1
+
+    def scanned(self, org: Inception, run: Run, sender: PeerId, now_us: int) -> None:
+        """Records a verified run of a blocked log."""
+        log = self._orgs[org].logs.get(run.chain)
+        if log is None or run.last_sequence <= log.scanned_sequence:
+            return
+        log.add_source(sender)
+        if run.first.sequence > log.scanned_sequence + 1:
+            return
+        log.scanned_sequence = run.last_sequence
+        requested = log.requested_sequence
+        is_reply_complete = requested is not None and run.last_sequence >= requested
+        log.scan_at_us = now_us if is_reply_complete else now_us + SCAN_PAUSE_US
+
+    def due_scans(self, now_us: int) -> list[Scan]:
+        """The next requests. A namespace in which nothing could be forgotten needs none."""
+        scans = []
+        for org, held in self._orgs.items():
+            due = [
+                log
+                for _, log in held.logs.items()
+                if log.sources and log.scan_at_us <= now_us
+                if self._quotas.has_data(org, log.refused.namespace)
+            ]
+            due.sort(key=lambda log: log.scan_at_us)
+            for log in due[:SCAN_COUNT_MAX]:
+                log.requested_sequence = log.scanned_sequence + SCAN_DELTA_COUNT
+                log.scan_at_us = now_us + SCAN_PAUSE_US
+                first = log.scanned_sequence + 1
+                scans.append(Scan(log.sources.pop(), log.refused, first, log.requested_sequence))
+        return scans
+
+    def release(self) -> list[PeerId]:
+        """Releases the organisations that have room again. Returns peers that have their deltas."""
+        released = [
+            org
+            for org, held in self._orgs.items()
+            if self._quotas.short_resource(org, held.kinds, held.size) is None
+        ]
+        return [self._orgs.pop(org).sender for org in released]
