@@ -214,6 +214,18 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'hive_quota_held_back{org="bell", resource="disk"}', values: "1+0x60"}
+      - {series: 'hive_quota_held_back{org="cora", resource="disk"}', values: "0+0x60"}
+    alert_rule_test:
+      - alertname: HiveOrganisationHeldBack
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {org: bell, resource: disk, severity: warning}
+            exp_annotations:
+              summary: "bell exceeds its share of the disk, so its new memories are missing here. Add disk space, or raise the limit that `hive doctor` names."
+
+  - interval: 1m
+    input_series:
       - {series: 'hive_roster_nodes{instance="bad", what="active"}', values: "52+0x60"}
       - {series: 'hive_roster_nodes{instance="bad", what="quota"}', values: "64+0x60"}
       - {series: 'hive_roster_nodes{instance="good", what="active"}', values: "51+0x60"}

@@ -63,6 +63,13 @@ groups:
         annotations:
           summary: The organisation uses 80% or more of its node quota. Retire lost nodes, or run `hive org grant`.
 
+      - alert: HiveOrganisationHeldBack
+        expr: hive_quota_held_back > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.org }} exceeds its share of the {{ $labels.resource }}, so its new memories are missing here. Add disk space, or raise the limit that `hive doctor` names."
+
       - alert: HiveForkDetected
         expr: delta(hive_ingress_forks[1h]) > 0
         labels: {severity: critical}

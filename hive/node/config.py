@@ -113,8 +113,8 @@ class NodeConfig:
     quota_org_namespaces_max: int = 131_072
     """Namespaces per organisation; each uses memory on its holders. Typical: 16–262,144."""
     quota_reserved_permille: int = 250
-    """Thousandths of the store reserved in equal shares for all organisations, however much the
-    others write. Half of each share is for forgets. Typical: 100–750."""
+    """Thousandths of the store, the disk and the search index that are reserved in equal shares for
+    all organisations. Half of a share of the store or disk is for forgets. Typical: 100–750."""
     interest: tuple[str, ...] = ()
     """Namespace prefixes to replicate; empty means all that the node may hold. It also replicates
     what its agents write to or query and, as a super-peer, what its cell wants. Narrowing this
@@ -164,8 +164,8 @@ class NodeConfig:
     """A directory with the optional models, absolute or relative to the home. If empty, they are
     downloaded from the Hugging Face hub on first use."""
     search_memory_mib_max: int = 4_096
-    """The estimated memory in MiB at which the embedded search index stops growing. Searches then
-    fail with an error, while writes go on."""
+    """The estimated memory in MiB of the embedded search index. Partners are held back before it is
+    full. If the own organisation alone fills it, searches fail while writes go on."""
     governance_archive: bool = False
     """Keep the whole governance log, and fetch what is missing. Voters and nodes with a
     `postgres_url` always do; the others prune it after `hive upgrade`."""

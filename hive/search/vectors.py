@@ -215,6 +215,11 @@ class VectorIndex:
                 has_encoded = True
         return has_encoded
 
+    @property
+    def row_count(self) -> int:
+        """Rows in all namespaces, forgotten ones included."""
+        return self._places.count
+
     def stored(self) -> Iterator[Columns | EncodedColumns]:
         """The columns of every namespace, without decoding any."""
         return (held.stored for held in self._namespaces.values())
@@ -419,8 +424,23 @@ class VectorIndex:
             if held.stored.count - held.stored.live_count
             > max(FORGOTTEN_MIN, held.stored.live_count)
         ]
+        self._compact(crowded)
+
+    def reclaim(self, divisor: int) -> None:
+        """Compacts the namespaces in which more than one term in `divisor` is forgotten."""
+        crowded = [
+            held
+            for held in self._numbered
+            if held.stored.count > held.stored.live_count
+            if held.columns.lengths[~held.columns.live].sum() * divisor > held.stored.term_count
+        ]
+        self._compact(crowded)
+
+    def _compact(self, crowded: Sequence[_Namespace]) -> None:
         for held in crowded:
-            held.stored, held.graph, held.saved = held.columns.without_forgotten(), None, None
+            held.stored = held.columns.without_forgotten()
+            held.graph = None
+            held.saved = None
         if crowded:
             self._reindex()
 

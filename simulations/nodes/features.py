@@ -46,6 +46,8 @@ class ClientSettings:
     """The script has only slow lines, crashes and bulk writes."""
     captures: bool = False
     """The script captures conversations, shares namespaces and erases people."""
+    floods: bool = False
+    """The script has partners flood a node that has little disk and index memory."""
     unattended_days: int = 0
     """If above 0, the script is `length` absences of organisations, spread over this many days."""
     guests: int = 0
@@ -80,6 +82,8 @@ class ClientSettings:
         others = self.coordinated, self.revocations, self.slow_links, self.unattended_days
         if self.captures and (any(others) or self.without):
             raise ConfigError("captures can be combined only with length")
+        if self.floods and (any(others) or self.without or self.captures):
+            raise ConfigError("floods can be combined only with length")
         drawn = [each for each in FEATURES if each != "reach"]
         if unknown := [each for each in self.without if each not in drawn]:
             hint = f"one of: {', '.join(drawn)}"
@@ -88,7 +92,7 @@ class ClientSettings:
     @property
     def has_every_feature(self) -> bool:
         is_other = self.coordinated or self.unattended_days or self.revocations or self.slow_links
-        return self.length > 0 and not (self.without or self.captures or is_other)
+        return self.length > 0 and not (self.without or self.captures or self.floods or is_other)
 
 
 def pairs_of(features: Iterable[str]) -> list[str]:

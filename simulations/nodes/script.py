@@ -51,6 +51,7 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "project": ("shop", "diary"),
     "prefix": ("acme", "acme/shop", "acme/conversations", "acme/conversations/diary"),
     "role": ("holders", "readers", "owner"),
+    "load": ("lines", "documents", "metadata", "links", "namespaces"),
     "confirm": ("peer", "operator"),
 }
 """The values of each option. The others (`of`, `ttl`, `seconds`, `days`) are numbers.
@@ -87,6 +88,10 @@ VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "partition": ("", ""),
     "settle": ("", ""),
     "line": ("kbit ms", ""),
+    "limit-volume": ("mib", ""),
+    "limit-index": ("mib", ""),
+    "flood": ("load kib", ""),
+    "forget-flood": ("", ""),
     "bulk": ("count bytes", ""),
     "capture": ("project about", ""),
     "share": ("prefix role", ""),

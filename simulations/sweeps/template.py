@@ -166,6 +166,7 @@ COMMENTS: Final[dict[str, str]] = {
     "clients.unattended_days": "If above 0, the nodes instead run this long with no operator, and "
     "length is the number of times that an organisation is away.",
     "clients.guests": "Organisations that join in those days, and then leave or are expelled.",
+    "clients.floods": "If true, partners flood a node that has little disk and index memory.",
     "clients.captures": "If true, the script captures conversations and shares namespaces.",
     "clients.slow_links": "If true, the script has only slow lines, crashes and bulk writes.",
     "clients.coordinated": "If true, the script has only faults, while concurrent workers use a "

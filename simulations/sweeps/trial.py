@@ -39,6 +39,7 @@ from ..fleet.shards import young_only
 from ..fleet.world import FleetWorld
 from ..nodes.captures.generator import draw_capture_script
 from ..nodes.coordination.faults import draw_fault_script
+from ..nodes.floods.generator import draw_flood_script
 from ..nodes.generator import draw_script
 from ..nodes.link_faults import draw_link_script
 from ..nodes.revocations.script import draw_revocation_script
@@ -249,6 +250,7 @@ def case_of(scenario: Scenario, seed: int) -> Case:
         draw = draw_revocation_script if scenario.clients.revocations else draw
         draw = draw_link_script if scenario.clients.slow_links else draw
         draw = draw_capture_script if scenario.clients.captures else draw
+        draw = draw_flood_script if scenario.clients.floods else draw
         script = draw(key, scenario.clients)
         return Case(scenario=scenario, seed=seed, faults=(), deeds=(), script=script)
     scope = fault_scope(scenario, seed)
@@ -697,6 +699,7 @@ def run(
 def _run_whole_nodes(case: Case, on_progress: Progress) -> Outcome:
     from ..nodes.captures.runner import run_captures
     from ..nodes.coordination.workers import run_workers
+    from ..nodes.floods.runner import run_floods
     from ..nodes.revocations.runner import run_revocations
     from ..nodes.runner import run_script  # late, because it loads the API and the indexes
     from ..nodes.slow_links import run_links
@@ -710,6 +713,8 @@ def _run_whole_nodes(case: Case, on_progress: Progress) -> Outcome:
         report = run_revocations(case.seed, script)
     elif case.scenario.clients.captures:
         report = run_captures(case.seed, script)
+    elif case.scenario.clients.floods:
+        report = run_floods(case.seed, script)
     elif case.scenario.clients.slow_links:
         report = run_links(case.seed, script)
     else:

@@ -22,6 +22,7 @@ from hive.node.monitoring import (
 )
 from hive.node.monitoring import status as reports
 from hive.node.monitoring.embedder import embedder_advice, embedder_findings
+from hive.node.monitoring.search import trial_findings
 from hive.node.monitoring.writes import await_first_lease
 from hive.node.presentation.views import View
 from hive.node.reporting.metrics import ARRIVAL_COUNT_MAX
@@ -97,7 +98,9 @@ async def doctor(call: Call) -> View:
     advice = [UPGRADE_ADVICE] if not is_new and call.node.governance.is_ready_to_upgrade() else []
     advice += network_checks.release_advice(call.node)
     advice += partners.advice(call.node) + renewals.advice(call.node, call.now_ms)
+    on_search = await trial_findings(call.node)  # first: it shows whose rows do not fit the index
     found = await trio.to_thread.run_sync(reports.doctor, call.node, writes)
+    found["findings"] += on_search
     found["findings"] += await embedder_findings(call.node)
     found["findings"] += outbox.findings(call.node) + progress.findings(call.node)
     found["findings"] += fleet.findings(call.node)

@@ -20,7 +20,7 @@ from hive.federation.renewal import ends_of
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.monitoring import custody, fleet, partners, progress, renewals
-from hive.node.monitoring.shares import held_back
+from hive.node.monitoring.shares import held_back_flags
 from hive.node.monitoring.writes import default_writes
 from hive.node.node import Node
 from hive.node.reporting.calls import BUCKETS_S, CallStatistics
@@ -227,7 +227,8 @@ def _costs(node: Node) -> Iterator[MetricFamily]:
         "gauge",
         "1 for each organisation that is above its share of a resource that is short.",
         tuple(
-            ((("org", org), ("resource", resource.value)), 1) for org, resource in held_back(node)
+            ((("org", org), ("resource", resource.value)), int(is_held))
+            for (org, resource), is_held in held_back_flags(node).items()
         ),
     )
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import product
 from typing import Final
 
 from hive.node.node import Node
@@ -11,9 +12,9 @@ from hive.trust.records import OrgRecord
 
 SHARES_SHOWN_MAX: Final = 64
 _NAMES: Final = {
-    Resource.STORE: "the store",
-    Resource.DISK: "the disk",
-    Resource.INDEX: "the search index",
+    Resource.STORE: "The store",
+    Resource.DISK: "The disk",
+    Resource.INDEX: "The search index",
 }
 _REMEDIES: Final = {
     Resource.STORE: "Raise `map_mib_max` in config.toml and restart the node",
@@ -33,6 +34,7 @@ def status(node: Node) -> View:
             {
                 "org_name": names.get(share.org, ""),
                 "bytes": share.bytes_count,
+                "index_bytes": node.storage.index_shares.org_bytes[share.org],
                 "logs": share.log_count,
                 "entities": share.entity_count,
             }
@@ -48,7 +50,14 @@ def held_back(node: Node) -> list[tuple[str, Resource]]:
     """The name of each organisation that is held back, with the resource that is short."""
     names = _org_names(node)
     held = set(node.facades.statistics.held_back().items())
+    held |= {(org, Resource.INDEX) for org in node.storage.index_shares.refused - {node.own.org}}
     return sorted((names.get(org, org.hex()), resource) for org, resource in held)
+
+
+def held_back_flags(node: Node) -> dict[tuple[str, Resource], bool]:
+    """For every organisation and resource, whether the pair is in `held_back`."""
+    pairs = product(sorted(_org_names(node).values()), Resource)
+    return dict.fromkeys(pairs, False) | dict.fromkeys(held_back(node), True)
 
 
 def findings(node: Node) -> list[View]:
@@ -57,7 +66,7 @@ def findings(node: Node) -> list[View]:
             "code": "org_held_back",
             "step": 13,
             "severity": "warning",
-            "cause": f"Space in {_NAMES[resource]} is running short, and {name} uses more than its "
+            "cause": f"{_NAMES[resource]} is filling up, and {name} uses more than its "
             "share. Its newer memories are missing on this node; its forgets still apply.",
             "remedy": f"{_REMEDIES[resource]}, or ask {name} to forget some of its older "
             "memories. The missing ones arrive as soon as there is room.",

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from hive.node.runtime.queries.questions import Questions
     from hive.node.storage.row_epochs import RowEpochs
     from hive.node.storage.space import SpaceMeter
+    from hive.search.shares import IndexShares
 
 
 class StorageServices:
@@ -21,6 +22,7 @@ class StorageServices:
 
     row_epochs: RowEpochs
     space: SpaceMeter
+    index_shares: IndexShares
     scrubber: Scrubber
     eraser: Eraser
     embedding: Embedding

@@ -8,16 +8,24 @@ count as being of the same size. A store can therefore grow to about a quarter o
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
+from hive.errors import HiveError
+from hive.node.config import MIB
 from hive.node.home import Home
 from hive.protocol.limits.space import IndexUsage, Space
 from hive.store.lmdb.erasure.rewrite import spare_bytes
 from hive.store.lmdb.store import LmdbStore
 
+if TYPE_CHECKING:
+    from hive.node.node import Node
+
+GRAPH_DIVISOR: Final = 16
+"""The graph is normally built on first use. A store above this fraction of its capacity builds it
+at once, because its size must be known before the volume runs short."""
 DISK_BYTES_PER_BYTE: Final = 4
 """The store, the indexes, and a copy of each."""
 FILES_PER_MEASUREMENT: Final = 64
@@ -30,11 +38,17 @@ class SpaceMeter:
         self._store = store
         self._search_file_bytes = 0
         self._measurements_until_listing = 0
-        self.index_usage: Callable[[], IndexUsage | None] = lambda: None
+        self._node: Node | None = None
+        self._has_opened_graph = False
+
+    def start(self, node: Node) -> None:
+        """Includes the progress of the indexes, which only an online node keeps up to date."""
+        self._node = node
 
     def measure(self) -> Space:
         """Runs on the event loop, about once a second."""
-        index = self.index_usage()
+        index = self._index_usage()
+        graph_row = self._node.graph.row if self._node else 0
         store_bytes = self._store.usage().bytes_used
         graph_bytes = sum(_file_sizes(self._home.graph))
         search_bytes = self._measure_search_files()
@@ -44,7 +58,19 @@ class SpaceMeter:
         available = self._store.free_disk_bytes() + store_bytes + graph_bytes + search_bytes
         available -= 2 * excess_bytes
         available -= spare_bytes(available // DISK_BYTES_PER_BYTE)
-        return Space(max(0, available // DISK_BYTES_PER_BYTE), index)
+        capacity = max(0, available // DISK_BYTES_PER_BYTE)
+        if self._node and not self._has_opened_graph and store_bytes * GRAPH_DIVISOR > capacity:
+            self._has_opened_graph = True
+            self._node.nursery.start_soon(_open_graph, self._node)
+        return Space(capacity, index, graph_row)
+
+    def _index_usage(self) -> IndexUsage | None:
+        node = self._node
+        if node is None or not node.indexer.is_local:
+            return None
+        row = node.indexer.followed_row or 0  # first, so that the sizes include this row
+        bytes_max = node.settings.search_memory_mib_max * MIB
+        return IndexUsage(bytes_max, node.storage.index_shares.org_bytes, row)
 
     def _measure_search_files(self) -> int:
         self._measurements_until_listing -= 1
@@ -53,6 +79,13 @@ class SpaceMeter:
             self._search_file_bytes = sum(sizes)
             self._measurements_until_listing = len(sizes) // FILES_PER_MEASUREMENT
         return self._search_file_bytes
+
+
+async def _open_graph(node: Node) -> None:
+    try:
+        await node.graph.read(lambda index: None)
+    except HiveError as error:
+        node.log.write("error", "graph_index_failed", reason=str(error), hint=error.hint)
 
 
 def _file_sizes(folder: Path) -> Iterator[int]:

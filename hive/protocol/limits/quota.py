@@ -27,9 +27,10 @@ from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.run import Alone, Run
 from hive.protocol.limits.space import (
+    GRAPH_BYTES_PER_BYTE,
     INDEX_BYTES_PER_BYTE,
     UNLIMITED,
-    IndexForecast,
+    Forecast,
     Resource,
     Space,
 )
@@ -139,7 +140,8 @@ class StorageQuotas:
         self._usage = Usage(0, 1)
         self._org_count = 1
         self._space = UNLIMITED
-        self._forecast = IndexForecast()
+        self._index_forecast = Forecast(INDEX_BYTES_PER_BYTE)
+        self._graph_forecast = Forecast(GRAPH_BYTES_PER_BYTE)
         self.charged_bytes = 0
         """The sum of all charges since the start. Refunds do not lower it."""
         self._observed_charged_bytes = 0
@@ -225,13 +227,13 @@ class StorageQuotas:
         return None
 
     def _exceeds_index_share(self, org: Inception, size: int) -> bool:
-        index = self._space.index
+        if (index := self._space.index) is None:
+            return False
         needed = INDEX_BYTES_PER_BYTE * size
-        return (
-            index is not None
-            and self._forecast.total_bytes + needed > self._unreserved(index.bytes_max)
-            and self._forecast.bytes_of(org) + needed > self.guaranteed_index_bytes
-        )
+        used = sum(index.org_bytes.values()) + self._index_forecast.total_bytes
+        taken = index.org_bytes.get(org, 0) + self._index_forecast.bytes_of(org)
+        is_short = used + needed > self._unreserved(index.bytes_max)
+        return is_short and taken + needed > self.guaranteed_index_bytes
 
     def _taken(self, org: Inception, *, is_forget: bool) -> int:
         taken = self._totals.get(org, Count()).taken_by(is_forget=is_forget)
@@ -251,16 +253,19 @@ class StorageQuotas:
     def _unreserved(self, capacity: int) -> int:
         return capacity * (FULL - self._config.reserved_permille) // FULL
 
-    def _reserved_per_org(self, capacity: int) -> int:
+    def reserved_per_org(self, capacity: int) -> int:
+        """What is reserved for one organisation, of a resource of this size."""
         return capacity * self._config.reserved_permille // FULL // self._org_count
 
     def _share_of(self, capacity: int) -> int:
-        return capacity if self._org_count < 2 else self._reserved_per_org(capacity) // 2
+        return capacity if self._org_count < 2 else self.reserved_per_org(capacity) // 2
 
     @property
     def capacity_bytes(self) -> int:
         """The size that the store can reach, within its limit and on its volume."""
-        return min(self._usage.bytes_max, self._space.disk_capacity_bytes)
+        # The volume holds the graph twice, and four bytes for each byte of capacity.
+        on_disk = self._space.disk_capacity_bytes - self._graph_forecast.total_bytes // 2
+        return min(self._usage.bytes_max, max(0, on_disk))
 
     @property
     def guaranteed_bytes(self) -> int:
@@ -270,7 +275,7 @@ class StorageQuotas:
     @property
     def guaranteed_index_bytes(self) -> int:
         """The index memory that every organisation can always use; 0 without an embedded index."""
-        return self._reserved_per_org(self._space.index.bytes_max) if self._space.index else 0
+        return self.reserved_per_org(self._space.index.bytes_max) if self._space.index else 0
 
     @property
     def unobserved_bytes(self) -> int:
@@ -305,7 +310,8 @@ class StorageQuotas:
         if space.index is not None:
             if self._space.index is None:
                 self._start_forecast()
-            self._forecast.observe(space.index, last_row, is_writing=in_flight_bytes > 0)
+            self._index_forecast.observe(space.index.row, last_row, is_writing=in_flight_bytes > 0)
+        self._graph_forecast.observe(space.graph_row, last_row, is_writing=in_flight_bytes > 0)
         self._usage = usage
         self._space = space
         self._org_count = max(1, org_count)
@@ -313,9 +319,9 @@ class StorageQuotas:
 
     def _start_forecast(self) -> None:
         """After a start, the whole store counts as unindexed until the index has caught up."""
-        self._forecast = IndexForecast()
+        self._index_forecast = Forecast(INDEX_BYTES_PER_BYTE)
         for org, count in self._totals.items():
-            self._forecast.charge(org, count.taken_by(is_forget=False))
+            self._index_forecast.charge(org, count.taken_by(is_forget=False))
 
     def charge(self, org: Inception, run: Run) -> None:
         """Charges for an admitted run."""
@@ -325,7 +331,9 @@ class StorageQuotas:
     def _note_growth(self, org: Inception, kinds: Sequence[int], size: int) -> None:
         self.charged_bytes += size
         if _is_indexed(kinds):
-            self._forecast.charge(org, size)
+            self._index_forecast.charge(org, size)
+        if Kind.LINK in kinds or Kind.ENTITY in kinds:
+            self._graph_forecast.charge(org, size)
 
     def charge_record(self, org: Inception, bytes_count: int, count: int = 1) -> None:
         """Charges for `count` stored trust records with `bytes_count` bytes in total."""

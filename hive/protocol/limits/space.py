@@ -7,8 +7,11 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-INDEX_BYTES_PER_BYTE: Final = 2
-"""The estimated index memory for each stored byte that is not indexed yet. Prose needs less."""
+INDEX_BYTES_PER_BYTE: Final = 6
+"""The estimated index memory for each stored byte that is not indexed yet. Prose needs under 2,
+and a text of single letters about 5."""
+GRAPH_BYTES_PER_BYTE: Final = 6
+"""The same for a link in the graph's files, which have an entry for each word of its names."""
 
 
 class Resource(StrEnum):
@@ -31,41 +34,42 @@ class Space(NamedTuple):
     """The largest store for which the volume also has room for the indexes and an erasure pass."""
     index: IndexUsage | None = None
     """None if the node does not maintain an embedded index."""
+    graph_row: int = sys.maxsize
+    """The measured files of the graph have every row up to this one."""
 
 
 UNLIMITED: Final = Space()
 
 
-class IndexForecast:
-    """Estimates each organisation's use of the index once it has caught up with the store.
+class Forecast:
+    """Estimates what an index will need for the rows that it has not added yet.
 
-    Replication is faster than indexing, so the measured use alone would admit too much. Charges
+    Replication is faster than indexing, so the measured size alone would admit too much. Charges
     are counted in two generations. The older one is dropped when the index has passed its rows.
     """
 
-    def __init__(self) -> None:
-        self._measured: Mapping[bytes, int] = {}
+    def __init__(self, bytes_per_byte: int) -> None:
+        self._bytes_per_byte = bytes_per_byte
         self._older: dict[bytes, int] = {}
         self._older_last_row: int | None = None
+        """None until the rows of the older generation are committed."""
         self._newer: dict[bytes, int] = {}
         self.total_bytes = 0
 
     def bytes_of(self, org: bytes) -> int:
-        return self._measured.get(org, 0) + self._older.get(org, 0) + self._newer.get(org, 0)
+        return self._older.get(org, 0) + self._newer.get(org, 0)
 
     def charge(self, org: bytes, stored_bytes: int) -> None:
-        size = INDEX_BYTES_PER_BYTE * stored_bytes
+        size = self._bytes_per_byte * stored_bytes
         self._newer[org] = self._newer.get(org, 0) + size
         self.total_bytes += size
 
-    def observe(self, index: IndexUsage, last_row: int, *, is_writing: bool) -> None:
+    def observe(self, indexed_row: int, last_row: int, *, is_writing: bool) -> None:
         """With `is_writing`, the latest charges are for rows after `last_row`."""
         if self._older_last_row is None:
             self._older_last_row = last_row
-        if index.row >= self._older_last_row:
-            self._older = self._newer if is_writing or index.row < last_row else {}
+        if indexed_row >= self._older_last_row:
+            self._older = self._newer if is_writing or indexed_row < last_row else {}
             self._older_last_row = None if is_writing else last_row
             self._newer = {}
-        self._measured = index.org_bytes
-        parts = (self._measured, self._older, self._newer)
-        self.total_bytes = sum(sum(part.values()) for part in parts)
+            self.total_bytes = sum(self._older.values())

@@ -63,6 +63,7 @@ PROMISES: Final[dict[str, str]] = {
     "P17": "only a deliberate erasure destroys text",
     "P18": "every answered read of an audited namespace is in the read log",
     "P19": "an organisation uses its private namespaces whoever else is away",
+    "P20": "what another organisation writes never makes a private read or write fail",
     "G1": "the governance log is linearizable, and recovers when the faults end",
     "G2": "garbage is collected without losing or reviving data, and no lifetime cap is reached",
     "M1": "a live, reachable node is not declared dead",

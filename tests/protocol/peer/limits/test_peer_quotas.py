@@ -6,12 +6,14 @@ from dataclasses import replace
 
 import pytest
 
+from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import State
 from hive.memory.deltas.run import alone as run_alone
 from hive.protocol.commands import Authored, Declined
 from hive.protocol.config import PeerConfig
 from hive.protocol.events import RefusedNews
 from hive.protocol.limits.quota import QuotaConfig, StorageQuotas, size_of
+from hive.protocol.limits.space import Resource, Space
 from hive.protocol.messages import Deltas, Records
 from hive.protocol.ports import Usage
 from hive.store.memory_store import MemoryStore, MemoryStoreConfig
@@ -86,6 +88,58 @@ def test_a_filling_store_refuses_only_the_organisation_above_its_share() -> None
         shares.charge(bell, run)
     assert shares.totals()[1][1].bytes_count >= shares.guaranteed_bytes - 1_000
     assert shares.guaranteed_bytes == 6_250, "forgets have a share of the same size"
+
+
+def test_the_own_organisation_may_use_what_the_others_are_not_guaranteed() -> None:
+    own = Inception(b"a" * 32)
+    partner = Inception(b"b" * 32)
+    quotas = StorageQuotas(QuotaConfig(), lambda leaf: None, own)
+    quotas.observe(Usage(76_000, 100_000), 2)
+    assert quotas.short_resource(partner, [Kind.MEMORY], 10_000) is Resource.STORE
+    assert quotas.short_resource(own, [Kind.MEMORY], 10_000) is None
+    assert quotas.short_resource(own, [Kind.MEMORY], 12_000) is Resource.STORE
+    quotas.observe(Usage(76_000, 10**9), 2, Space(disk_capacity_bytes=100_000))
+    assert quotas.short_resource(partner, [Kind.MEMORY], 10_000) is Resource.DISK
+    assert quotas.short_resource(own, [Kind.MEMORY], 50_000) is None
+
+
+@pytest.mark.parametrize("fault", [None, "signature", "epochs", "revoked", "organisation"])
+def test_only_a_valid_forget_applies_from_a_log_that_is_held_back(fault: str | None) -> None:
+    federation = found("acme", "bell", "corp", threshold=1)
+    world, node = observer(federation)
+    node.peer.write_queue._measure_space = lambda: Space(disk_capacity_bytes=100_000)
+    world.run(2)
+    writers = []
+    for name in ("acme", "corp"):
+        org = federation.orgs[name]
+        agent = org.agent("ann", not_before_ms=AT_MS - HOUR_MS)
+        writer = org.node(f"{name}-1", EU, AT_MS - HOUR_MS)
+        tell(world, node, [Records((agent.to_bytes(), writer.to_bytes()))])
+        author = pen(federation, agent, writer)
+        texts = (f"{number:04}".ljust(8_000, "x") for number in range(14))
+        deltas = log(author, *texts, namespace=COMMONS)
+        tell(world, node, [Deltas((delta.to_bytes(),)) for delta in deltas])
+        assert not node.store.has(deltas[-1].id)
+        writers.append((agent, author, deltas))
+
+    target = writers[0][2][0]
+    agent, author, deltas = writers[fault == "organisation"]
+    changes = {"epochs": (1, 2)} if fault == "epochs" else {}
+    forget = author.forget(
+        target.id,
+        after=deltas[-1],
+        admitted_at_ms=AT_MS,
+        namespace=COMMONS,
+        receipt_changes=changes,
+    )
+    if fault == "signature":
+        forget = replace(forget, proof=replace(forget.proof, signature=bytes(64)))
+    if fault == "revoked":
+        sealed = log(author, "one", "two", after=deltas[-1], namespace=COMMONS)[-1]
+        tell(world, node, [Records((revoked(federation.orgs["acme"], agent, sealed).to_bytes(),))])
+    tell(world, node, [Deltas((forget.to_bytes(),))])
+    assert node.store.delta(target.id).state is (State.LIVE if fault else State.FORGOTTEN)
+    assert len(node.store.forgets_of(target.id)) == (0 if fault else 1)
 
 
 def test_an_organisation_alone_has_the_whole_store() -> None:

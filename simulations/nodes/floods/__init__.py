@@ -1,0 +1,1 @@
+"""Partners that flood a whole node with a small volume and a small search index."""

@@ -1,0 +1,163 @@
+"""Shares of the disk and the search index, on whole nodes with simulated volumes."""
+
+import shutil
+
+import pytest
+
+from hive.node.config import MIB
+from hive.node.monitoring.prometheus import exposition
+from simulations.nodes import operators
+from simulations.nodes.floods.loads import FLOODED, flood_calls, resize_volume, restart_with
+
+pytestmark = pytest.mark.integration
+
+ACME = "acme-1"
+BELL = "bell-1"
+CORA = "cora-1"
+PRIVATE = "acme/notes"
+
+
+async def flood(world, load, size_kib, node=BELL):
+    ids = []
+    for operation, arguments in flood_calls(load, size_kib, seed=1):
+        ids += (await world.call(node, operation, **arguments))["ids"]
+    await world.advance(3)
+    return ids
+
+
+async def until(world, condition, seconds=30):
+    for _ in range(seconds):
+        if condition():
+            return
+        await world.advance(1)
+    assert condition()
+
+
+def has_text(world, id, node=ACME):
+    held = world.node(node).store.delta(bytes.fromhex(id))
+    return bool(held and held.delta.body)
+
+
+async def held_back(world, node=ACME):
+    store = (await world.call(node, "status"))["store"]
+    return [(held["org_name"], held["resource"]) for held in store["held_back"]]
+
+
+async def findings(world):
+    return {found["code"]: found for found in (await world.call(ACME, "doctor"))["findings"]}
+
+
+async def use_private_memory(world, node=ACME):
+    note = await world.call(node, "remember", text="Valve nine sticks", namespace=PRIVATE)
+    for scope in ({"prefix": "acme"}, {}):
+        hits = (await world.call(node, "recall", text="valve nine", **scope))["hits"]
+        assert hits[0]["id"] == note["id"]
+    await world.call(node, "forget", ids=[note["id"]])
+    await world.call(node, "compact")
+    assert world.files_containing(node, "Valve nine") == []
+
+
+def test_a_partner_cannot_fill_the_disk_and_resumes_when_it_grows(in_world):
+    @in_world
+    async def _(world):
+        await resize_volume(world, ACME, 8)
+        ids = await flood(world, "metadata", 2_000)
+        assert await held_back(world) == [("bell", "disk")]
+        assert 'hive_quota_held_back{org="bell",resource="disk"} 1' in exposition(world.node(ACME))
+        store = (await world.call(ACME, "status"))["store"]
+        assert (
+            0 < store["guaranteed_bytes"] < store["bytes_used"] < store["capacity_bytes"] < 2 * MIB
+        )
+        await use_private_memory(world)
+
+        small = await world.call(CORA, "remember", text="Hello", namespace=FLOODED)
+        await until(world, lambda: has_text(world, small["id"]))
+        await world.call(CORA, "forget", ids=[small["id"]])
+        await until(world, lambda: not has_text(world, small["id"]))
+        await world.revoke_node("acme-2")
+
+        finding = (await findings(world))["org_held_back"]
+        assert "bell" in finding["detail"]
+        assert "enlarge" in finding["remedy"]
+        assert not has_text(world, ids[-1])
+        await resize_volume(world, ACME, 64)
+        await until(world, lambda: has_text(world, ids[-1]))
+        assert "org_held_back" not in await findings(world)
+
+
+def test_a_held_back_partners_forgets_apply_also_after_an_outage(in_world):
+    @in_world
+    async def _(world):
+        await resize_volume(world, ACME, 6)
+        ids = await flood(world, "metadata", 2_000)
+        assert all(has_text(world, id) for id in ids[:2])
+        await world.call(BELL, "forget", ids=ids[:1])
+        await until(world, lambda: not has_text(world, ids[0]), seconds=2)
+
+        await world.crash(ACME)
+        await world.call(BELL, "forget", ids=ids[1:2])
+        await world.advance(5)
+        await world.restart(ACME)
+        await until(world, lambda: not has_text(world, ids[1]), seconds=60)
+        assert not has_text(world, ids[-1])
+        assert "inconsistent" not in await findings(world)
+
+        await world.call(BELL, "forget", ids=ids[2:-1])  # the remedy that needs no more space
+        await until(world, lambda: has_text(world, ids[-1]))
+        await world.settle()
+
+
+@pytest.mark.parametrize("remedy", ["search_memory_mib_max", "forget"])
+def test_a_partner_cannot_fill_the_index_and_each_remedy_works(in_world, remedy):
+    @in_world
+    async def _(world):
+        await restart_with(world, ACME, search_memory_mib_max=1)
+        await world.settle()
+        ids = await flood(world, "documents", 1_200)
+        await world.advance(10)
+        assert await held_back(world) == [("bell", "index")]
+        assert 0 < world.node(ACME).indexer.size_bytes < MIB
+        await use_private_memory(world)
+        found = await findings(world)
+        assert "search_failing" not in found
+        assert remedy in found["org_held_back"]["remedy"]
+
+        if remedy == "forget":
+            await world.call(BELL, "forget", ids=ids[:-5])
+        else:
+            await restart_with(world, ACME, search_memory_mib_max=8)
+        await until(world, lambda: has_text(world, ids[-1]))
+        listed = await world.call(ACME, "list", prefix=FLOODED, count=1)
+        assert listed["memories"][0]["id"] == ids[-1]
+        assert await held_back(world) == []
+
+
+def test_a_new_node_with_a_small_volume_finishes_its_first_catch_up(in_world):
+    @in_world
+    async def _(world):
+        await flood(world, "metadata", 2_000)
+        await flood(world, "links", 1_500, node=CORA)
+        note = await world.call(ACME, "remember", text="Gate code", namespace=PRIVATE)
+        newcomer = world.add("acme-3")
+        await resize_volume(world, "acme-3", 6)
+        await operators.enrol_node(world.machines[ACME], newcomer)
+        catch_up = world.node("acme-3").networking.first_catch_up
+        await until(world, lambda: not catch_up.is_pending(), seconds=120)
+        assert has_text(world, note["id"], "acme-3")
+        assert await held_back(world, "acme-3") == [("bell", "disk"), ("cora", "disk")]
+        await use_private_memory(world, "acme-3")
+
+
+def test_an_index_that_cannot_be_opened_is_a_finding(in_world):
+    @in_world
+    async def _(world):
+        folder = world.machines[ACME].home.recall
+        await world.stop(ACME)
+        shutil.rmtree(folder, ignore_errors=True)
+        folder.touch()
+        await world.restart(ACME)
+        assert str(folder) in (await findings(world))["search_failing"]["remedy"]
+        await world.stop(ACME)
+        folder.unlink()
+        await world.restart(ACME)
+        assert "search_failing" not in await findings(world)
