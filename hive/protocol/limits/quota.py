@@ -48,6 +48,8 @@ FULL: Final = 1_000
 _COUNTS_PER_DELTA: Final = 32
 """A checkpoint writes every count, so it becomes rarer as namespaces grow in number. Writing a
 count takes about a hundredth of the time that a start needs to recount one later delta."""
+_OBSERVE_DIVISOR: Final = 32
+"""Charges are estimates, so the store is measured again after this fraction of its capacity."""
 _PAGE: Final = 256
 _NUMBER: Final = Integer(0, 2**63)
 _KEPT: Final = Fields(
@@ -282,6 +284,11 @@ class StorageQuotas:
         """The charges that the last measurement of the store does not include."""
         return self.charged_bytes - self._observed_charged_bytes
 
+    def is_outdated(self, org_count: int) -> bool:
+        """Whether `observe` should not wait for its next regular call."""
+        has_grown = self.unobserved_bytes * _OBSERVE_DIVISOR > self.capacity_bytes
+        return has_grown or org_count > self._org_count
+
     def has_data(self, org: Inception, namespace: str) -> bool:
         return namespace in self._counts.get(org, ())
 
@@ -318,10 +325,13 @@ class StorageQuotas:
         self._observed_charged_bytes = self.charged_bytes - in_flight_bytes
 
     def _start_forecast(self) -> None:
-        """After a start, the whole store counts as unindexed until the index has caught up."""
+        """After a start, the whole store counts as unindexed until the index has caught up.
+
+        Most of it usually is indexed, so it counts at the rate for prose, a third of the highest.
+        """
         self._index_forecast = Forecast(INDEX_BYTES_PER_BYTE)
         for org, count in self._totals.items():
-            self._index_forecast.charge(org, count.taken_by(is_forget=False))
+            self._index_forecast.charge(org, count.taken_by(is_forget=False) // 3)
 
     def charge(self, org: Inception, run: Run) -> None:
         """Charges for an admitted run."""

@@ -51,8 +51,6 @@ from hive.wire.clock import SECOND_US, Hlc, Now
 from hive.wire.ids import DeltaId, Digest, RecordId
 
 OBSERVE_INTERVAL_US: Final = SECOND_US
-OBSERVE_DIVISOR: Final = 32
-"""Charges are estimates, so the store is also measured after this fraction of its capacity."""
 """Time between checks of how full the store is."""
 AWAITED_COUNT_MAX: Final = 4_096
 """Forgets remembered for targets that have not arrived, so that those bodies are not charged."""
@@ -266,8 +264,8 @@ class WriteQueue(Component):
 
     def after_commit(self) -> Effects:
         """The writes that follow from those that have just become durable."""
-        if self.core.quotas.unobserved_bytes * OBSERVE_DIVISOR > self.core.quotas.capacity_bytes:
-            self._observe()
+        if self.core.quotas.is_outdated(self.core.trust.org_count):
+            self.observe_usage()
         return [*self._store_any(self.cut_off.consequences()), *self.continue_cuts()]
 
     def _store_any(self, writes: tuple[Write, ...]) -> Effects:
@@ -284,13 +282,14 @@ class WriteQueue(Component):
             REGIONS_META
         ) is None:
             self._retries.append(self.core.access.rules.signed_regions_write())
-        self._observe()
+        self.observe_usage()
 
     def retry_later(self, writes: Iterable[Write]) -> None:
         """Queues writes to be stored on the next tick."""
         self._retries += writes
 
-    def _observe(self) -> None:
+    def observe_usage(self) -> None:
+        """Measures the store, the volume and the indexes for the quotas."""
         reader = self.core.reader
         quotas = self.core.quotas
         quotas.observe(
@@ -404,7 +403,7 @@ class WriteQueue(Component):
             effects.append(self.store(token, ended))
         if now.monotonic_us >= self._observe_at:
             self._observe_at = now.monotonic_us + OBSERVE_INTERVAL_US
-            self._observe()
+            self.observe_usage()
             if not self._changes and (notes := self._quota_checkpoint()):
                 effects.append(self.store(self.core.tokens.fresh(), notes))
         return effects
