@@ -107,7 +107,9 @@ def test_a_held_back_partners_forgets_apply_also_after_an_outage(in_world):
         await world.settle()
 
 
-@pytest.mark.parametrize("remedy", ["search_memory_mib_max", "forget"])
+@pytest.mark.parametrize(
+    "remedy", ["search_memory_mib_max", pytest.param("forget", marks=pytest.mark.release)]
+)
 def test_a_partner_cannot_fill_the_index_and_each_remedy_works(in_world, remedy):
     @in_world
     async def _(world):
@@ -129,9 +131,11 @@ def test_a_partner_cannot_fill_the_index_and_each_remedy_works(in_world, remedy)
         await until(world, lambda: has_text(world, ids[-1]))
         listed = await world.call(ACME, "list", prefix=FLOODED, count=1)
         assert listed["memories"][0]["id"] == ids[-1]
+        await world.advance(2)
         assert await held_back(world) == []
 
 
+@pytest.mark.release
 def test_a_new_node_with_a_small_volume_finishes_its_first_catch_up(in_world):
     @in_world
     async def _(world):

@@ -5,12 +5,13 @@ A log has no gaps, so one refused delta also blocks the forgets after it. This n
 ingress applies the forgets among them to the stored targets. The scan remembers its position, and
 continues whenever reconciliation brings the refused delta again.
 
-When the refused delta would fit, the organisation is released and reconciliation fetches its logs.
+When the refused delta fits, the organisation is released and reconciliation fetches its logs.
 Nothing here is saved: after a restart, the next refusal starts a new scan.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import field
 from typing import Final, NamedTuple
 
@@ -21,7 +22,7 @@ from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.quota import StorageQuotas, size_of_run
 from hive.protocol.limits.space import Resource
 from hive.wire.clock import SECOND_US
-from hive.wire.ids import Digest, Inception, PeerId
+from hive.wire.ids import DeltaId, Digest, Inception, PeerId
 
 LOG_COUNT_MAX: Final = 4_096
 """Per organisation. An evicted log is scanned again after its next refusal."""
@@ -63,6 +64,7 @@ class _Org(NamedTuple):
     """The latest refusal of an organisation's deltas, and its blocked logs."""
 
     resource: Resource
+    delta: DeltaId
     kinds: tuple[int, ...]
     size: int
     sender: PeerId
@@ -85,7 +87,7 @@ class HeldBack:
         if resource is None:
             return
         logs = self._orgs[org].logs if org in self._orgs else BoundedMap(LOG_COUNT_MAX)
-        self._orgs[org] = _Org(resource, run.kinds, size, sender, logs)
+        self._orgs[org] = _Org(resource, run.ids[0], run.kinds, size, sender, logs)
         log = logs.get(run.chain) or _Log(run.first, run.last_sequence, now_us + SCAN_PAUSE_US)
         log.refused = run.first
         log.scanned_sequence = max(log.scanned_sequence, run.last_sequence)
@@ -128,11 +130,12 @@ class HeldBack:
                 scans.append(Scan(log.sources.pop(), log.refused, first, log.requested_sequence))
         return scans
 
-    def release(self) -> list[PeerId]:
+    def release(self, is_stored: Callable[[DeltaId], bool]) -> list[PeerId]:
         """Releases the organisations that have room again. Returns peers that have their deltas."""
         released = [
             org
             for org, held in self._orgs.items()
-            if self._quotas.short_resource(org, held.kinds, held.size) is None
+            if is_stored(held.delta)
+            or self._quotas.short_resource(org, held.kinds, held.size) is None
         ]
         return [self._orgs.pop(org).sender for org in released]
