@@ -226,6 +226,7 @@ def import_(
     An ai-memory or MCP memory export is imported with its memories, as by `hive import`.
     """
     from hive.importers.links import BATCH_COUNT, FILE_BYTES_MAX, LinkFile, MemoryExport
+    from hive.importers.patience import with_patience
     from hive.importers.writing import require_admissible, screen
 
     from ..common.progress import bar
@@ -259,13 +260,14 @@ def import_(
             bar("Importing links", count) as advance,
             reporting_progress(lambda: f"{written:,} links were imported" if written else ""),
         ):
+            caller = with_patience(client, session.say)
             links = (each.values() for batch in source.batches() for each in batch)
             placed = ((f"link {at}", each) for at, each in enumerate(links, 1))
             session.warn({"warnings": screen(client.call("destination", **where), placed)})
             if count > BATCH_COUNT:
-                require_admissible(client, where, source)
+                require_admissible(caller, where, source)
             for batch in source.batches():
-                written += client.call("link_many", links=batch, **where)["written"]
+                written += caller.call("link_many", links=batch, **where)["written"]
                 advance(len(batch))
     _report_import(session, count, written, dry_run, ignored, source.fault_count)
 
@@ -275,6 +277,7 @@ def _import_export(
 ) -> None:
     from hive.importers.files import read
     from hive.importers.marks import Marks, marks_file
+    from hive.importers.patience import with_patience
     from hive.importers.writing import Importer
 
     document = read(file, file.name, encoding)
@@ -283,7 +286,7 @@ def _import_export(
         _report_import(session, count, 0, dry_run)
         return
     with session.client() as client, Marks(marks_file(session.home)) as marks:
-        importer = Importer(client, marks, [document], **where)
+        importer = Importer(with_patience(client, session.say), marks, [document], **where)
         with reporting_progress(importer.progress):
             report = importer.run()
     session.warn({"warnings": report.warnings})

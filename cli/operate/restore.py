@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
@@ -20,7 +19,6 @@ from ..common.partial_writes import rolled_back
 from ..common.session import Session
 
 if TYPE_CHECKING:
-    from hive.protocol.ports import StoreReader
     from hive.store.lmdb.store import LmdbStore
 
 
@@ -68,24 +66,12 @@ def restore(
 def _allow_reimport(marks_file: Path, backup: Path, newer: LmdbStore | None, fresh: Path) -> None:
     """Lets memories that the backup lacks be imported again, except those that the replaced store
     has forgotten."""
+    from hive.importers.restoring import allow_reimport
     from hive.store.lmdb.store import LmdbStore
 
     if not marks_file.exists():
         return
     with Marks(marks_file) as marks, LmdbStore(fresh) as restored:
-        held = marks.taken if newer is None else marks.taken.intersection(_memories(newer, marks))
-        marks.doubt(held.difference(_memories(restored, marks)))
+        allow_reimport(marks, newer, restored)
         if (backed_up := backup / marks_file.name).exists():
             marks.note_restore(backed_up.read_bytes())
-
-
-def _memories(reader: StoreReader, marks: Marks) -> Iterator[str]:
-    """Yields the import history's mark (content digest) for each memory in a store."""
-    from hive.importers.model import destination
-    from hive.importers.writing import marks_of_body
-    from hive.node.presentation.views import body_of, log_of
-
-    for head in (head for name in reader.namespaces() for head in reader.heads(name)):
-        where = marks.name_of(destination(head.namespace, head.author.hex()))
-        for held in log_of(reader, head):
-            yield from marks_of_body(where, body_of(held.delta))

@@ -9,12 +9,13 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from itertools import groupby, pairwise
 from typing import Any, Final
+from unicodedata import normalize
 
 import yaml
 from markdown_it import MarkdownIt
 
 from hive.errors import ConfigError
-from hive.importers.model import Document, located
+from hive.importers.model import HEADING_SEPARATOR, Document, located
 from hive.importers.text import lines_of, pieces
 from hive.importers.values import tags_of
 from hive.memory.deltas.metadata import DEPTH_MAX, METADATA_BYTES_MAX
@@ -37,11 +38,23 @@ def read(document: Document, text: str) -> None:
     end, matter = _front_matter(lines)
     values = _fields(document, matter or {})
     parts = list(_parts([""] * end + lines[end:]))
-    if end and (matter is None or not parts):
-        parts.insert(0, (2, "", "\n".join(lines[1 : end - 1]).strip()))
-    elif values["metadata"]:
-        parts.append((2, f"{document.path.stem}\n\n", _properties(values["metadata"])))
+    is_text = bool(end) and (matter is None or not parts)
+    if is_text:
+        _add_front_matter(document, "", "\n".join(lines[1 : end - 1]).strip(), values)
     _add_parts(document, parts, values)
+    if values["metadata"] and not is_text:
+        heading = f"{document.path.stem}\n\n"
+        _add_front_matter(document, heading, _properties(values["metadata"]), values)
+
+
+def _add_front_matter(
+    document: Document, heading: str, text: str, values: Mapping[str, Any]
+) -> None:
+    """Each line is a passage, so that editing one property does not bring back an erased one."""
+    first = len(document.items)
+    _add_parts(document, [(2, heading, text)], values)
+    for item in document.items[first:]:
+        document.passages[item] = [line for line in lines_of(text) if line.strip()]
 
 
 def _properties(metadata: Mapping[str, Any], above: str = "") -> str:
@@ -84,8 +97,9 @@ def _add_parts(
 ) -> None:
     for number, heading, body in parts:
         for offset, piece in pieces(body, heading) if body else ():
+            passage = normalize("NFC", piece).removeprefix(normalize("NFC", heading))
             with located(source := f"{document.name}:{number + offset}"):
-                document.add(piece, source=source, **values)
+                document.add(piece, source=source, passages=[passage], **values)
 
 
 def _front_matter(lines: list[str]) -> tuple[int, dict[str, Any] | None]:
@@ -137,13 +151,13 @@ def _parts(lines: list[str]) -> Iterator[tuple[int, str, str]]:
         if level:
             start = text[:HEADING_CHARACTERS_MAX]
             trail = [*(each for each in trail if each[0] < level), (level, start)]
-        titles = " > ".join(title for _, title in trail if title)
+        titles = HEADING_SEPARATOR.join(title for _, title in trail if title)
         if not level:
             yield number, f"{titles}\n\n" if titles else "", text
         elif len(text) > HEADING_CHARACTERS_MAX:
             yield number, "", titles + text[HEADING_CHARACTERS_MAX:]
         elif text and 0 < following <= level:
-            yield number, "", titles
+            yield number, titles.removesuffix(text), text
 
 
 def _blocks(lines: list[str]) -> list[tuple[int, int, str]]:

@@ -47,9 +47,9 @@ def _read_entity(document: Document, entity: Mapping[str, Any], place: str) -> N
     shared = {key: value for key, value in entity.items() if key not in _ENTITY_FIELDS}
     created_at_ms = document.time_of(entity.get("createdAt"), "createdAt")
     observations = [_observation(document, each) for each in member(entity, "observations", list)]
-    for values, others in [each for each in observations if each[0]["text"].strip()] or [
-        ({"text": kind}, {})
-    ]:
+    observations = [(values, others) for values, others in observations if values["text"].strip()]
+    for values, others in observations or [({"text": kind}, {})]:
+        values["passages"] = [values["text"] if observations else name]
         values["text"] = f"{name}\n\n{values['text']}".strip()
         values["tags"] = [*([kind] if kind else []), *values.get("tags", ())]
         values.pop("id", None)

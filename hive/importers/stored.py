@@ -5,8 +5,8 @@ The node searches encoded bodies for substrings. Each round asks for what the la
 1. The versions with the files' names, sources and import ids, and those that an export names.
 2. For a file that is new to the history, a version with one of its texts. The source of such a
    version may be the file's former name, so the other versions with that source follow.
-3. The texts that the history lists and that were not found. Only if no version has them, under any
-   source, were they forgotten.
+3. The texts and passages that the history lists and that were not found. Only if no version has
+   them, under any source, were they forgotten.
 4. The updates of all that was found, which decide what is current.
 
 A surplus version does not change a plan. When the questions exceed the node's limits, the import is
@@ -16,40 +16,70 @@ large, and reading the agent's whole log is cheaper.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from heapq import nlargest
 from itertools import chain
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from hive.api.calls.arguments import SUBSTRING_COUNT_MAX, VERSION_ID_COUNT_MAX
 from hive.errors import ConfigError, StoreDamaged
 from hive.importers.legacy import released_items
 from hive.importers.marks import Marks
-from hive.importers.model import Document, Item, real_path
+from hive.importers.model import Caller, Document, Item, real_path
+from hive.importers.passages import passage_mark, possible_passages
 from hive.importers.planning import Stored
-
-if TYPE_CHECKING:
-    from hive.client.client import Client
+from hive.importers.target import Target
 
 ROUND_COUNT_MAX: Final = 8
 SUBSTRING_LENGTH_MAX: Final = 200
+SAMPLE_COUNT: Final = 3
+"""Texts of a new file that are searched for. The longest alone may have been erased."""
 _ID: Final = re.compile("[0-9a-f]{64}")
 _POSITION: Final = re.compile(r"[:#]\d+$")
 _ESCAPED_IN_JSON: Final = re.compile(r'[^ -~]|["\\]')
 
 
 class StoredVersions:
-    """The versions that one agent wrote in one namespace."""
+    """The versions that one agent wrote in a target's namespaces, and their re-issues."""
 
-    def __init__(self, client: Client, place: Mapping[str, Any], marks: Marks, where: str) -> None:
-        self._client, self._place, self._marks, self._where = client, place, marks, where
+    def __init__(self, client: Caller, target: Target, marks: Marks) -> None:
+        self._client = client
+        self._target = target
+        self._marks = marks
+        self._where = target.record
+        self._namespace_of: dict[str, str] = {}
+        """For the id of each version that was fetched."""
 
     def all(self) -> list[Stored]:
-        return [_stored(each) for page in self._pages() for each in page["versions"]]
+        return [_stored(version) for page in self._pages() for version in page["versions"]]
+
+    def left_behind(self, stored: Sequence[Stored]) -> list[str]:
+        """The ids of versions that the project no longer uses.
+
+        Those are in a namespace that it has left, or have a copy in its present one. An edit of
+        them would reach a former partner, or miss the copy.
+        """
+        present, *former = self._target.namespaces
+        if not former:
+            return []
+        left = set(self._target.left) - {self._target.namespace}
+        copied = {
+            (version.item.source, version.item.text)
+            for version in stored
+            if self._namespace_of[version.id] == present
+        }
+        return [
+            version.id
+            for version in stored
+            if (namespace := self._namespace_of[version.id]) != present
+            if namespace in left or (version.item.source, version.item.text) in copied
+        ]
 
     def related_to(self, documents: Sequence[Document]) -> list[Stored] | None:
         """Those that the plans of these files can depend on; None if only `all` can tell."""
-        if len(documents) > SUBSTRING_COUNT_MAX:
+        if len(documents) > SUBSTRING_COUNT_MAX or self._target.other_records:
             return None
         found: dict[int, Stored] = {}
         asked_substrings: list[str] = []
@@ -83,15 +113,18 @@ class StoredVersions:
                 literal = max(_ESCAPED_IN_JSON.split(import_id), key=len)
                 yield literal if literal in item.metadata else ""
         if document.items and self._is_new(document):
-            yield max((item.text for item in document.items), key=len)
+            texts = (_searchable(document, item) for item in document.items)
+            yield from nlargest(SAMPLE_COUNT, texts, key=len)
 
     def _further_substrings(
         self, documents: Sequence[Document], found: Sequence[Item]
     ) -> Iterator[str]:
-        where, taken = self._where, self._marks.taken
+        where = self._where
+        taken = self._marks.taken
         digests = {item.digest(where) for item in found}
-        texts = {item.text for document in documents for item in document.items}
-        named = (item for item in found if item.source and item.text in texts)
+        items = (item for document in documents for item in document.items)
+        passages = set[str]().union(*map(possible_passages, items)) if found else set()
+        named = (item for item in found if item.source and passages & possible_passages(item))
         yield from (_POSITION.sub("", item.source) for item in named)
         for document in documents:
             earlier = [replace(item, text=text) for item, text in document.earlier_texts.items()]
@@ -99,6 +132,13 @@ class StoredVersions:
             for item in (*document.items, *earlier):
                 if (digest := item.digest(where)) in taken and digest not in digests:
                     yield item.text
+            for item in document.items:
+                if item.digest(where) not in digests and self._has_known_passage(document, item):
+                    yield _searchable(document, item)
+
+    def _has_known_passage(self, document: Document, item: Item) -> bool:
+        marks = (passage_mark(self._where, passage) for passage in document.passages_of(item))
+        return any(map(self._marks.keys_with_passage, marks))
 
     def _search(self, substrings: Sequence[str], ids: Sequence[str]) -> dict[int, Stored] | None:
         """Versions by their row in the store; None if the node does not search for this caller."""
@@ -115,12 +155,27 @@ class StoredVersions:
         return found
 
     def _pages(self, **arguments: Any) -> Iterator[dict[str, Any]]:
-        cursor = ""
-        while True:
-            page = self._client.call("authored", cursor=cursor, **self._place, **arguments)
-            yield page
-            if not (cursor := page["cursor"]):
-                return
+        for namespace in self._target.namespaces:
+            cursor = ""
+            while True:
+                page = self._page(namespace=namespace, cursor=cursor, **arguments)
+                self._namespace_of |= {version["id"]: namespace for version in page["versions"]}
+                yield page
+                if not (cursor := page["cursor"]):
+                    break
+
+    def _page(self, **arguments: Any) -> dict[str, Any]:
+        arguments["agent"] = self._target.author
+        if authors := self._target.former_authors:
+            with suppress(ConfigError):  # a node before release 0.7 lacks the argument
+                return self._client.call("authored", reissues_of=authors, **arguments)
+        return self._client.call("authored", **arguments)
+
+
+def _searchable(document: Document, item: Item) -> str:
+    """A part of the item's text that also occurs under other headings."""
+    passage = max(document.passages_of(item), key=len)
+    return passage if passage in item.text else item.text
 
 
 def _stored(version: dict[str, Any]) -> Stored:

@@ -62,6 +62,7 @@ def read(document: Document, text: str) -> None:
                 found = _numbers_in(document, row, numbers)
                 if "text" not in values:
                     values["text"] = "\n".join(f"{name}: {cell}" for name, cell in row.items())
+                    values["passages"] = ["\n".join(sorted(row.values()))]
                     others = {}
                 records.add(document, values, others | found, place)
 

@@ -10,7 +10,8 @@ from hive.api.calls.arguments import VERSION_ID_COUNT_MAX
 from hive.errors import ConfigError
 from hive.importers.files import fingerprint_of, read_bytes
 from hive.importers.marks import Marks, Outcome
-from hive.importers.model import destination, real_path
+from hive.importers.model import real_path
+from hive.importers.target import Target
 
 if TYPE_CHECKING:
     from hive.client.client import Client
@@ -30,7 +31,7 @@ def unchanged_files(
     `files` has their names in sources. `client` must be the operator's.
     """
     found = client.call("destination", namespace=namespace, agent=agent)
-    where = marks.name_of(destination(found["namespace"], found["author"]))
+    where = Target.of(found, marks).record
     same = {
         file: outcome
         for file, name in files.items()

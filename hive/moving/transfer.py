@@ -21,7 +21,7 @@ from hive.api.calls.tokens import TABLE_FILE, TokenTable
 from hive.custody.keyfile import write_private
 from hive.custody.passphrase import Passphrase
 from hive.importers.marks import Marks, marks_file
-from hive.importers.model import destination
+from hive.importers.model import destination, parse_destination
 from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind
 from hive.memory.deltas.expiry import replaced_by
 from hive.memory.proofs.bundle import PART_BYTES_MAX, cited_records, needed_records, write_bundle
@@ -257,8 +257,12 @@ def _keep_import_marks(old: Node, plan: Plan, agents: Mapping[str, str]) -> None
         return
     heads = (head for name in old.store.namespaces() for head in old.store.heads(name))
     with Marks(file) as marks:
+        places = [(head.namespace, head.author.hex()) for head in heads]
+        places += map(
+            parse_destination, marks.destinations()
+        )  # an earlier move may have left no log
         marks.rename(
             (destination(name, author), destination(plan.namespace(name), agents[author]))
-            for name, author in ((head.namespace, head.author.hex()) for head in heads)
+            for name, author in places
             if author in agents
         )

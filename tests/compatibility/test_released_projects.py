@@ -12,7 +12,7 @@ from hive.node.issuer import enrolment
 from hive.testbed.loopback import free_addresses
 from simulations.sweeps.scenario import load
 from tests.compatibility import walkthrough
-from tests.compatibility.project_states import PEOPLE, STEPS, in_clone
+from tests.compatibility.project_states import ERASED, NOTES, PEOPLE, STEPS, in_clone
 from tests.compatibility.release import (
     PROTOCOL_10,
     eventually,
@@ -98,3 +98,11 @@ def test_a_released_reusable_invite_admits_several_nodes(folder, monkeypatch):
 
 def test_a_released_scenario_file_with_every_key_loads(folder):
     assert load(str(folder / "scenario.toml")).world.nodes == 5
+
+
+def test_text_that_the_release_erased_stays_out_of_an_import_into_the_shared_project(folder):
+    shared = MADE["shop"]["bob"]["now"]["namespace"]
+    (folder / "clones/bob/shop/notes.md").write_text(NOTES.replace("Notes", "Rules"))
+    done = in_clone(folder, "bob", "shop", f"import notes.md --namespace {shared}")
+    assert (done["imported"], done["updated"], done["forgotten"]) == (2, 2, 1)
+    assert ERASED not in str(texts(folder / "bob"))

@@ -39,7 +39,7 @@ async def load(node, path, text):
 
     def work():
         path.write_text(text)
-        client = SimpleNamespace(call=call, update=lambda id, **more: call("update", id=id, **more))
+        client = SimpleNamespace(call=call)
         with Marks(path.with_suffix(".marks")) as marks:
             return Importer(client, marks, [read(path, path.name, None)]).run()
 

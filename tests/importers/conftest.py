@@ -1,8 +1,12 @@
 import json
+from contextlib import nullcontext
 
 import pytest
 
+from cli.common.session import Session
+from hive import connect
 from hive.importers.files import read
+from tests.importers.spaces import Space, run
 
 
 @pytest.fixture
@@ -13,3 +17,18 @@ def parsed(tmp_path):
         return read(tmp_path / name, name)
 
     return parsed
+
+
+@pytest.fixture(scope="module")
+def opened(tmp_path_factory):
+    home = tmp_path_factory.mktemp("import") / "home"
+    run(home, "init", "--upgraded")
+    with connect(home) as client:
+        yield home, client
+
+
+@pytest.fixture
+def space(opened, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(Session, "client", lambda self: nullcontext(opened[1]))
+    return Space(*opened)

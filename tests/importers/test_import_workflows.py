@@ -1,78 +1,20 @@
 """`hive import` and `hive export` against a real store: edits, moves, forgets and round trips."""
 
-import itertools
-import json
 import re
 import shutil
 import subprocess
 import sys
-from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
-from cli.common.session import Session
 from cli.main import main
-from hive import connect
 from hive.importers.numbers import NumberColumn
+from tests.importers.spaces import Space, run, write
 
 CASES = Path(__file__).parents[3] / "shared" / "cases" / "input"
-NUMBERS = itertools.count()
 needs_cases = pytest.mark.skipif(not CASES.is_dir(), reason="../shared/cases/input is absent")
-
-
-def run(home, *words):
-    done = CliRunner().invoke(main, [*map(str, words), "--home", str(home), "--json"])
-    assert done.exit_code == 0, (done.output, done.exception)
-    return json.loads(done.stdout)
-
-
-def write(name, content):
-    Path(name).parent.mkdir(exist_ok=True)
-    Path(name).write_text(content if isinstance(content, str) else json.dumps(content))
-
-
-class Space:
-    """An empty namespace."""
-
-    def __init__(self, home, client):
-        self.home, self.client, self.name = home, client, f"home/n{next(NUMBERS)}"
-
-    def load(self, path, content=None, *options):
-        if content is not None:
-            write(path, content)
-        return run(self.home, "import", path, "-n", self.name, *options)
-
-    def memories(self):
-        return list(self.client.memories(prefix=self.name))[::-1]
-
-    def texts(self):
-        return sorted(each["text"] for each in self.memories())
-
-    def id(self, text):
-        return next(each["id"] for each in self.memories() if each["text"] == text)
-
-    def recall(self, query):
-        return self.client.recall(query, prefix=self.name, count=100)["hits"]
-
-    def links(self):
-        return self.client.call("kg_links", prefix=self.name)["links"]
-
-
-@pytest.fixture(scope="module")
-def opened(tmp_path_factory):
-    home = tmp_path_factory.mktemp("import") / "home"
-    run(home, "init", "--upgraded")
-    with connect(home) as client:
-        yield home, client
-
-
-@pytest.fixture
-def space(opened, tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(Session, "client", lambda self: nullcontext(opened[1]))
-    return Space(*opened)
 
 
 def test_notes_that_share_a_line_each_keep_it_until_it_is_forgotten(space):

@@ -1,4 +1,4 @@
-"""What lets an import read only the memories of the files that changed."""
+"""What lets an import read only the memories of the files that changed, wherever they now are."""
 
 from __future__ import annotations
 
@@ -17,9 +17,13 @@ from hive.api.calls.schema import Range
 from hive.errors import ConfigError
 from hive.memory.deltas.bodies import SupersedeBody
 from hive.memory.deltas.delta import SALT_BYTES
-from hive.memory.deltas.log import Held
+from hive.memory.deltas.log import Head, Held
+from hive.memory.namespaces import is_namespace
+from hive.memory.projects import Project
+from hive.memory.reissue import AUTHOR_PREFIX_BYTES, origins_of
 from hive.store.lmdb.row_search import entries_at, rows_of, rows_with, without_body
-from hive.wire.ids import DIGEST_BYTES, DeltaId
+from hive.trust.capability import covers_namespace
+from hive.wire.ids import DIGEST_BYTES, DeltaId, RecordId
 
 PAGE_COUNT: Final = 128
 _ID: Final = re.compile("[0-9a-f]{64}")
@@ -31,6 +35,11 @@ _UPDATE_TARGET: Final = re.compile(
 
 Substrings = Annotated[Sequence[str], Range(0, SUBSTRING_COUNT_MAX)]
 VersionIds = Annotated[Sequence[str], Range(0, VERSION_ID_COUNT_MAX), "Full ids."]
+Authors = Annotated[
+    Sequence[str],
+    Range(0, SUBSTRING_COUNT_MAX),
+    "Inceptions. Also list what this organisation has re-issued of their memories.",
+]
 
 
 class Gone(TypedDict):
@@ -50,13 +59,74 @@ async def versions_gone(call: Call, namespace: str, versions: VersionIds) -> Gon
     return {"versions": [id.hex() for id in ids if id in gone]}
 
 
+def project_counterparts(call: Call, namespace: str) -> dict[str, bool]:
+    """The names that a namespace has had in its project, and whether the project has left each.
+
+    The present one is first. The result is empty outside a project.
+    """
+    personal = call.node.settings.namespace
+    found: dict[str, bool] = {}
+    for entry in call.node.projects.entries:
+        project = Project(personal, entry.name, entry.bound, entry.other_names, entry.left)
+        roots = (*project.namespaces, *project.left)
+        covering = [root for root in roots if covers_namespace(root, namespace)]
+        if covering and not covers_namespace(nearest := max(covering, key=len), personal):
+            names = (root + namespace.removeprefix(nearest) for root in roots)
+            for name in filter(is_namespace, names):
+                found[name] = found.get(name, True) and project.has_left(name)
+    return found
+
+
+class Authorship:
+    """Selects an agent's entries in a namespace, and the re-issues of those of `former_authors`.
+
+    Another node of the organisation may have signed the re-issues, under one of its own agents.
+    """
+
+    def __init__(self, call: Call, namespace: str, former_authors: Sequence[str]) -> None:
+        self.namespace = namespace
+        self._node = call.node
+        self._agent = call.agent
+        self._former = {
+            author[:AUTHOR_PREFIX_BYTES] for author in _parsed(former_authors, "reissues_of")
+        }
+
+    def logs(self) -> list[Head]:
+        """The logs that can have such entries, in the order of their digests."""
+        store = self._node.store
+        heads = store.heads(self.namespace) if self._former else store.heads_of(self._agent)
+        return sorted(filter(self._may_include, heads), key=lambda head: head.chain)
+
+    def includes(self, held: Held) -> bool:
+        header = held.delta.header
+        if header.namespace != self.namespace:
+            return False
+        is_reissue = any(origin.author in self._former for origin in origins_of(header))
+        return header.author == self._agent or (is_reissue and self._is_of_own_org(held))
+
+    def _may_include(self, head: Head) -> bool:
+        if head.author == self._agent:
+            return head.namespace == self.namespace
+        newest = self._node.store.chain_slice(head.chain, head.sequence, 1)
+        return any(map(self._is_of_own_org, newest))
+
+    def _is_of_own_org(self, held: Held) -> bool:
+        return self._node.trust.org_of(RecordId(held.delta.header.leaf)) == self._node.own.org
+
+
 async def search_authored(
-    call: Call, namespace: str, containing: Sequence[str], versions: Sequence[str], cursor: str
+    call: Call,
+    authorship: Authorship,
+    containing: Sequence[str],
+    versions: Sequence[str],
+    cursor: str,
 ) -> tuple[list[Held], str]:
     """A page of the narrowed listing of `authored`, and the cursor of the next page."""
     store, ids = call.node.store, frozenset(_parsed(versions))
     substrings = [each.encode("utf-8", "replace") for each in containing]
-    key = await call.shared.cursors.key(call.node, "authored-search", call.agent, namespace)
+    key = await call.shared.cursors.key(
+        call.node, "authored-search", call.agent, authorship.namespace
+    )
     after = int.from_bytes(open_cursor(key, cursor)) if cursor else 0
 
     def matches(data: bytes) -> bool:
@@ -72,12 +142,11 @@ async def search_authored(
         return rows, entries_at(store, rows)
 
     rows, found = await trio.to_thread.run_sync(search)
-    own = namespace, call.agent
     following = seal_cursor(key, rows[-1].to_bytes(8)) if len(rows) == PAGE_COUNT else ""
-    return [x for x in found if (x.delta.header.namespace, x.delta.header.author) == own], following
+    return list(filter(authorship.includes, found)), following
 
 
-def _parsed(versions: Sequence[str]) -> list[DeltaId]:
-    if not all(map(_ID.fullmatch, versions)):
-        raise ConfigError("`versions` has an invalid id", hint="give all 64 hexadecimal digits")
-    return [DeltaId(bytes.fromhex(each)) for each in versions]
+def _parsed(ids: Sequence[str], argument: str = "versions") -> list[DeltaId]:
+    if not all(map(_ID.fullmatch, ids)):
+        raise ConfigError(f"`{argument}` has an invalid id", hint="give all 64 hexadecimal digits")
+    return [DeltaId(bytes.fromhex(id)) for id in ids]

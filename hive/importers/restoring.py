@@ -1,0 +1,48 @@
+"""Corrects the import history after a restore, so that a lost memory does not count as erased."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from hive.importers.marks import Marks
+from hive.importers.model import Item, destination, parse_destination
+from hive.importers.planning import undated_key_of
+from hive.importers.writing import marks_of_body
+from hive.memory.deltas.bodies import content_of
+from hive.memory.deltas.delta import Delta
+from hive.memory.reissue import origins_of
+from hive.node.presentation.views import body_of, log_of
+from hive.protocol.ports import StoreReader
+
+
+def allow_reimport(marks: Marks, replaced: StoreReader | None, restored: StoreReader) -> None:
+    """Lets what the backup lacks be imported again, unless the replaced store had erased it."""
+    held = marks.taken if replaced is None else marks.taken.intersection(_marks_in(replaced, marks))
+    marks.doubt(held.difference(_marks_in(restored, marks)))
+
+
+def _marks_in(reader: StoreReader, marks: Marks) -> Iterator[str]:
+    """The marks that an import of each stored memory may have left."""
+    by_namespace: dict[str, list[str]] = defaultdict(list)
+    for where in marks.destinations():
+        by_namespace[parse_destination(where)[0]].append(where)
+    for head in (head for name in reader.namespaces() for head in reader.heads(name)):
+        for held in log_of(reader, head):
+            places = [destination(head.namespace, head.author.hex())]
+            for namespace in _reissued_through(reader, held.delta):
+                places += by_namespace[namespace]
+            body = body_of(held.delta)
+            content = content_of(body)
+            for where in marks.with_former_names(places):
+                yield from marks_of_body(where, body)
+                if content and content.created_at_ms:
+                    yield undated_key_of(where, Item.of(content))
+
+
+def _reissued_through(reader: StoreReader, delta: Delta) -> set[str]:
+    """The namespaces of a re-issue and of its originals. Any agent may have signed it."""
+    if not (origins := origins_of(delta.header)):
+        return set()
+    originals = filter(None, (reader.delta(origin.id) for origin in origins))
+    return {delta.header.namespace, *(held.delta.header.namespace for held in originals)}
