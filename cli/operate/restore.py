@@ -71,7 +71,6 @@ def _allow_reimport(marks_file: Path, backup: Path, newer: LmdbStore | None, fre
 
     if not marks_file.exists():
         return
+    copy = backup / marks_file.name
     with Marks(marks_file) as marks, LmdbStore(fresh) as restored:
-        allow_reimport(marks, newer, restored)
-        if (backed_up := backup / marks_file.name).exists():
-            marks.note_restore(backed_up.read_bytes())
+        allow_reimport(marks, newer, restored, copy.read_bytes() if copy.exists() else b"")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 
-from hive.importers.marks import Marks
+from hive.importers.marks import Marks, taken_in
 from hive.importers.model import Item, destination, parse_destination
 from hive.importers.planning import undated_key_of
 from hive.importers.writing import marks_of_body
@@ -16,10 +16,19 @@ from hive.node.presentation.views import body_of, log_of
 from hive.protocol.ports import StoreReader
 
 
-def allow_reimport(marks: Marks, replaced: StoreReader | None, restored: StoreReader) -> None:
-    """Lets what the backup lacks be imported again, unless the replaced store had erased it."""
-    held = marks.taken if replaced is None else marks.taken.intersection(_marks_in(replaced, marks))
-    marks.doubt(held.difference(_marks_in(restored, marks)))
+def allow_reimport(
+    marks: Marks, replaced: StoreReader | None, restored: StoreReader, backed_up: bytes
+) -> None:
+    """Lets what the backup lacks be imported again, unless it is known to be erased.
+
+    `backed_up` is the backup's own history. What it lists and the backup lacks was erased earlier.
+    """
+    if replaced is None:
+        unerased = marks.taken - taken_in(backed_up)
+    else:
+        unerased = marks.taken.intersection(_marks_in(replaced, marks))
+    marks.doubt(unerased.difference(_marks_in(restored, marks)))
+    marks.note_restore(backed_up)
 
 
 def _marks_in(reader: StoreReader, marks: Marks) -> Iterator[str]:

@@ -16,6 +16,7 @@ large, and reading the agent's whole log is cheaper.
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -58,23 +59,23 @@ class StoredVersions:
     def left_behind(self, stored: Sequence[Stored]) -> list[str]:
         """The ids of versions that the project no longer uses.
 
-        Those are in a namespace that it has left, or have a copy in its present one. An edit of
-        them would reach a former partner, or miss the copy.
+        Those are in a namespace that it has left, or have a copy that is in its present one or was
+        updated. An edit of them would reach a former partner, or miss the copy.
         """
         present, *former = self._target.namespaces
         if not former:
             return []
         left = set(self._target.left) - {self._target.namespace}
-        copied = {
-            (version.item.source, version.item.text)
-            for version in stored
-            if self._namespace_of[version.id] == present
-        }
+        superseded = {version.supersedes for version in stored}
+        continued_in: dict[tuple[str, str], set[str]] = defaultdict(set)
+        for id, item, _ in stored:
+            if self._namespace_of[id] == present or id in superseded:
+                continued_in[item.source, item.text].add(self._namespace_of[id])
         return [
-            version.id
-            for version in stored
-            if (namespace := self._namespace_of[version.id]) != present
-            if namespace in left or (version.item.source, version.item.text) in copied
+            id
+            for id, item, _ in stored
+            if (namespace := self._namespace_of[id]) != present
+            if namespace in left or continued_in[item.source, item.text] - {namespace}
         ]
 
     def related_to(self, documents: Sequence[Document]) -> list[Stored] | None:

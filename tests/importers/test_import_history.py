@@ -104,3 +104,10 @@ def test_a_file_in_a_folder_that_cannot_be_listed_counts_as_present(tmp_path, mo
     assert not PathFinder().may_exist(gone)
     monkeypatch.setattr(os, "listdir", refuse)
     assert PathFinder().may_exist(gone)
+
+
+def test_a_destination_continues_its_record_after_several_moves(tmp_path):
+    with Marks(tmp_path / "marks") as marks:
+        marks.rename([("first", "second"), ("second", "third"), ("third", "first")])
+    with Marks(tmp_path / "marks") as marks:
+        assert marks.with_former_names(["third"]) == ["third", "second", "first"]

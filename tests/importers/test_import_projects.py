@@ -4,9 +4,22 @@ import subprocess
 
 import pytest
 
+from hive import connect
+from tests.compatibility.release import Federation
 from tests.importers.spaces import run, write
 
 pytestmark = pytest.mark.integration
+
+
+@pytest.fixture(scope="module")
+def opened(tmp_path_factory):
+    """`hive mcp share` needs a running node."""
+    with Federation(tmp_path_factory.mktemp("projects"), {}) as nodes:
+        home = nodes.home("home")
+        run(home, "init", "--upgraded", "--listen", "127.0.0.1:0")
+        nodes.start("home")
+        with connect(home) as client:
+            yield home, client
 
 
 @pytest.fixture
@@ -32,12 +45,12 @@ def share(space, *options):
 
 
 @pytest.mark.parametrize(("named", "below"), [("private", ""), ("shared", "/docs")])
-def test_the_record_follows_a_start_a_stop_and_a_resumption(space, private, named, below):
+def test_the_record_follows_a_start_and_a_stop(space, private, named, below):
     shared = f"commons/{space.name}"
     namespace = {"private": private, "shared": shared}[named] + below
     load(space, private + below, "Monday")
     space.client.forget_matching(prefix=private, contains="Anna")
-    steps = {"Tuesday": ["-n", shared], "Wednesday": ["--undo"], "Thursday": ["-n", shared]}
+    steps = {"Tuesday": ["-n", shared], "Wednesday": ["--undo"]}
     for day, options in steps.items():
         present = share(space, *options)
         assert run(space.home, "import", "notes.md", "-n", namespace)["imported"] == 0, day

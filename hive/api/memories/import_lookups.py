@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Annotated, Final, TypedDict
 
 import trio
@@ -101,8 +101,20 @@ class Authorship:
         header = held.delta.header
         if header.namespace != self.namespace:
             return False
-        is_reissue = any(origin.author in self._former for origin in origins_of(header))
-        return header.author == self._agent or (is_reissue and self._is_of_own_org(held))
+        if header.author == self._agent:
+            return True
+        return not self._former.isdisjoint(self._earlier_authors(held)) and self._is_of_own_org(
+            held
+        )
+
+    def _earlier_authors(self, held: Held) -> Iterator[bytes]:
+        """Their prefixes. An origin need not name its author, so stored originals count too."""
+        for origin in origins_of(held.delta.header):
+            yield origin.author
+            if original := self._node.store.delta(origin.id):
+                header = original.delta.header
+                yield header.author[:AUTHOR_PREFIX_BYTES]
+                yield from (earlier.author for earlier in origins_of(header))
 
     def _may_include(self, head: Head) -> bool:
         if head.author == self._agent:
