@@ -85,7 +85,7 @@ def share(
     elif undo:
         run.stop()
     else:
-        run.report(run.call("project_status"))
+        run.report(run.status())
 
 
 @command("off", example="hive mcp off")

@@ -10,6 +10,7 @@ from hive.api.calls.drafts import checked_key
 from hive.api.calls.filters import orgs_named
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.coordination.ordered_keys import ordered_version
+from hive.api.relocated import find_relocated, follow_key, has_current_value
 from hive.errors import ConfigError, Conflict, NotFound
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life
@@ -47,7 +48,7 @@ async def find_memory(
 ) -> Held:
     """The delta that an id names, or the current version of a key; raises `NotFound`."""
     if id is not None and key is None:
-        named = call.find(id)
+        named = await find_relocated(call, id)
         await call.node.key_order.settle([named.delta.header.namespace])
         return named
     if key is None or id is not None:
@@ -59,6 +60,8 @@ async def find_memory(
     else:
         await call.node.key_order.settle([name])
         held = current_in(call, *await lives_by_key(call, name, [key], org))
+        if not org and call.may_read(name):
+            held = await follow_key(call, name, key, held)
     if held is None:
         raise NotFound(
             f"no memory has the key {key[:ECHO_MAX]!r} in {name}",
@@ -80,6 +83,12 @@ def require_version(key: str, current: Held | None, version: str) -> None:
             f"the key {key[:ECHO_MAX]!r} {state}, not version {version[:12]}",
             hint="get the key again, and repeat the call with its current id",
         )
+
+
+async def require_value(call: Call, key: str, current: Held | None, version: str) -> None:
+    """`require_version`, which also accepts the id of a copy in the project's other namespaces."""
+    if not (current and await has_current_value(call, current, version)):
+        require_version(key, current, version)
 
 
 async def version_ids(call: Call, held: Held) -> list[DeltaId]:

@@ -284,6 +284,8 @@ class Api:
             raise
         finally:
             self._shared.reading_count -= is_brief_read
+        if self.node.relocator.layouts and (call.stored or call.queued):
+            await self.node.relocator.after_write([*call.stored, *call.queued])
         if self.node.access.policies.audited:
             await record_answer(call, found, resolved, result)
         if is_search := found.place == "prefix" or verb == "log":

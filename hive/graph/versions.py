@@ -373,7 +373,8 @@ class VersionTable:
             return True
         if any(each.replaced_hlc or each.is_forgotten for each in stored):
             return True
-        if len(stored) > 1 and any(each.key_digest and each.expires_at_ms for each in stored):
+        keyed = (version for version in stored if version.key_digest)
+        if len(stored) > 1 and any(one.expires_at_ms or one.is_relocated for one in keyed):
             return True
         sql = f"""SELECT 1 FROM versions INDEXED BY marked_versions
             WHERE family = ? AND marks AND marks = {_INVALIDATED}"""

@@ -20,7 +20,7 @@ A committed version whose key it has since replaced or removed is *displaced*. T
 organisation's latest version, so its id finds it, but it is superseded and no listing shows it.
 
 Only one organisation's deltas in one namespace may be given together
-(`hive.memory.deltas.authority`).
+(`hive.memory.deltas.authority`). `hive.memory.relocation` joins the results of several namespaces.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import replace
 from enum import IntEnum
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from hive.memory.deltas.bodies import Body, content_of
@@ -36,12 +37,13 @@ from hive.memory.deltas.expiry import expires_at_ms, replaced_by
 from hive.memory.deltas.log import Held, State
 from hive.memory.deltas.version_hints import FIRST_BYTES, NO_HINTS, TEXT_BYTES, Hints, hints_in
 from hive.memory.queries.filters import RecallFilter
-from hive.memory.reissue import cited_parents, first_signed_ms, origins_of
+from hive.memory.reissue import cited_parents, first_signed_ms, is_relocated, origins_of
 from hive.wire.ids import DeltaId, digest
 
 VERSION_KINDS: Final = (Kind.MEMORY, Kind.SUPERSEDE)
 UNCOMMITTED: Final = -1
 """The `replaced_hlc` of a version that was never current."""
+_PRECEDENCE: Final = attrgetter("precedence")
 
 
 class BodyState(IntEnum):
@@ -68,6 +70,8 @@ class Version(NamedTuple):
     expires_at_ms: int = 0
     has_sources: bool = False
     """True if it has parents other than the versions that it replaces."""
+    is_relocated: bool = False
+    """It was reissued from another namespace."""
 
     # From the body.
     key_digest: bytes = b""
@@ -94,6 +98,11 @@ class Version(NamedTuple):
     @property
     def has_body(self) -> bool:
         return self.body == BodyState.STORED
+
+    @property
+    def precedence(self) -> tuple[int, int, bytes]:
+        """Orders concurrent versions. A relocation does not make a value any newer."""
+        return self.signed_ms if self.is_relocated else self.hlc >> 16, self.hlc, self.id
 
     @property
     def family_names(self) -> list[bytes]:
@@ -152,6 +161,7 @@ def version_of(
         signed_ms=first_signed_ms(header),
         expires_at_ms=min(expires_at_ms(header), 2**63 - 1),
         has_sources=any(id not in replaces for id in cited_parents(header)),
+        is_relocated=is_relocated(header),
     )
     if body and content:
         key, hints = content.key, hints_in(body.salt) if replaces else NO_HINTS
@@ -192,6 +202,7 @@ def resolve(family: Iterable[Version]) -> list[Version]:
         for name in () if each.is_cut_off else (each.id, *each.origins):
             in_logs.setdefault(name, []).append(each.id)
     _mark_replaced(versions, in_logs)
+    _mark_duplicates(versions, in_logs)
     _share_texts(versions, _text_parents(versions, in_logs))
     return list(versions.values())
 
@@ -207,7 +218,7 @@ def extend(new: Version, replaced: Sequence[Version]) -> list[Version] | None:
     keeps_text = _continues_text(new, parent)
     if not (new.has_body and parent.has_body) or any(each.is_cut_off for each in replaced):
         return None
-    if new.origins or (new.text_hint and not keeps_text):
+    if new.origins or parent.is_relocated or (new.text_hint and not keeps_text):
         return None
     changed = [_replaced(each, new, is_parent=each.id == parent.id) for each in replaced]
     return [*changed, _with_text_of(new, parent) if keeps_text else new]
@@ -258,6 +269,18 @@ def _mark_replaced(versions: dict[DeltaId, Version], in_logs: dict[bytes, list[D
             versions[id] = _replaced(versions[id], later)
         if id in after_gaps:
             later = versions[id] = versions[id]._replace(follows_gap=True)
+
+
+def _mark_duplicates(versions: dict[DeltaId, Version], in_logs: dict[bytes, list[DeltaId]]) -> None:
+    """Where two nodes relocated the same version, the first counts until either is replaced."""
+    for copy in [version for version in versions.values() if version.is_relocated]:
+        ids = dict.fromkeys(id for name in copy.origins for id in in_logs.get(name, ()))
+        related = sorted(versions[id] for id in ids)
+        equal = [one for one in related if one.signed_ms == copy.signed_ms and one.has_body]
+        named_hlc = min((one.replaced_hlc for one in equal if one.is_named), default=0)
+        for duplicate in equal if named_hlc else equal[1:]:
+            replaced_hlc = duplicate.replaced_hlc or named_hlc or duplicate.hlc
+            versions[duplicate.id] = duplicate._replace(replaced_hlc=replaced_hlc)
 
 
 def _text_parents(
@@ -364,8 +387,9 @@ class Life:
         self._by_id: dict[bytes, Version] = {each.id: each for each in sorted(versions)}
         self.versions = list(self._by_id.values())
         self.unreplaced = [x for x in self.versions if self.is_readable(x) and not x.replaced_hlc]
-        latest = {each.key_digest or each.id: each for each in self.unreplaced}
-        self.heads = sorted(latest.values())
+        ordered = sorted(self.unreplaced, key=_PRECEDENCE)
+        latest = {version.key_digest or version.id: version for version in ordered}
+        self.heads = sorted(latest.values(), key=_PRECEDENCE)
         """The latest versions: each concurrent update, but only the latest of a key."""
         self.current = self.heads[-1] if self.heads else None
 

@@ -38,6 +38,10 @@ class Project(NamedTuple):
     """Also hides what is outside `personal`, so that one read can cover two trees."""
     read_names: tuple[str, ...] = ()
     """Names that it reads although they are not its own. Sharing takes nothing from them."""
+    paused: str = ""
+    """A shared namespace that it reads, but does not write."""
+    notice: str = ""
+    """For the person: why sharing is paused, and how to go on."""
 
     @classmethod
     def from_result(cls, result: Mapping[str, Any]) -> Project:
@@ -56,7 +60,8 @@ class Project(NamedTuple):
         """Where its memories are read, `namespace` first. Empty outside a project."""
         own = (f"{self.personal}/{each}" for each in (self.name, *self.other_names))
         found = dict.fromkeys((self.namespace, *own) if self.name else ())
-        return tuple(each for each in found if each not in self.left)
+        kept = [name for name in found if name not in (*self.left, self.paused)]
+        return (*kept, self.paused) if self.paused else tuple(kept)
 
     @property
     def read_namespaces(self) -> tuple[str, ...]:

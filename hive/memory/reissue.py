@@ -6,7 +6,8 @@ author. Every holder can thus tell that the original was restored, apply a forge
 the reissue, and count retention from the original's date. Older nodes see two unknown parents.
 
 There are entries for up to four originals. The marker is `hive/restored`, a zero byte, the signed
-time in 6 bytes and the first 12 bytes of the author.
+time in 6 bytes and the first 12 bytes of the author. For an origin in another namespace
+(`hive.memory.relocation`), `ELSEWHERE` takes the author's place.
 """
 
 from __future__ import annotations
@@ -35,6 +36,7 @@ from hive.wire.ids import DeltaId, digest
 ORIGIN_COUNT_MAX: Final = 4
 """A delta that is reissued more often than this names the first original and the latest ones."""
 AUTHOR_PREFIX_BYTES: Final = 12
+ELSEWHERE: Final = b"hive/moved\0\0"
 _MARKER: Final = b"hive/restored\0"
 _TIME_BYTES: Final = 6
 
@@ -58,6 +60,21 @@ def origins_of(header: Header) -> tuple[Origin, ...]:
 def former_ids(header: Header) -> list[DeltaId]:
     """The delta's own earlier ids. An absorbed one has the marker of the origin that follows it."""
     return list({each[1:]: each.id for each in origins_of(header)}.values())
+
+
+def is_relocated(header: Header) -> bool:
+    """Whether a delta was reissued from another namespace."""
+    return any(origin.author == ELSEWHERE for origin in origins_of(header))
+
+
+def is_copy_of(header: Header, id: bytes) -> bool:
+    """Whether a delta names `id` as an origin in another namespace, and so does not replace it."""
+    return any((origin.id, origin.author) == (id, ELSEWHERE) for origin in origins_of(header))
+
+
+def origin_parents(origins: Sequence[Origin]) -> list[DeltaId]:
+    """The parents that name these origins."""
+    return [parent for origin in origins for parent in (origin.id, _marker(origin))]
 
 
 def origins_in(parents: Sequence[bytes]) -> tuple[Origin, ...]:
@@ -103,7 +120,7 @@ def reissue_draft(
     origins = (*origins_of(header), *(own._replace(id=id) for id in absorbed), own)
     origins = (origins[0], *origins[1:][1 - ORIGIN_COUNT_MAX :])
     cited = [current_id(DeltaId(each)) for each in cited_parents(header)]
-    named = [*markers_of(header), *(x for each in origins for x in (each.id, _marker(each)))]
+    named = [*markers_of(header), *origin_parents(origins)]
     parents = (*cited[: PARENT_COUNT_MAX - len(named)], *named)
     return Draft(Kind(header.kind), _body(original, current_id), parents)
 

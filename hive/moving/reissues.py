@@ -10,7 +10,7 @@ from hive.errors import StateError
 from hive.memory.deltas.delta import ACTION_OF, Delta, Header, Kind
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held, State
-from hive.memory.reissue import former_ids
+from hive.memory.reissue import former_ids, is_copy_of
 from hive.moving.plan import Plan
 from hive.node.node import Node
 from hive.policy.decisions import ALLOW
@@ -44,7 +44,8 @@ class Reissues:
             is_own = header.writer == new.own.inception or (
                 self.plan.is_following and new.trust.org_of(RecordId(header.leaf)) == new.own.org
             )
-            if is_own and held.state is not State.VOID and original in former_ids(header):
+            stands_for_it = original in former_ids(header) and not is_copy_of(header, original)
+            if is_own and held.state is not State.VOID and stands_for_it:
                 return held
         return None
 

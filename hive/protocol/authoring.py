@@ -26,6 +26,7 @@ from hive.memory.deltas.delta import ACTION_OF, BATCH_COUNT_MAX, SALT_BYTES, Kin
 from hive.memory.deltas.log import Head
 from hive.memory.deltas.run import Run
 from hive.memory.namespaces import is_namespace
+from hive.memory.reissue import origins_in
 from hive.policy.decisions import APPROVAL, DENY
 from hive.protocol import refusals
 from hive.protocol.commands import Answer, Author, Authored, Command, Declined
@@ -383,10 +384,15 @@ class Authoring(Component):
         return [SignAs(outer, leaf.key.digest, job.unsigned.label, job.unsigned.subject, provided)]
 
     def citing(self, draft: Draft, namespace: str) -> Draft:
-        """Blinds the id of each parent that a holder of `namespace` may not hold (P7, P15)."""
+        """Blinds the id of each parent that a holder of `namespace` may not hold (P7, P15).
+
+        A reissue keeps its own earlier ids, which say no more than its content does.
+        """
         if not draft.parents:
             return draft
-        return replace(draft, parents=tuple(self._cited(id, namespace) for id in draft.parents))
+        count = len(draft.parents) - 2 * len(origins_in(draft.parents))
+        cited = (self._cited(id, namespace) for id in draft.parents[:count])
+        return replace(draft, parents=(*cited, *draft.parents[count:]))
 
     def _cited(self, parent: DeltaId, namespace: str) -> DeltaId:
         held = self.core.pending.delta(parent)

@@ -106,3 +106,26 @@ def test_text_that_the_release_erased_stays_out_of_an_import_into_the_shared_pro
     done = in_clone(folder, "bob", "shop", f"import notes.md --namespace {shared}")
     assert (done["imported"], done["updated"], done["forgotten"]) == (2, 2, 1)
     assert ERASED not in str(texts(folder / "bob"))
+
+
+def test_an_id_that_the_release_copied_and_forgot_gets_a_warning_and_no_certificate(folder):
+    with connect(folder / "bob") as bob:
+        bob.call("compact")
+        assert MADE["shop"]["bob"]["moved"]
+        for id in MADE["shop"]["bob"]["moved"]:
+            assert "may exist" in bob.call("forget", ids=[id])["warnings"][0]
+            report = bob.call("forget_status", id=id)
+            assert "may exist" in str(report["warnings"])
+            assert not report["certificate"]["is_complete"]
+
+
+def test_the_private_copies_of_a_stopped_project_are_one_memory_with_their_originals(folder):
+    shared = MADE["blog"]["bob"]["before"]["stop"]
+    forgotten = "bob wrote this in blog before stop"
+    in_clone(folder, "bob", "blog", "mcp share")
+    with connect(folder / "bob") as bob:
+        bob.call("forget", ids=[shared["ids"][forgotten]])
+    resumed = in_clone(folder, "bob", "blog", f"mcp share -n {shared['namespace']} --yes")
+    assert resumed["copied"] == 1
+    own = [text for text in texts(folder / "bob").values() if "bob wrote this in blog" in text]
+    assert sorted(own) == [f"bob wrote this in blog {at}" for at in ("at the end", "before share")]

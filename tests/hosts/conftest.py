@@ -6,6 +6,7 @@ from cli.mcp import briefing
 from hive.node.hosts.repositories import repository_of
 from tests.cli.shell import Laptop
 from tests.hosts.repositories import repository
+from tests.hosts.team import PAIR, WITH_DESK, Clone, upgrade
 from tests.node.server.server_world import serving
 
 
@@ -58,3 +59,21 @@ class Project(Laptop):
 @pytest.fixture
 def project(served, tmp_path):
     return Project(served, tmp_path / tmp_path.name.replace("_", "-").lower())
+
+
+@pytest.fixture
+def team(in_world):
+    """Runs `async def scenario(world, ann, bob)`; a fourth parameter adds ann's second machine."""
+
+    def run(scenario):
+        has_desk = scenario.__code__.co_argcount == 4
+        nodes = ("acme-1", "bell-1", "acme-2")[: 2 + has_desk]
+
+        async def with_clones(world):
+            await scenario(world, *(Clone(world, node) for node in nodes))
+
+        in_world(
+            with_clones, names=WITH_DESK if has_desk else PAIR, is_upgraded=False, setup=upgrade
+        )
+
+    return run

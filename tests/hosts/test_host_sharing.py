@@ -4,8 +4,6 @@ import time
 
 import pytest
 
-from cli.start.sharing import steps
-from hive.errors import StoreError
 from tests.hosts.people import FINGERPRINT, Person, eventually, texts_on_disk
 
 pytestmark = pytest.mark.integration
@@ -26,7 +24,7 @@ def person(tmp_path, forked_nodes):
         each.type("down")
 
 
-def test_two_people_share_two_projects_and_stop(person, monkeypatch):
+def test_two_people_share_two_projects_and_stop(person):
     ann, bob = person("ann"), person("bob")
     ship = ann.store("shop", SHIP)
     bob.store("shop", REDIS, key="redis", tags=["ci"], ttl_s=86_400)
@@ -67,17 +65,13 @@ def test_two_people_share_two_projects_and_stop(person, monkeypatch):
     ann.gets("blog", "Posts are in Markdown"), bob.gets("blog", "Drafts are not published")
     assert SHIP not in ann.hook("blog")
 
-    def disk_full(*_):
-        raise StoreError("the disk is full", hint="free some space")
-
-    with monkeypatch.context() as patched:
-        patched.setattr(steps, "copy_memories", disk_full)
-        assert "repeat the command" in ann.mcp("shop", "share", "--undo", fails=True).stderr
     ann.mcp("shop", "share", "--undo")
     assert "Kept by ann" in bob.mcp("shop", "share", "--undo").stderr
     assert set(ann.hook("shop")) == {SHIP, "A habit of ann"}
     assert {SHIP, REDIS} & set(bob.hook("shop")) == {REDIS}
-    assert "no longer shared" in ann.tool("shop", "update", id=ship, content="A later note of ann")
+    ann.tool("shop", "update", id=ship, content="A later note of ann")
+    assert set(ann.hook("shop")) == {"A later note of ann", "A habit of ann"}
+    assert "no longer shared" in ann.tool("shop", "dispute", id=copied["id"], because="It is not")
     for each, other in ((ann, bob), (bob, ann)):
         each.store("shop", f"A later note of {each.name}")
         each.store("blog", last := f"The last post of {each.name}")

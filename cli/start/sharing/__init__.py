@@ -1,1 +1,1 @@
-"""The steps of `hive mcp share`: inviting, accepting, stopping, and copying memories."""
+"""The steps of `hive mcp share`: inviting, accepting and stopping."""

@@ -33,7 +33,7 @@ def accept(
     if Switch(run.session.home).is_committed and invite.org_invite:
         _move(run, invite, "", "", no_wait=no_wait)  # only its last step remains
     ensure_running(run.session)
-    status = run.call("project_status")
+    status = run.status()
     if status["federation"] == invite.federation.hex():
         if status["org"] != invite.invitee:
             raise _for_another_person(status, invite)
@@ -43,7 +43,9 @@ def accept(
     _require_free_to_join(status, invite)
     listen = listen_address(run.session, listen, Offer.of(invite.org_invite).addresses)
     receivers = people(invite.partners, invite.founder)
-    lines = run.describe_binding(status, invite.namespace, receivers, has_joined=False)
+    # This node cannot know the namespace yet, so it plans for a new one.
+    preview = run.call("project_bind", dry_run=True)["preview"]
+    lines = run.describe(preview, invite.namespace, receivers)
     lines.append(
         f"For that, you join their federation as the organisation {invite.invitee}, and your node "
         f"listens on {listen}."

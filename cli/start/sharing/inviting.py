@@ -12,28 +12,19 @@ from hive.node.hosts.repositories import segment_of
 from ...common.flags import warn_ignored
 from ...common.new_node import is_loopback
 from .reachability import listen_address, network_changes, restart_with
-from .steps import STAYS_PRIVATE, Sharing, Status, people
+from .steps import Sharing, Status, people
 
 
 def invite(run: Sharing, name: str, own_name: str, listen: str | None, advertise: str) -> None:
-    """Prints the invite. A private namespace with chat messages is not shared as it is."""
-    session, status = run.session, run.call("project_status")
-    name = run.call("project_invite", name=name, dry_run=True)["name"]
-    founder, target = _founder(status, own_name, name), status["namespace"]
-    with session.client() as client:
-        kinds = [each["kind"] for each in client.memories(prefix=target)]
-    if "message" in kinds and not status["is_shared"]:
-        target, kinds = run.call("project_bind", dry_run=True)["namespace"], []
-    lines = [f"{people([name], founder)} will receive, in {target}:"]
-    if target == status["namespace"]:
-        lines.append(f"  the memories there ({len(kinds):,}), with earlier versions and links")
-    lines += run.describe_copies(status, target)
-    lines += [f"  every memory that your hosts store in {run.repository.name} from now on"]
-    if count := kinds.count("message"):
-        lines.append(f"  the chat messages that were imported there ({count:,})")
-    if others := [each for each in (*status["partners"], *status["invited"]) if each != name]:
+    """Prints the invite."""
+    session = run.session
+    status = run.status()
+    planned = run.call("project_invite", name=name, dry_run=True)
+    name = planned["name"]
+    founder = _founder(status, own_name, name)
+    lines = run.describe(planned["preview"], planned["namespace"], people([name], founder))
+    if others := [other for other in (*planned["partners"], *planned["invited"]) if other != name]:
         lines.append(f"It is also shared with {people(others, founder)}.")
-    lines.append(STAYS_PRIVATE)
     if founder != status["founder"]:
         lines.append(f"The others will see you as {founder}; --as chooses another name.")
     changes: dict[str, Any] = {}
@@ -45,9 +36,8 @@ def invite(run: Sharing, name: str, own_name: str, listen: str | None, advertise
         return
     if changes:
         restart_with(session, changes)
-    run.copy(run.call("project_bind", namespace=target, founder=founder))
-    made = run.call("project_invite", name=name)
-    session.emit(made | {"namespace": target}, made["invite"])
+    made = run.call("project_invite", name=name, founder=founder)
+    session.emit(made, made["invite"])
     session.say(_next_steps(made, status["org"], founder))
 
 

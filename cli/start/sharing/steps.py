@@ -6,12 +6,11 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from hive.errors import HiveError
 from hive.memory.projects import UNNAMED_ORG
 from hive.node.hosts.repositories import Repository
 
 from ...common.session import Session
-from .copying import copy_memories, plan_copies
+from .reachability import restart_with
 
 STAYS_PRIVATE: Final = "Not shared: your personal memories, conversations and other projects."
 
@@ -41,32 +40,13 @@ class Sharing:
             self.session.confirm(question)
         return not self.is_dry_run
 
-    def describe_copies(self, status: Status, target: str) -> list[str]:
-        with self.session.client() as client:
-            copies = plan_copies(client, status, target)
-        moves = sum(each.is_private for each in copies)
-        lines = []
-        if moves:
-            lines.append(
-                f"  your private memories of this project ({moves:,}), which move there; "
-                "their earlier versions are erased"
-            )
-        if rest := len(copies) - moves:
-            lines.append(f"  copies of the memories that you shared for it before ({rest:,})")
-        return lines
-
-    def copy(self, status: Status) -> dict[str, Any]:
-        """Completes a change of namespace. Returns the status with the number of memories."""
-        try:
-            with self.session.client() as client:
-                count = copy_memories(client, status)
-        except HiveError as error:
-            error.hint += (
-                f"; the project now uses {status['namespace']}, and nothing is lost: repeat the "
-                "command to copy the rest"
-            )
-            raise
-        return self.call("project_copied") | {"copied": count}
+    def status(self) -> dict[str, Any]:
+        """Restarts a node of release 0.6, which would not take the memories along."""
+        if "pending_count" in (status := self.call("project_status")):
+            return status
+        self.session.say("Restarting the node, which runs an earlier release.")
+        restart_with(self.session, {})
+        return self.call("project_status")
 
     def report(self, status: Status) -> None:
         name, namespace = self.repository.name, status["namespace"]
@@ -75,42 +55,65 @@ class Sharing:
         lines = [f"{name} is {state}, in {namespace}."]
         if status["invited"]:
             lines.append(f"Invited: {people(status['invited'], status['founder'])}.")
+        if status["notice"]:
+            lines.append(status["notice"])
+        if status["pending_count"]:
+            lines.append(f"Entries still on their way there: {status['pending_count']:,}.")
+        elif status["is_shared"] and status["private_count"]:
+            lines.append(
+                f"Private memories of this project: {status['private_count']:,}. "
+                f"`hive mcp share --namespace {namespace}` offers to share them."
+            )
         if status["is_off"]:
             lines.append("Memory is turned off here; `hive mcp off --undo` turns it on.")
         self.session.emit(status, "\n".join(lines))
 
-    def describe_binding(
-        self, status: Status, target: str, receivers: str, *, has_joined: bool = True
-    ) -> list[str]:
-        """Before joining, the project's private namespace can have the same name as `target`."""
-        return [
-            f"{receivers} will receive, in {target}:",
-            *self.describe_copies(status, target if has_joined else ""),
-            f"  every memory that your hosts store in {self.repository.name} from now on",
-            STAYS_PRIVATE,
-        ]
+    def describe(self, preview: Status, target: str, receivers: str) -> list[str]:
+        """The node's preview of a binding or an invite."""
+        lines = [f"{receivers} will receive, in {target}:"]
+        for namespace, count in preview["present"].items():
+            place = "there" if namespace == target else f"in {namespace}"
+            lines.append(f"  the memories {place} ({count:,}), with earlier versions and links")
+        for namespace, count in preview["relocated"].items():
+            lines.append(f"  your memories in {namespace} ({count:,}), without earlier versions")
+        lines += [f"    {text!r}" for text in preview["examples"]]
+        total = sum(preview["present"].values()) + sum(preview["relocated"].values())
+        if rest := total - len(preview["examples"]):
+            lines.append(f"    and {rest:,} more, which `hive list --namespace NAME` shows")
+        if count := preview["statement_count"]:
+            lines.append(f"  your disputes, confirmations and invalidations of them ({count:,})")
+        lines.append(f"  every memory that your hosts store in {self.repository.name} from now on")
+        lines.append(STAYS_PRIVATE)
+        if staying := [f"{what} ({count:,})" for what, count in preview["staying"].items()]:
+            lines.append(f"Also not shared: {', '.join(staying)}.")
+        return lines
 
     def bind(self, namespace: str, founder: str = "", agreed: Iterable[str] = ()) -> None:
         """Asks first, unless the user has `agreed` to every organisation that receives it."""
-        status = self.call("project_status")
-        partners = self.call("project_bind", namespace=namespace, dry_run=True)["partners"]
-        if not (partners and set(partners) <= set(agreed)):
-            receivers = people(partners, founder or status["founder"]) or "Your organisation"
-            if not self.agrees(self.describe_binding(status, namespace, receivers), "Share it?"):
+        status = self.status()
+        planned = self.call("project_bind", namespace=namespace, dry_run=True)
+        others = [*planned["partners"], *planned["invited"]]
+        if not (others and set(others) <= set(agreed)):
+            receivers = people(others, founder or status["founder"]) or "Your organisation"
+            if not self.agrees(
+                self.describe(planned["preview"], namespace, receivers), "Share it?"
+            ):
                 return
-        self.report(self.copy(self.call("project_bind", namespace=namespace, founder=founder)))
+        self.report(self.call("project_bind", namespace=namespace, founder=founder))
 
     def stop(self) -> None:
         """It needs no confirmation, because it sends and erases nothing that others hold."""
-        status = self.call("project_status")
-        namespace, founder, lines = status["namespace"], status["founder"], []
+        status = self.status()
+        namespace = status["paused"] or status["namespace"]
+        founder = status["founder"]
+        lines = []
         if status["invited"]:
             lines.append(f"The invite for {people(status['invited'], founder)} is cancelled.")
-        if status["is_shared"]:
+        if status["is_shared"] or status["partners"]:
             lines += [
-                "Your hosts continue with private copies of your own memories.",
+                "Your hosts continue privately with your own memories.",
                 f"Kept by {people(status['partners'], founder) or 'your organisation'}: all that "
-                "you stored in this project until now, queued writes included.",
+                "you shared in this project until now, queued writes included.",
             ]
         if status["partners"]:
             lines += [
@@ -123,8 +126,6 @@ class Sharing:
             self.agrees(lines, "")
             return
         after = self.call("project_unshare")
-        is_unfinished = any(x["is_main"] and not x["is_private"] for x in after["sources"])
-        after = self.copy(after) if is_unfinished else after
         for line in lines:
             self.session.say(line)
         self.report(after | {"kept_by": status["partners"]})

@@ -3,12 +3,13 @@
 Each person is an organisation, and a shared project is a namespace that their organisations own
 together. Ownership cannot be taken back, so a project stops being shared by moving to a private
 namespace. A *binding* only chooses where a person's hosts write; it gives nobody else a right.
+When it changes, the node relocates the person's own memories (`hive.node.relocation`).
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Annotated, Final
+from typing import Annotated, Final, NotRequired, TypedDict
 
 from hive.api.admin.agents import admit_own
 from hive.api.admin.moving import all_agents
@@ -16,19 +17,27 @@ from hive.api.admin.orgs import GOSSIP_WAIT_S, open_request, org_invite
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
+from hive.api.calls.results import Warned
+from hive.api.hosts.offers import cancel_offers, has_unused_invite, invitees
+from hive.api.hosts.preview import Preview, can_share_in_place, preview_of, private_contents
 from hive.api.hosts.projects import RepositoryId, announce, has_other_nodes, open_entry
 from hive.api.memories.scoping import project_named, real_namespace
 from hive.errors import ConfigError, NotPermitted
 from hive.federation.project_invites import ProjectInvite
-from hive.federation.requests import GRANT, PENDING, Vote, member, require_available
+from hive.federation.requests import GRANT, PENDING, member, require_available
 from hive.federation.rights import CoOwnership
+from hive.memory.conversations import MESSAGE_KIND
+from hive.memory.life_cycle import VERSION_KINDS
 from hive.memory.projects import ANNOUNCEMENTS, CONVERSATIONS, UNNAMED_ORG, Project
+from hive.memory.queries.filters import RecallFilter
 from hive.node.concurrency.waiting import until
 from hive.node.home import require_record_name
+from hive.node.hosts.bindings import PRIVATE_SUFFIX, chosen_namespace, is_own
 from hive.node.hosts.privacy import exposure_warnings
-from hive.node.hosts.project_table import Entry
+from hive.node.hosts.project_table import Decision, Entry
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.node.relocation.layouts import GENERATED_NAME
 from hive.node.trust import signing
 from hive.trust.capability import (
     ALL_ACTIONS,
@@ -47,61 +56,149 @@ _POLL_S: Final = 0.1
 Founder = Annotated[str, "The person whose organisation is called `home`."]
 
 
+class Source(TypedDict):
+    """A namespace in which the project has memories."""
+
+    namespace: str
+    is_private: bool
+    is_main: bool
+
+
+class Binding(Warned):
+    """Where a project's hosts write, and who receives that."""
+
+    namespace: str
+    partners: list[str]
+    invited: list[str]
+    preview: NotRequired[Annotated[Preview, "Only in a dry run."]]
+
+
+class ProjectStatus(Binding, total=False):
+    """Where a project is, and who receives its memories."""
+
+    project: str
+    is_shared: bool
+    is_off: bool
+    paused: Annotated[str, "A shared namespace that hosts read, but do not write."]
+    notice: Annotated[str, "Why sharing is paused, and how to go on."]
+    sources: list[Source]
+    private_count: Annotated[int, "The memories in its other, private namespaces."]
+    pending_count: Annotated[int, "The entries that the node has yet to relocate."]
+    copied: Annotated[int, "The memories that this call relocates."]
+    founder: str
+    federation: str
+    org: str
+    members: list[str]
+    has_other_nodes: bool
+
+
+class Invitation(Binding):
+    """An offer of a project's namespace."""
+
+    name: str
+    is_member: bool
+    approvers: list[str]
+    fingerprint: NotRequired[str]
+    invite: NotRequired[str]
+    addresses: NotRequired[list[str]]
+
+
 @operation(read_only=True)
-async def project_status(call: Call, repository: RepositoryId) -> View:
+async def project_status(call: Call, repository: RepositoryId) -> ProjectStatus:
     """Report where a repository's project is, and who receives its memories."""
-    return await _status(call, await open_entry(call, repository))
+    return await _status(call, (await open_entry(call, repository)).name)
 
 
 @operation()
 async def project_invite(
-    call: Call, repository: RepositoryId, name: str, dry_run: bool = False
-) -> View:
-    """Offer a project's namespace to an organisation, which may be new or a member."""
-    node, ledger = call.node, call.node.identity.org_requests.ledger
-    entry = await open_entry(call, repository)
-    namespace, founder = project_named(call, entry.name).namespace, _founder(node)
-    require_record_name(name)
-    if (name := UNNAMED_ORG if name == founder else name) == ledger.org_name:
-        hint = "name the other person; for your own second machine, use `hive invite NAME --writer`"
-        raise ConfigError(f"{name} is your own organisation", hint=hint)
-    grant, is_member = CoOwnership(namespace), name in _org_names(node).values()
-    if is_member:
-        org = member(ledger.founded, name).record
-        needs_grant = grant.added_to(org) != org
-    else:
-        require_available(ledger.founded, name, [name], (), ledger.org_name)
-        if not node.identity.issuer_service.is_open:
-            hint = "run this on your organisation's first machine"
-            raise NotPermitted("this node holds no issuer key, so it cannot invite", hint=hint)
-    approvers = [each.holder for each in ledger.founded.root.record.keys]
-    found: View = {"name": name, "is_member": is_member, "approvers": approvers}
+    call: Call, repository: RepositoryId, name: str, dry_run: bool = False, founder: Founder = ""
+) -> Invitation:
+    """Offer a project's namespace to an organisation, which may be new or a member.
+
+    If a private one also has chat messages or another project's memories, a new one is offered.
+    """
+    node = call.node
+    ledger = node.identity.org_requests.ledger
+    entry = _with_founder(node, await open_entry(call, repository), founder)
+    name = _checked_invitee(node, name)
+    is_member = name in _org_names(node).values()
+    namespace = await _namespace_to_offer(call, entry)
+    grant = CoOwnership(namespace)
+    org = member(ledger.founded, name).record if is_member else None
+    needs_grant = org is not None and grant.added_to(org) != org
+    entry = _rebound(call, entry, namespace, Decision.SHARED)
+    found: Invitation = {
+        "namespace": namespace,
+        "partners": _partners(node, namespace),
+        "invited": await invitees(node, namespace),
+        "name": name,
+        "is_member": is_member,
+        "approvers": [key.holder for key in ledger.founded.root.record.keys],
+    }
     if dry_run or is_member:  # otherwise `org_invite` warns
         call.warnings += exposure_warnings(node, [namespace], name)
     if dry_run:
-        if not is_member and await _has_open_invite(node, name):
+        if not is_member and await has_unused_invite(node, name):
             call.warnings.append(
                 f"This replaces the earlier invite for {name}. To share several projects, wait "
                 f"until {name} has accepted the first."
             )
-        return found
+        layout = node.relocator.layout_of(entry)
+        return {**found, "preview": await preview_of(call, layout, with_present=True)}
+    await _relocate(call, entry)
     invited: View = {}
     if not is_member:
         invited = await org_invite(call, name, shared=[namespace])
     elif needs_grant:
         asked = await open_request(node, replace(ledger.draft(GRANT, name), card=grant.to_body()))
-        found |= {"fingerprint": asked["fingerprint"]} if asked["state"] == PENDING else {}
+        if asked["state"] == PENDING:
+            found["fingerprint"] = asked["fingerprint"]
     invite = ProjectInvite(
         federation=node.federation,
         namespace=namespace,
         repository=repository["name"],
         origin=entry.current_origin,
         invitee=name,
-        partners=(ledger.org_name, *(x for x in _partners(node, namespace) if x != name)),
-        founder=founder,
+        partners=(ledger.org_name, *(other for other in found["partners"] if other != name)),
+        founder=_founder(node),
         org_invite=invited.get("invite", ""),
     )
-    return found | {"invite": invite.to_token(), "addresses": invited.get("addresses", [])}
+    return {**found, "invite": invite.to_token(), "addresses": invited.get("addresses", [])}
+
+
+def _checked_invitee(node: Node, name: str) -> str:
+    """The name of the organisation, which for the founder is not the person's."""
+    ledger = node.identity.org_requests.ledger
+    require_record_name(name)
+    if name == _founder(node):
+        name = UNNAMED_ORG
+    if name == ledger.org_name:
+        hint = "name the other person; for your own second machine, use `hive invite NAME --writer`"
+        raise ConfigError(f"{name} is your own organisation", hint=hint)
+    if name not in _org_names(node).values():
+        require_available(ledger.founded, name, [name], (), ledger.org_name)
+        if not node.identity.issuer_service.is_open:
+            hint = "run this on your organisation's first machine"
+            raise NotPermitted("this node holds no issuer key, so it cannot invite", hint=hint)
+    return name
+
+
+async def _namespace_to_offer(call: Call, entry: Entry) -> str:
+    node = call.node
+    personal = call.default_namespace
+    namespace = chosen_namespace(entry, personal)
+    layout = node.relocator.layout_of(_rebound(call, entry, namespace, Decision.SHARED))
+    if not is_own(node, personal, namespace) or await invitees(node, namespace):
+        if contents := await private_contents(call, layout):
+            call.warnings.append(f"{namespace} is shared already, with its {', '.join(contents)}.")
+    elif not await can_share_in_place(call, layout):
+        return node.projects.unused_namespace(personal, entry.name)
+    elif not GENERATED_NAME.fullmatch(namespace):
+        call.warnings.append(
+            f"Other notes may be stored under the name {namespace}, and would be shared too: "
+            f"see `hive list --namespace {namespace}`."
+        )
+    return namespace
 
 
 @operation()
@@ -111,87 +208,172 @@ async def project_bind(
     namespace: Annotated[str | None, "Default: a new private one."] = None,
     founder: Founder = "",
     dry_run: bool = False,
-) -> View:
-    """Choose the namespace in which a person's hosts write a project's memories."""
-    node, entry = call.node, await open_entry(call, repository)
+) -> ProjectStatus:
+    """Choose the namespace of a project's memories, and take the person's own ones there."""
+    node = call.node
+    entry = _with_founder(node, await open_entry(call, repository), founder)
     before = project_named(call, entry.name)
-    if founder:
-        require_record_name(founder)
-        if founder in _org_names(node).values():
-            raise ConfigError(f"{founder} is a member's name", hint="choose another with --as")
     if namespace is None:
         namespace = node.projects.unused_namespace(before.personal, entry.name)
     await _require_bindable(call, before, namespace)
+    invited = await invitees(node, namespace)
+    is_private = is_own(node, before.personal, namespace) and not invited
+    entry = _rebound(call, entry, namespace, Decision.PRIVATE if is_private else Decision.SHARED)
     if dry_run:
-        return {"namespace": namespace, "partners": _partners(node, namespace)}
+        layout = node.relocator.layout_of(entry)
+        return ProjectStatus(
+            namespace=namespace,
+            partners=_partners(node, namespace),
+            invited=invited,
+            preview=await preview_of(call, layout, with_present=False),
+        )
     await _extend_agents(call, before.personal, namespace)
-    return await _bind(call, entry._replace(founder=founder or entry.founder), namespace)
+    return await _relocate(call, entry)
 
 
 @operation(destructive=True)
-async def project_unshare(call: Call, repository: RepositoryId) -> View:
+async def project_unshare(call: Call, repository: RepositoryId) -> ProjectStatus:
     """Cancel a project's open invites, and bind it to a private namespace if it is shared."""
-    node, entry = call.node, await open_entry(call, repository)
-    before = project_named(call, entry.name)
-    if not node.access.is_private(before.personal):
+    node = call.node
+    entry = await open_entry(call, repository)
+    personal = call.default_namespace
+    if not node.access.is_private(personal):
         hint = "set `namespace` in config.toml to a private namespace, and restart the node"
-        raise NotPermitted(f"all of {before.personal} is shared", hint=hint)
-    current, own = entry.bound or before.namespace, before._replace(bound="").namespace
-    await _cancel_offers(node, current)
-    await _cancel_offers(node, own)  # an older invite would share the namespace that it returns to
-    if _is_own(node, before, current):
-        return await _status(call, entry)
-    if own in entry.left or not _is_own(node, before, own):
-        own = node.projects.unused_namespace(before.personal, entry.name)
-    return await _bind(call, entry, own)
+        raise NotPermitted(f"all of {personal} is shared", hint=hint)
+    current = chosen_namespace(entry, personal)
+    own = [
+        name for name in (f"{personal}/{entry.name}", *entry.former) if name not in entry.borrowed
+    ]
+    for namespace in dict.fromkeys((current, *own)):
+        await cancel_offers(node, namespace)
+    # Only the machine that made an invite can cancel it, and a restore loses its record.
+    is_known = entry.is_decided_here and entry.changed_ms >= node.projects.restored_ms
+    may_be_offered = entry.decision == Decision.SHARED and not is_known
+    if is_own(node, personal, current) and not may_be_offered:
+        return await _relocate(call, _rebound(call, entry, current, Decision.PRIVATE), is_stop=True)
+    free = (name for name in own if name not in (current, *entry.left))
+    namespace = next((name for name in free if is_own(node, personal, name)), "")
+    if project_named(call, entry.name).notice:
+        namespace = f"{personal}/{entry.name}{PRIVATE_SUFFIX}"
+    namespace = namespace or node.projects.unused_namespace(personal, entry.name)
+    entry = _rebound(call, entry, namespace, Decision.PRIVATE, was_shared=True)
+    return await _relocate(call, entry, is_stop=True)
 
 
 @operation()
-async def project_copied(call: Call, repository: RepositoryId) -> View:
-    """Record that a project's memories were copied from the namespaces that it has left."""
-    entry = (await open_entry(call, repository))._replace(uncopied=())
-    await call.node.projects.put(entry)
-    return await _status(call, entry)
+async def project_copied(call: Call, repository: RepositoryId) -> ProjectStatus:
+    """Retry a project's unfinished relocation now. The node also does that by itself."""
+    entry = await open_entry(call, repository)
+    await _finish(call, entry)
+    return await _status(call, entry.name)
 
 
-async def _bind(call: Call, entry: Entry, namespace: str) -> View:
-    """A private namespace stays readable, because links and chat messages are not copied."""
-    before = project_named(call, entry.name)
-    previous, names, left = entry.bound or before.namespace, {*entry.other_names}, {*entry.left}
-    if previous != namespace and _is_own(call.node, before, previous):
-        names.add(previous.removeprefix(f"{before.personal}/"))
-    else:
+def _with_founder(node: Node, entry: Entry, founder: str) -> Entry:
+    if not founder:
+        return entry
+    require_record_name(founder)
+    if founder in _org_names(node).values():
+        raise ConfigError(f"{founder} is a member's name", hint="choose another with --as")
+    return entry._replace(founder=founder)
+
+
+def _rebound(
+    call: Call, entry: Entry, namespace: str, decision: str, *, was_shared: bool = False
+) -> Entry:
+    """The entry after a decision. A private namespace stays readable, for what stays there."""
+    node = call.node
+    personal = call.default_namespace
+    previous = chosen_namespace(entry, personal)
+    names = {*entry.other_names}
+    left = {*entry.left}
+    former = {*entry.former}
+    stopped = entry.stopped or next((name for name in entry.uncopied if name in left), "")
+    if previous != namespace and is_own(node, personal, previous) and not was_shared:
+        names.add(previous.removeprefix(f"{personal}/"))
+        former.add(previous)
+    elif previous != namespace:
         left.add(previous)
-    entry = entry._replace(
-        bound="" if namespace == before._replace(bound="").namespace else namespace,
+        stopped = previous
+    borrowed = {name for name in (previous, namespace) if _is_another_projects(call, entry, name)}
+    if borrowed == {namespace} != {previous} and not entry.borrowed:
+        entry = entry._replace(borrowed_ms=call.now_ms)
+    return entry._replace(
+        bound="" if namespace == f"{personal}/{entry.name}" else namespace,
         other_names=tuple(sorted(names - {entry.name})),
         left=tuple(sorted(left - {namespace})),
+        former=tuple(sorted(former)),
+        borrowed=tuple(sorted({*entry.borrowed, *borrowed})),
+        stopped="" if stopped == namespace else stopped,
         uncopied=tuple(sorted({*entry.uncopied, previous} - {namespace})),
-        changed_ms=max(call.now_ms, entry.changed_ms + 1),
+        changed_ms=max(call.now_ms, entry.changed_ms + 1, node.projects.restored_ms),
+        decision=decision,
+        is_decided_here=True,
     )
-    await call.node.projects.put(entry)
+
+
+def _is_another_projects(call: Call, entry: Entry, namespace: str) -> bool:
+    """Whether hive named a private namespace for another repository, which may have no entry."""
+    personal = call.default_namespace
+    name = namespace.removeprefix(f"{personal}/").partition("/")[0]
+    own_names = entry.name, *entry.other_names
+    is_ours = name in own_names or name.rpartition(".")[0] in own_names
+    is_generated = GENERATED_NAME.fullmatch(name) is not None
+    return is_generated and not is_ours and is_own(call.node, personal, namespace)
+
+
+async def _relocate(call: Call, entry: Entry, *, is_stop: bool = False) -> ProjectStatus:
+    plan = await call.node.relocator.relocate(entry, is_stop=is_stop)
     if failure := await announce(call):
         call.warnings.append(f"Your other machines were not told of this change: {failure}")
-    return await _status(call, entry)
+    await _finish(call, entry)
+    if is_stop:
+        call.warnings += [
+            f"No private copy was made of {what} ({count:,}); they are in {entry.stopped}."
+            for what, count in plan.staying.items()
+        ]
+    count = sum(held.delta.header.kind in VERSION_KINDS for held in plan.entries)
+    return {**await _status(call, entry.name), "copied": count}
 
 
-async def _status(call: Call, entry: Entry) -> View:
-    node, project = call.node, project_named(call, entry.name)
+async def _finish(call: Call, entry: Entry) -> None:
+    relocator = call.node.relocator
+    await relocator.catch_up(retries_now=True)
+    if (count := relocator.pending_count(entry)) and (failure := relocator.failure):
+        call.warnings.append(
+            f"{count:,} entries are not in the new namespace yet: {failure}. Your hosts still read "
+            "them, and the node keeps trying."
+        )
+
+
+async def _status(call: Call, name: str) -> ProjectStatus:
+    node = call.node
+    entry = node.projects.named(name)
+    project = project_named(call, name)
+    earlier = [
+        name for root in node.relocator.layout_of(entry).earlier for name in call.namespaces(root)
+    ]
+    knowledge = RecallFilter(without_kind=MESSAGE_KIND)
+    counts = await node.indexer.counts(earlier, knowledge) if earlier else {}
+    chosen = project.paused if project.notice else project.namespace
     return {
+        "partners": _partners(node, chosen),
+        "invited": await invitees(node, chosen),
         "project": project.name,
         "namespace": project.namespace,
-        "is_shared": not _is_own(node, project, project.namespace),
+        "is_shared": not is_own(node, project.personal, project.namespace),
         "is_off": project.is_off,
-        "partners": _partners(node, project.namespace),
-        "invited": [name for name, _ in await _open_offers(node, project.namespace)],
+        "paused": project.paused,
+        "notice": project.notice,
         "sources": [
-            {
-                "namespace": each,
-                "is_private": _is_own(node, project, each),
-                "is_main": each in (project.namespace, *entry.uncopied),
-            }
-            for each in dict.fromkeys((*project.namespaces, *entry.uncopied))
+            Source(
+                namespace=namespace,
+                is_private=is_own(node, project.personal, namespace),
+                is_main=namespace in (project.namespace, *entry.uncopied),
+            )
+            for namespace in dict.fromkeys((*project.namespaces, *entry.uncopied))
         ],
+        "private_count": sum(counts.values()),
+        "pending_count": node.relocator.pending_count(entry),
         "founder": _founder(node),
         "federation": node.federation.hex(),
         "org": node.identity.org_requests.ledger.org_name,
@@ -214,39 +396,8 @@ def _org_names(node: Node) -> dict[bytes, str]:
 
 def _partners(node: Node, namespace: str) -> list[str]:
     """The other organisations that hold or may read a namespace."""
-    readers = (org for each in node.access.policies.of(namespace).in_force for org in each.readers)
-    others = {*node.access.holders.of(namespace), *readers} - {node.own.org}
+    others = set(node.access.receivers(namespace)) - {node.own.org}
     return sorted(name for org, name in _org_names(node).items() if org in others)
-
-
-def _is_own(node: Node, project: Project, namespace: str) -> bool:
-    return covers_namespace(project.personal, namespace) and node.access.is_private(namespace)
-
-
-async def _open_offers(node: Node, namespace: str) -> list[tuple[str, bytes]]:
-    """Who was offered exactly this namespace, with the id of any pending request."""
-    found, grant = [], CoOwnership(namespace).to_body()
-    for each in await node.identity.org_requests.ledger.entries():
-        terms = each.request or each.invite
-        is_grant = each.request and each.request.card == grant
-        if terms and each.is_open and (is_grant or terms.shared == (namespace,)):
-            found.append((terms.name, each.request.id if each.request else b""))
-    return found
-
-
-async def _cancel_offers(node: Node, namespace: str) -> None:
-    ledger = node.identity.org_requests.ledger
-    for name, request in await _open_offers(node, namespace):
-        if request:
-            await ledger.vote(Vote(request=request), ledger.org_name)
-        else:
-            await ledger.withdraw(name)
-
-
-async def _has_open_invite(node: Node, name: str) -> bool:
-    entries = await node.identity.org_requests.ledger.entries()
-    unused = (each.invite for each in entries if each.is_open and not each.request)
-    return any(each and each.name == name for each in unused)
 
 
 async def _require_bindable(call: Call, project: Project, namespace: str) -> None:

@@ -301,7 +301,7 @@ class Call:
 
     def may_read(self, namespace: str) -> bool:
         """The read check. Call it on the event loop; give worker threads `namespaces()`."""
-        is_readable = not self.scope.hides(namespace) and self._has_read_right(namespace)
+        is_readable = not self.scope.hides(namespace) and self.has_read_right(namespace)
         if namespace in self._destinations:
             self._checked[namespace] = is_readable
         return is_readable
@@ -311,7 +311,8 @@ class Call:
         """The results of `namespace` that the handler tried to read, and whether it could."""
         return dict(self._checked)
 
-    def _has_read_right(self, namespace: str) -> bool:
+    def has_read_right(self, namespace: str) -> bool:
+        """`may_read`, whatever the request's scope and project."""
         if self.sees_everything:
             return True
         if self.caller.task and not self.caller.task.may_read(namespace):

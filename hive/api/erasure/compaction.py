@@ -18,6 +18,7 @@ from hive.api.erasure.receipts import (
     orgs_without_known_nodes,
     with_remains,
 )
+from hive.api.relocated import all_copies
 from hive.errors import CustodyUnavailable, StateError
 from hive.memory.deltas.log import State
 from hive.node.erasure.eraser import SWEEP_S_MAX
@@ -53,8 +54,18 @@ async def forget_status(call: Call, id: Id, wait_s: Wait = 5) -> View:
     id, namespace = held.delta.id.hex(), held.delta.header.namespace
     if not is_erased(store, held):
         raise StateError(f"{id[:12]} is not forgotten", hint=f"see `hive show {id[:12]}`")
-    receipts = await collect_receipts(call, [held], wait_s)
-    rows = receipts[held.delta.id]
+    ids = [held.delta.id]
+    copies = await all_copies(call, [held])
+    # A memory outlives the expiry of an earlier version.
+    if held.state is State.FORGOTTEN or (copies and not copies[0].current):
+        ids = await with_remains(call, ids)
+    others = filter(None, (erasable(store, other) for other in ids[1:]))
+    erased = [held, *(other for other in others if is_erased(store, other))]
+    receipts = await collect_receipts(call, erased, wait_s)
+    rows: dict[str, View] = {}
+    for node, row in (pair for answers in receipts.values() for pair in answers.items()):
+        if node not in rows or "receipt" not in row:
+            rows[node] = row
     listed = sorted(rows.values(), key=lambda row: (row["org_name"], row["name"], row["node"]))
     report: View = {
         "id": id,
@@ -65,12 +76,9 @@ async def forget_status(call: Call, id: Id, wait_s: Wait = 5) -> View:
         "from_roster": call.node.governance.is_enabled,
         "orgs_without_known_nodes": orgs_without_known_nodes(call, namespace, rows),
     }
-    ids = [held.delta.id]
-    if held.state is State.FORGOTTEN:  # a memory outlives the expiry of an earlier version
-        ids = await with_remains(call, ids)
-    if ids[1:]:
+    if remaining_count := len(ids) - len(erased):
         call.warnings.append(
-            f"{len(ids) - 1} other versions remain: run `hive forget {id[:12]}` again"
+            f"{remaining_count} other versions remain: run `hive forget {id[:12]}` again"
         )
     try:
         report["certificate"] = await issue_certificate(

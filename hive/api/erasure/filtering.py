@@ -74,8 +74,8 @@ class ForgetFilter:
         self._call, self._prefix, self._wanted = call, prefix, wanted
         self._needle = normalised(contains).casefold()
         self._decided: set[DeltaId] = set()
-        self._ignores_content = not contains and replace(wanted, orgs=(), authors=()) == NO_FILTER
-        self._takes_everything = self._ignores_content and call.scope.has_scope_id
+        self.ignores_content = not contains and replace(wanted, orgs=(), authors=()) == NO_FILTER
+        self._takes_everything = self.ignores_content and call.scope.has_scope_id
 
     async def groups(self, reach: MemoryReader) -> AsyncGenerator[list[Held], None]:
         """The versions of each matching memory; then each of a scope's other entries.
@@ -111,7 +111,7 @@ class ForgetFilter:
     async def rest(self, count_max: int) -> list[Match]:
         """What a filter by namespace or writer alone leaves: links, entities and invalidations."""
         found: list[Match] = []
-        if self._ignores_content and not self._takes_everything:
+        if self.ignores_content and not self._takes_everything:
             async with aclosing(self._others()) as others:
                 async for match in others:
                     found.append(match)
@@ -140,7 +140,7 @@ class ForgetFilter:
             if self._is_by(call.node.own.org, each.proposal.author)
             if self._takes_everything or any(x.kind in MEMORY_KINDS for x in each.proposal.writes)
         ]
-        if self._ignores_content:
+        if self.ignores_content:
             return actions
         found, wanted = [], replace(self._wanted, include_superseded=True)
         for write in await with_drafts(call, actions):

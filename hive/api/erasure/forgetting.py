@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, nullcontext
 from dataclasses import field, replace
-from functools import partial
 from typing import Annotated, Unpack, cast
 
 import trio
@@ -41,6 +40,7 @@ from hive.api.cut_off.lookup import (
     find_to_forget,
     with_cut_off_relatives,
 )
+from hive.api.erasure.copies import left_behind, was_copied_without_link, with_copies
 from hive.api.erasure.filtering import (
     MEMORY_KINDS,
     ForgetFilter,
@@ -52,16 +52,18 @@ from hive.api.erasure.filtering import SCAN_COUNT as SCAN_COUNT
 from hive.api.erasure.leftovers import LEFT_COUNT_MAX, Leftovers
 from hive.api.erasure.pending import as_target, own_open_writes, require_droppable, with_drafts
 from hive.api.erasure.selection import match_of
-from hive.api.lookup import current_in, lives_by_key, require_version
+from hive.api.lookup import current_in, lives_by_key, require_value
 from hive.api.memories.log import entry
 from hive.api.memories.versions import live_memory
-from hive.errors import ConfigError, NotPermitted, Refused
+from hive.api.relocated import find_relocated
+from hive.errors import ConfigError, NotFound, NotPermitted, Refused
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.authoring import Draft, OnConflict
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.parts import item_key
 from hive.memory.queries.filters import RecallFilter
+from hive.memory.relocation import WITHDRAWN
 from hive.memory.scopes import id_of
 from hive.node import clocks
 from hive.node.erasure.split_items import Item, item_of
@@ -87,6 +89,8 @@ class _Plan:
     pending_writes: list[Action] = field(default_factory=list)
     keys: set[tuple[str, str]] = field(default_factory=set)
     """Namespaces and keys whose pending puts go too, beside those of the targets."""
+    withdrawn: set[DeltaId] = field(default_factory=set)
+    """The targets whose copies in other namespaces stay."""
     on_conflict: OnConflict = OnConflict.DEFAULT
     removal: AbstractAsyncContextManager[None] = field(default_factory=nullcontext)
     """Removes a coordinated key. Enter it after every check, and write the forgets inside it."""
@@ -105,6 +109,7 @@ async def forget(
     if_version: IfVersion = None,
 ) -> Forgotten:
     """Erase memories by id or key, with all their versions, on every node. It cannot be undone."""
+    await call.node.relocator.follow_bindings()
     if key is not None and not ids:
         return await _forget_key(call, call.namespace(namespace), key, if_version, reason, dry_run)
     if ids is None or key is not None or if_version:
@@ -118,7 +123,7 @@ async def forget(
     for action in plan.pending_writes:
         require_droppable(call, action)
     stored = dict.fromkeys(id for id in ids if id not in writes)
-    named = await paced_map(partial(find_to_forget, call), stored)
+    named = [await _find(call, id) for id in stored]
     for name in dict.fromkeys(held.delta.header.namespace for held in named):
         await call.node.writes.wait_for_log(call.agent, name)
     async with call.shared.editing:
@@ -128,6 +133,16 @@ async def forget(
                 versions |= {each.delta.id: each for each in await stored_versions(call, held)}
         plan.targets = _forgettable(call, await _with_whole_items(call, [*versions.values()]))
         return await _erase(call, plan, reason, dry_run)
+
+
+async def _find(call: Call, id: str) -> Held:
+    await trio.lowlevel.checkpoint()
+    try:
+        held = find_to_forget(call, id)
+    except NotFound:
+        return await find_relocated(call, id)
+    was_copied_without_link(call, held)
+    return held
 
 
 async def _forget_key(
@@ -140,10 +155,14 @@ async def _forget_key(
         (life,) = await lives_by_key(call, namespace, [key], whole=True)
         current = ordered.current(key) if ordered else current_in(call, life)
         if if_version is not None:
-            require_version(key, current, if_version)
+            await require_value(call, key, current, if_version)
         memory = live_memory(call, current)
         versions = list(filter(None, await paced_map(call.get, life.stored_ids)))
         versions += await cut_off_with_key(call, namespace, key)
+        if not versions and call.node.relocator.covers(namespace):
+            elsewhere = await call.node.relocator.finder().with_key_elsewhere(namespace, key)
+            for held in filter(None, map(call.get, elsewhere)):
+                versions += await stored_versions(call, held)
         # An adapter's namespace is no scope. An item there can have parts without a head.
         is_scope = id_of(namespace.rpartition("/")[2]) is not None
         item = (
@@ -210,6 +229,7 @@ async def forget_matching(
         return True
 
     plan.pending_writes = await selector.pending_writes()
+    await call.node.relocator.try_catch_up()  # a withdrawal must not take a memory's only copy
     async with call.shared.editing, aclosing(selector.groups(_reach(call))) as groups:
         async for group in groups:
             if more := len(matches) == ITEM_COUNT_MAX:
@@ -221,6 +241,8 @@ async def forget_matching(
             item = item_of(call.node, group[-1].delta) if pieces else None
             whole = [*group, *pieces.get(item, ())] if item else group
             plan.targets += whole if whole is group or is_allowed(whole) else ()
+        by_content = call.scope.has_scope_id or not selector.ignores_content
+        plan.withdrawn = await left_behind(call, plan.targets, by_content=by_content)
         if not more:
             room = len(plan.targets) + LEFT_COUNT_MAX + 1
             await plan.left.add_containing(contains or "", prefix or "", room)
@@ -318,7 +340,10 @@ async def _queued_writes(call: Call, plan: _Plan, targets: Sequence[Held]) -> li
 
 
 async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgotten:
-    node, targets = call.node, await with_cut_off_relatives(call, plan.targets)
+    node = call.node
+    whole = [held for held in plan.targets if held.delta.id not in plan.withdrawn]
+    targets = await with_cut_off_relatives(call, await with_copies(call, whole))
+    targets += [held for held in plan.targets if held.delta.id in plan.withdrawn]
     targets += await _queued_writes(call, plan, targets)
     for each in targets:
         _require_task_may_forget(call, each)
@@ -326,7 +351,11 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
     queued = {x.delta.id: x for x in targets if x.delta.id in node.outbox.entries}
     earlier = {x.delta.id: found for x in targets if (found := queued_forget_of(call, x))}
     new = [each for each in targets if not (each.delta.id in queued or each.delta.id in earlier)]
-    drafts = forgetting([*new, *writes], reason)
+    withdrawn = [held for held in new if held.delta.id in plan.withdrawn]
+    erased = [held for held in new if held.delta.id not in plan.withdrawn]
+    drafts = forgetting([*erased, *writes], reason)
+    if withdrawn:
+        drafts += forgetting(withdrawn, f"{WITHDRAWN}: {reason}" if reason else WITHDRAWN)
     entries = await paced_map(lambda held: entry(call, held), targets)
     for held, shown in zip(targets, entries, strict=True):
         if (id := held.delta.id) in queued:

@@ -29,7 +29,9 @@ from hive.api.erasure.certificates import (
     is_complete,
     signed_digest,
 )
+from hive.api.erasure.copies import COPY_MAY_EXIST, was_copied_without_link
 from hive.api.erasure.holders import Holders
+from hive.api.relocated import all_copies
 from hive.api.roster_gaps import warn_of_roster_gaps
 from hive.errors import StateError
 from hive.memory.deltas.log import Held, State
@@ -105,12 +107,19 @@ async def with_remains(
     """Adds the versions and parts that these memories still have, so that a proof shows them.
 
     `with_forgotten` also adds the versions that another forget has named. An edit that shares a
-    forgotten text is not added, because each holder's receipt for that text covers it.
+    forgotten text is not added, because each holder's receipt for that text covers it. Copies in
+    other namespaces have other holders, so they are added even if they are erased.
     """
-    versions = (await versions_of(call.node, ids)).values()
+    versions_by_id = await versions_of(call.node, ids)
+    versions = versions_by_id.values()
     remains = await remains_of(call.node, (each.id for each in versions if not each.is_forgotten))
     named = [x.id for x in versions if x.body == BodyState.FORGOTTEN and not x.is_cut_off]
     added = [*(each.delta.id for each in remains), *(named if with_forgotten else ())]
+    stored = filter(
+        None, await paced_map(call.node.store.delta, dict.fromkeys([*ids, *versions_by_id]))
+    )
+    for copies in await all_copies(call, list(stored)):
+        added += [held.delta.id for held in copies.deltas.values()]
     return list(dict.fromkeys([*ids, *added]))
 
 
@@ -322,6 +331,8 @@ class _Contents:
                 self._name_retired(row)
             elif row["org_name"] not in gone:
                 self._add_holder(found, row)
+        if held and was_copied_without_link(call, held):
+            found["unconfirmed"][call.node.own.inception.hex()] = COPY_MAY_EXIST
         return found
 
     def unsearched_entry(self, id: str) -> CertifiedEntry:

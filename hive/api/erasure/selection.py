@@ -26,6 +26,7 @@ from hive.api.erasure.pending import as_target, open_writes, with_drafts
 from hive.api.erasure.requests import is_message
 from hive.api.graph.arguments import scope_of
 from hive.api.memories.versions import version_ids
+from hive.api.relocated import all_copies
 from hive.errors import StateError
 from hive.graph.entities import Entities
 from hive.graph.index import GraphIndex
@@ -324,6 +325,9 @@ async def _versions(call: Call, match: Match, replaced: set[DeltaId]) -> list[He
         ids = await version_ids(call, match.held)
         replaced.update(ids[:-1])
         found |= {held.delta.id: held for held in await paced_map(call.get, ids) if held}
+    for copies in await all_copies(call, list(found.values())):
+        readable = filter(None, map(call.get, copies.deltas))
+        found |= {held.delta.id: held for held in readable if held.delta.body}
     found |= {held.delta.id: held for held in await call.memories.writes_of(list(found))}
     pending = list(found.values()) if store.cut_off_ids(b"", 1) or store.restored_pairs(1) else []
     while pending:

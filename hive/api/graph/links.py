@@ -23,6 +23,7 @@ from hive.api.graph.arguments import (
     write_lock,
 )
 from hive.api.lookup import current_in, life_of
+from hive.api.relocated import find_relocated, to_change
 from hive.errors import ConfigError, LocalError, NotPermitted, StateError
 from hive.graph.model import Fact, checked_fact, checked_name, fact_of, format_time
 from hive.memory.deltas.authoring import Draft
@@ -180,7 +181,8 @@ async def kg_invalidate(
     reason: str = "",
 ) -> Written:
     """Record that a link or memory of your organisation is no longer true. Nothing is erased."""
-    target = (await _to_invalidate(call, call.find(id))).delta
+    named = await to_change(call, await find_relocated(call, id))
+    target = (await _to_invalidate(call, named)).delta
     namespace, body = target.header.namespace, views.body_of(target)
     if not has_authority(call.node.trust, call.chain.leaf, namespace, target.header):
         raise NotPermitted(

@@ -14,6 +14,7 @@ from hive.api.graph.arguments import scope_of
 from hive.api.lookup import current_in, life_of
 from hive.api.reach.evidence import RemoteEvidence
 from hive.api.reach.gathering import TIMEOUT_S, Gathering, Reach, Timeout
+from hive.api.relocated import find_relocated, to_change
 from hive.errors import ConfigError, NotFound, NotPermitted, StateError
 from hive.graph.evidence import EvidenceReader
 from hive.graph.evidence_lookups import ERASED, SOURCE
@@ -68,7 +69,7 @@ async def find_anywhere(call: Call, id: str, reach: Reach, timeout_s: float) -> 
     If they have erased that version, it returns the current one of the same memory.
     """
     try:
-        return call.find(id)
+        return await find_relocated(call, id)
     except NotFound as error:
         if reach == "local" or not ID.fullmatch(id := id.lower()):
             error.hint += "; for another node's memory, give all 64 digits and reach `federation`"
@@ -99,6 +100,8 @@ async def _write(
     parents: Sequence[str],
     namespace: str | None,
 ) -> Written:
+    if namespace is None:
+        target = await to_change(call, target)
     life = await life_of(call, target)
     if not call.node.retention.as_of_now(target).delta.body:  # its id still names the memory
         target = current_in(call, life) or target

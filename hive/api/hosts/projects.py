@@ -50,6 +50,8 @@ class ProjectView(TypedDict):
     left: Annotated[list[str], "Namespaces in which it is no longer shared."]
     founder: Annotated[str, "The person whose organisation is called `home`."]
     is_off: bool
+    paused: Annotated[str, "A shared namespace that it reads, but does not write."]
+    notice: Annotated[str, "Why sharing is paused, and how to go on."]
 
 
 @operation(agents=True, read_only=True)
@@ -80,7 +82,9 @@ async def open_entry(call: Call, repository: RepositoryId) -> Entry:
         raise ConfigError("the repository is invalid", hint="each field is one namespace segment")
     if not all(digest.isalnum() for digest in (given.origin, *given.former_origins) if digest):
         raise ConfigError("the repository's origin is invalid", hint="give a digest in hex")
-    return await call.node.projects.open(given, call.namespace(None))
+    entry = await call.node.projects.open(given, call.namespace(None))
+    await call.node.relocator.follow_bindings()
+    return entry
 
 
 def project_view(call: Call, name: str) -> ProjectView:
@@ -95,6 +99,8 @@ def project_view(call: Call, name: str) -> ProjectView:
         "left": list(found.left),
         "founder": found.founder,
         "is_off": found.is_off,
+        "paused": found.paused,
+        "notice": found.notice,
     }
 
 

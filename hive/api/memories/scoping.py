@@ -12,6 +12,7 @@ from hive.errors import ConfigError
 from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace
 from hive.memory.projects import Project
 from hive.memory.scopes import segment_of
+from hive.node.hosts.bindings import project_of
 from hive.node.node import Node
 from hive.trust.capability import NAMESPACE_BYTES_MAX, RECALL, covers_namespace
 
@@ -35,17 +36,11 @@ def project_named(call: Call, name: str) -> Project:
     """The caller's project. An agent without rights in a shared one keeps to its own namespace."""
     own = Project(call.default_namespace, name)
     require_namespace(own.namespace)
-    entry = call.node.projects.named(name)
-    is_bound = entry.bound and (
-        call.sees_everything or call.allows(RECALL, entry.bound) or own.namespace in entry.left
-    )
-    return own._replace(
-        bound=entry.bound if is_bound else "",
-        other_names=entry.other_names,
-        read_names=entry.read_names,
-        left=entry.left,
-        founder=entry.founder,
-        is_off=entry.is_off,
+    project = project_of(call.node, call.node.projects.named(name), own.personal)
+    if not project.bound or call.sees_everything or call.allows(RECALL, project.bound):
+        return project
+    return (
+        project if own.namespace in (*project.left, project.paused) else project._replace(bound="")
     )
 
 
@@ -94,7 +89,8 @@ def _spans_two_trees(project: Project, arguments: Mapping[str, Any]) -> bool:
     """Whether a local read of the personal tree must also cover a project that is outside it."""
     is_plain = arguments.get("prefix") == project.personal
     is_local = arguments.get("reach", "local") == "local"
-    return is_plain and is_local and not covers_namespace(project.personal, project.namespace)
+    is_inside = all(covers_namespace(project.personal, name) for name in project.namespaces)
+    return is_plain and is_local and not is_inside
 
 
 def _scoped(namespace: str, ids: list[str]) -> str:

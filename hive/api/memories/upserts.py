@@ -25,7 +25,7 @@ from hive.api.calls.pacing import paced_map
 from hive.api.calls.queueing import STALE_WARNING, is_offline
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.coordination.ordered_keys import OrderedKeys, ordered_write
-from hive.api.lookup import current_in, life_of, lives_by_key, require_version
+from hive.api.lookup import current_in, life_of, lives_by_key, require_value
 from hive.api.memories.part_expiry import expire_parts
 from hive.api.memories.succession import is_unchanged, next_ordered_version, next_version, successor
 from hive.errors import ConfigError, Conflict, HiveError, NotPermitted
@@ -204,7 +204,7 @@ class Batch:
         ordered, own, content = self._ordered, current_in(self._call, life), put.content
         current = ordered.current(key) if ordered else own
         if (version := put.item.get("if_version")) is not None:
-            require_version(key, current, version)
+            await require_value(self._call, key, current, version)
         if current is None:
             return
         put.id, put.draft = current.delta.id, None

@@ -27,6 +27,13 @@ _OFF_PERIOD_COUNT_MAX: Final = 256
 _READ_NAME_COUNT_MAX: Final = 64
 
 
+class Decision:
+    """What a person last chose for a project. Entries of release 0.6 have neither."""
+
+    SHARED: Final = "shared"
+    PRIVATE: Final = "private"
+
+
 class Entry(NamedTuple):
     """One project. `Repository` and `Project` describe the fields that they also have."""
 
@@ -46,7 +53,7 @@ class Entry(NamedTuple):
     """When it was last bound. Among a person's nodes, the latest change wins."""
     is_off: bool = False
     uncopied: tuple[str, ...] = ()
-    """Former namespaces whose memories `hive mcp share` has yet to copy."""
+    """Former namespaces whose memories this node has yet to relocate."""
     off_clones: tuple[str, ...] = ()
     """The clones that were seen while it was off. They stay off if their origin changes."""
     former_off_clones: tuple[str, ...] = ()
@@ -58,6 +65,16 @@ class Entry(NamedTuple):
     current_origin: str = ""
     """By this release's rules; empty until it is next used. `origin` stays for nodes of 0.6."""
     read_names: tuple[str, ...] = ()
+    decision: str = ""
+    is_decided_here: bool = False
+    stopped: str = ""
+    """The last of `left`. The person's late writes there follow into a private namespace."""
+    former: tuple[str, ...] = ()
+    """The private namespaces in which it has written before."""
+    borrowed: tuple[str, ...] = ()
+    """Other projects' private namespaces to which it was bound."""
+    borrowed_ms: int = 0
+    """When that first happened."""
 
     @classmethod
     def from_untrusted(cls, row: Any) -> Entry:
@@ -72,8 +89,9 @@ class Entry(NamedTuple):
                 raise ValueError(f"{name} has the wrong type")
         given["off_periods"] = tuple(map(_checked_period, given["off_periods"]))
         entry = cls(**given)
-        optional = filter(None, (entry.name, entry.bound, entry.founder))
+        optional = filter(None, (entry.name, entry.bound, entry.founder, entry.stopped))
         listed = (*entry.other_names, *entry.left, *entry.uncopied, *entry.off_clones)
+        listed += (*entry.former, *entry.borrowed)
         for each in (*optional, *listed, *entry.read_names, *entry.former_off_clones):
             if not (isinstance(each, str) and is_namespace(each)):
                 raise ValueError("a name is invalid")
@@ -85,7 +103,8 @@ class Entry(NamedTuple):
     @property
     def announced(self) -> Entry:
         """Without what concerns only this machine."""
-        return self._without_folder()._without_switch()._replace(uncopied=(), read_names=())
+        shown = self._without_folder()._without_switch()
+        return shown._replace(uncopied=(), read_names=(), is_decided_here=False)
 
     def _without_switch(self) -> Entry:
         return self._replace(
@@ -100,7 +119,7 @@ class Entry(NamedTuple):
         """Whether another node would not derive it from the origin."""
         origin = self.current_origin or self.origin
         is_derived = self.name.endswith(origin[:_SUFFIX_LENGTH]) and not self.changed_ms
-        return bool(self.origin and self.name) and not is_derived
+        return bool(self.name and (self.origin or self.decision)) and not is_derived
 
     def at(self, repository: Repository) -> Entry:
         """With the repository's present identity."""
@@ -211,17 +230,37 @@ def merged(entries: Sequence[Entry], is_private: Callable[[Entry], bool] = lambd
             not entry.origin,
             is_derived,
             entry.name,
+            not entry.is_decided_here,
         )
 
     best = min(entries, key=rank)
     for entry in entries:
         best = best.with_switch_of(entry).reading(*entry.read_names)
+        is_unknown = entry.bound not in ("", best.bound, *best.left, *best.former)
+        if is_unknown and (entry.decision, best.decision) == (Decision.SHARED, Decision.PRIVATE):
+            # Sharing was stopped on a machine that had not heard of its start.
+            best = best._replace(left=(*best.left, entry.bound), stopped=entry.bound)
     names = {name for each in entries for name in (each.name, *each.other_names)}
     return best._replace(
         other_names=tuple(sorted(names - {"", best.name})),
         former_off_clones=_newest_clones(*(entry.former_off_clones for entry in entries)),
         off_clones=_newest_clones(*(entry.off_clones for entry in entries)),
     )
+
+
+def merged_by_project(own: Sequence[Entry], announced: Sequence[Entry]) -> list[Entry]:
+    """One entry for each project. Only its own machine changes a project without an origin."""
+    names = {entry.name for entry in own}
+    groups: list[list[Entry]] = []
+    by_identity: dict[str, list[Entry]] = {}
+    for entry in (*own, *(one for one in announced if one.origin or one.name not in names)):
+        identities = list(filter(None, (entry.name, entry.current_origin or entry.origin)))
+        group = next(filter(None, map(by_identity.get, identities)), [])
+        if not group:
+            groups.append(group)
+        group.append(entry)
+        by_identity.update(dict.fromkeys(identities, group))
+    return list(map(merged, groups))
 
 
 def encode_entries(entries: Iterable[Entry]) -> bytes:

@@ -22,20 +22,24 @@ from hive.errors import HiveError, StateError
 from hive.memory.deltas.delta import Header
 from hive.memory.deltas.log import State
 from hive.memory.projects import ANNOUNCEMENTS, CONVERSATIONS
+from hive.node import clocks
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.config import NodeConfig
 from hive.node.home import Home
 from hive.node.hosts.identification import KnownProjects
 from hive.node.hosts.project_table import (
     RELEASED_FILE,
+    Decision,
     Entry,
     decode_entries,
     encode_entries,
     merged,
+    merged_by_project,
     released_entries,
 )
 from hive.node.hosts.repositories import Repository
 from hive.node.identity.agents import Agents
+from hive.node.identity.records import REVOCATIONS_KEPT
 from hive.node.presentation import views
 from hive.node.reporting.logs import Log
 from hive.protocol.core import OwnNode
@@ -46,6 +50,7 @@ from hive.trust.verification.state import TrustState
 from hive.wire.ids import FederationId, Inception, RecordId
 
 META: Final = "projects"
+RESTORED_META: Final = "projects-restored"
 ENTRY_COUNT_MAX: Final = 4_096
 AUTOMATIC_COUNT_MAX: Final = ENTRY_COUNT_MAX // 2
 """Above it, new repositories get no entry, which leaves room for the operator's changes."""
@@ -56,11 +61,17 @@ class _Node(Protocol):
     agents: Agents
     federation: FederationId
     home: Home
+    is_copy: bool
     log: Log
     own: OwnNode
     settings: NodeConfig
     store: LmdbStore
     trust: TrustState
+
+
+def restored_mark(now_ms: int) -> PutMeta:
+    """The write which records that the table may lack changes from before this time."""
+    return PutMeta(RESTORED_META, now_ms.to_bytes(8))
 
 
 class Projects:
@@ -72,6 +83,11 @@ class Projects:
         self._lock = trio.Lock()
         self._announced: list[Entry] = []
         self._announced_heads: list[bytes] = []
+        self._current: list[Entry] | None = None
+        self.restored_ms = int.from_bytes(node.store.meta(RESTORED_META) or b"")
+        """Decisions before this time may have been changed without this node's knowledge."""
+        if node.is_copy and not (node.store.is_read_only or node.store.meta(REVOCATIONS_KEPT)):
+            self.restored_ms = clocks.read().wall_us // 1_000  # the mark comes with its identity
 
     @property
     def entries(self) -> list[Entry]:
@@ -80,12 +96,20 @@ class Projects:
         return self._entries
 
     @property
+    def current(self) -> list[Entry]:
+        """The person's projects, with the changes that their other machines have announced."""
+        announced = self._announcements()
+        if self._current is None:
+            self._current = merged_by_project(self.entries, announced)
+        return self._current
+
+    @property
     def announcement_namespace(self) -> str:
         return f"{self._node.settings.namespace}/{ANNOUNCEMENTS}"
 
     def named(self, name: str) -> Entry:
         """The entry of a project; a default one if it needs none."""
-        found = [each for each in self.entries if name and each.name == name]
+        found = [entry for entry in (*self.entries, *self.current) if name and entry.name == name]
         return merged(found) if found else Entry(name)
 
     async def start(self) -> None:
@@ -100,7 +124,7 @@ class Projects:
         async with self._lock:
             await self._import_released()
             known = KnownProjects(
-                [*self.entries, *self._announcements()],
+                [*self.entries, *(entry for entry in self._announcements() if entry.origin)],
                 partial(self._is_private, personal),
                 partial(self._is_used, personal),
             )
@@ -131,17 +155,29 @@ class Projects:
     async def carry_from(self, old: Projects, renamed: Callable[[str], str]) -> None:
         """Takes the table of a home that moves. What it had shared is private after the move."""
         await old._import_released()
-        await self._save(
-            [
-                each._replace(
-                    bound=each.bound and renamed(each.bound),
-                    left=tuple(map(renamed, each.left)),
-                    uncopied=tuple(map(renamed, each.uncopied)),
-                    founder="",
-                )
-                for each in dict.fromkeys((*old.entries, *old._announcements()))
-            ]
-        )
+        personal = renamed(old._node.settings.namespace)
+
+        def carried(entry: Entry) -> Entry:
+            bound = entry.bound and renamed(entry.bound)
+            # A shared namespace and the project's own can get the same name.
+            left = tuple(
+                name
+                for name in map(renamed, entry.left)
+                if name != (bound or f"{personal}/{entry.name}")
+            )
+            stopped = entry.stopped and renamed(entry.stopped)
+            return entry._replace(
+                bound=bound,
+                left=left,
+                stopped=stopped if stopped in left else "",
+                uncopied=tuple(map(renamed, entry.uncopied)),
+                former=tuple(map(renamed, entry.former)),
+                borrowed=tuple(map(renamed, entry.borrowed)),
+                decision=Decision.PRIVATE if entry.changed_ms else "",
+                founder="",
+            )
+
+        await self._save(list(map(carried, dict.fromkeys((*old.entries, *old.current)))))
 
     def unannounced(self) -> list[str]:
         """The text of each announcement that this person's other nodes still need."""
@@ -210,6 +246,7 @@ class Projects:
             found = filter(None, (self._parse(each.text) for each in contents if each))
             self._announced = sorted(found, key=lambda each: -each.changed_ms)[:ENTRY_COUNT_MAX]
             self._announced_heads = ids
+            self._current = None
         return self._announced
 
     def _parse(self, text: str) -> Entry | None:
@@ -220,7 +257,7 @@ class Projects:
             self._node.log.write("warning", "project_announcement_invalid", reason=str(error))
             return None
         is_current = row.get("federation") == self._node.federation.hex()
-        return entry.announced if is_current and entry.origin else None
+        return entry.announced if is_current and (entry.origin or entry.name) else None
 
     async def _import_released(self) -> None:
         """A name that two repositories had stays with the first. The other only reads there."""
@@ -248,3 +285,4 @@ class Projects:
             if not self._node.store.is_read_only:
                 await commit_in_order(self._node.store, [PutMeta(META, encode_entries(entries))])
             self._entries = list(entries)
+            self._current = None

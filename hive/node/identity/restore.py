@@ -19,6 +19,7 @@ from hive.federation.file import holds_root
 from hive.node import clocks
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.home import NODE, Home
+from hive.node.hosts.projects import restored_mark
 from hive.node.identity.records import (
     REVOCATIONS_KEPT,
     FreshKeys,
@@ -56,7 +57,8 @@ async def take_new_identity(node: Copy, *, is_online: bool) -> bool:
     """Requests and adopts a new identity. After a success the node must be reopened."""
     if not await _holds_its_record(node, is_online=is_online):
         return False
-    marks, fresh = _doubt_revocations(node), FreshKeys.draw()
+    marks = _doubt_marks(node)
+    fresh = FreshKeys.draw()
     letter = new_identity_request(node.keyring, node.own.record, fresh)
     reply = await _granted(node, letter, is_online=is_online)
     if reply is None or not reply.records:
@@ -84,15 +86,18 @@ async def take_new_identity(node: Copy, *, is_online: bool) -> bool:
     return True
 
 
-def _doubt_revocations(node: Copy) -> list[PutMeta]:
-    """The writes that keep a restored issuer or root holder from renewing others on old knowledge.
+def _doubt_marks(node: Copy) -> list[PutMeta]:
+    """The writes that keep a restored node from sharing or renewing on old knowledge.
 
-    Other nodes need none: they write only with a freshness statement from an issuer.
+    Only an issuer or a root holder doubts its revocations. Other nodes write only with a freshness
+    statement from an issuer.
     """
     service, writes = node.identity.issuer_service, [PutMeta(REVOCATIONS_KEPT, b"")]
     signs = service.is_open or service.closed or holds_root(node.trust, node.keyring)
-    if signs and is_copied(node.home, node.store) and not node.store.meta(REVOCATIONS_KEPT):
-        writes.append(unconfirmed_mark(signing.now_ms()))
+    if is_copied(node.home, node.store) and not node.store.meta(REVOCATIONS_KEPT):
+        writes.append(restored_mark(signing.now_ms()))
+        if signs:
+            writes.append(unconfirmed_mark(signing.now_ms()))
     return writes
 
 

@@ -351,6 +351,22 @@ INVENTORY: Final = (
         name_eraser="projects",
     ),
     Item(
+        "When the projects were last restored without their later changes",
+        Backup.COPIED,
+        Restore.KEPT,
+        Move.REBUILT,
+        Erasure.NO_TEXT,
+        meta=("projects-restored",),
+    ),
+    Item(
+        "The ids of the copies that relocated memories have left behind",
+        Backup.COPIED,
+        Restore.REBUILT,
+        Move.REBUILT,
+        Erasure.NO_TEXT,
+        meta=("relocations",),
+    ),
+    Item(
         "The projects of release 0.5, until the node next starts",
         Backup.LEFT_OUT,
         Restore.KEPT,

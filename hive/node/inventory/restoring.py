@@ -118,7 +118,8 @@ def _keep_restrictions(
     else:
         say(
             "Revocations made since the backup are missing. If this node is an issuer or a root "
-            "holder, it renews no other node or organisation yet: see `hive doctor`."
+            "holder, it renews no other node or organisation yet: see `hive doctor`. Any shared "
+            "project writes privately until you confirm it with `hive mcp share`."
         )
     size_max = max(LmdbStoreConfig().map_bytes_max, (staged / DATA_FILE).stat().st_size)
     with LmdbStore(staged, LmdbStoreConfig(map_bytes_max=size_max)) as restored:

@@ -16,6 +16,7 @@ from hive.memory.deltas.delta import SALT_BYTES, Kind
 from hive.memory.deltas.expiry import has_expired
 from hive.memory.deltas.log import Held, State
 from hive.memory.namespaces import prefixes_of
+from hive.memory.reissue import is_copy_of
 from hive.node import clocks
 from hive.node.approvals.held_review import Reviewing
 from hive.node.outbox.families import Families
@@ -153,7 +154,8 @@ class Outbox:
         node = self._node
         for held in filter(None, map(node.store.delta, node.store.reissues_of(id))):
             org = node.trust.org_of(RecordId(held.delta.header.leaf))
-            if org == node.own.org and held.state is not State.VOID:
+            is_in_log = org == node.own.org and held.state is not State.VOID
+            if is_in_log and not is_copy_of(held.delta.header, id):
                 return held
         return None
 

@@ -37,6 +37,7 @@ from hive.node.hosts.capture_history import is_captured
 from hive.node.hosts.privacy import require_private
 from hive.node.memories.admission import Admitting, require_admissible
 from hive.node.outbox.queue import FORGOTTEN_CONFLICT, Outbox
+from hive.node.relocation.relocator import Relocator
 from hive.protocol import refusals
 from hive.protocol.commands import Author, Declined
 from hive.protocol.durability.commands import CheckWrite
@@ -63,6 +64,7 @@ OFFLINE_REFUSALS: Final = frozenset(
 """The refusals that a connection to other nodes can end."""
 AFTER_EXIT: Final = "departed"
 """What a write to a shared namespace waits for after an exit. A move stores it privately."""
+SHARING_STOPPED: Final = "sharing_stopped"
 EXPIRED_CONFLICT: Final = "conflict: the memory has changed, and has expired since"
 _HOLDER_REFUSALS: Final = (refusals.REPLICATION_LAG, refusals.DURABILITY_NOT_MET)
 
@@ -72,6 +74,7 @@ class Sending(Reviewing, Admitting, Protocol):
 
     network: Network
     outbox: Outbox
+    relocator: Relocator
     is_copy: bool
 
 
@@ -171,6 +174,8 @@ class OutboxSender:
     async def _send(self, batch: Sequence[Queued]) -> str:
         """Returns what the log's later writes must wait for; empty if nothing."""
         outbox = self._outbox
+        if any(map(self._node.relocator.holds_back, batch)):
+            return SHARING_STOPPED
         await outbox.remove_sent(batch)
         if doubtful := [x for x in batch if x.base and not await self._is_unforgotten(x.base)]:
             await outbox.apply_forgets(doubtful)

@@ -121,6 +121,10 @@ class Confirmation:
         """Whether a revocation of an organisation, or within it, may be missing here."""
         return not self.operator_ms and self._lacks_witness(org)
 
+    def awaits_partner(self) -> bool:
+        """Whether the node had partners when it was restored, and has heard from none since."""
+        return self.is_in_doubt(self._own_org) and len(self._members()) > 1
+
     def doubts(self, member: Chain) -> bool:
         """Whether a node or agent may have been revoked without this node's knowledge.
 

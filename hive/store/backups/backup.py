@@ -23,6 +23,7 @@ from hive import system
 from hive.errors import StateError, StoreDamaged, StoreError
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.log import State
+from hive.memory.reissue import is_copy_of
 from hive.protocol.limits.quota import NOTHING_COUNTED
 from hive.protocol.policy.retirement import PURGING, tombstone, tombstones
 from hive.protocol.ports import (
@@ -339,10 +340,17 @@ def _expired(newer: LmdbReader) -> Iterator[DeltaId]:
 def _last_missing_forgets(newer: LmdbReader, restored: LmdbReader) -> dict[Digest, int]:
     """For each log with forgets that the backup lacks, the sequence of the last such forget.
 
-    This store may be their only source for peers that were offline.
+    This store may be their only source for peers that were offline. A copy in another namespace
+    that outlived a forget counts too, because the backup is about to lose the original.
     """
     ends: dict[Digest, int] = {}
-    for id in dict.fromkeys(forget.forgetting for forget in newer.forgets()):
+    needed: dict[DeltaId, None] = {}
+    for forget in newer.forgets():
+        needed[forget.forgetting] = None
+        for copy in filter(None, map(newer.delta, newer.reissues_of(forget.target))):
+            if copy.delta.body and is_copy_of(copy.delta.header, forget.target):
+                needed[copy.delta.id] = None
+    for id in needed:
         made = None if restored.has(id) else newer.delta(id)
         if made is not None:
             header = made.delta.header

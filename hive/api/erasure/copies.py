@@ -1,0 +1,95 @@
+"""Extends forgets and certificates to the copies that a memory has in other namespaces."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from hive.api.calls.call import Call
+from hive.api.calls.drafts import require_forgettable
+from hive.api.relocated import all_copies
+from hive.errors import NotPermitted
+from hive.memory.deltas.log import Held
+from hive.memory.reissue import is_relocated
+from hive.memory.relocation import MOVED_WITHOUT_LINK
+from hive.node.relocation.copies import forget_reasons
+from hive.wire.ids import DeltaId
+
+COPY_MAY_EXIST: Final = "copy_may_exist"
+"""The issuing node's answer, in a certificate, for an entry that release 0.6 copied."""
+
+
+async def with_copies(call: Call, targets: Sequence[Held]) -> list[Held]:
+    """Adds what the caller can forget of the memories' other namespaces.
+
+    The node erases the remaining copies by itself. Raises `NotPermitted` for a version that is no
+    copy, because that would survive.
+    """
+    node = call.node
+    found = {held.delta.id: held for held in targets}
+    unreached: set[str] = set()
+    for copies in await all_copies(call, targets):
+        for held in copies.deltas.values():
+            namespace = held.delta.header.namespace
+            if node.facades.departure.is_out and not node.access.is_private(namespace):
+                found.pop(held.delta.id, None)
+                unreached.add(namespace)
+            elif held.delta.body and call.may_read(namespace) and _may_forget(call, held):
+                found.setdefault(held.delta.id, held)
+    call.warnings += [
+        f"a copy stays in {namespace}, because your organisation is no longer in that federation"
+        for namespace in sorted(unreached)
+    ]
+    return list(found.values())
+
+
+def _may_forget(call: Call, held: Held) -> bool:
+    try:
+        require_forgettable(call.node, call.agent, call.chain.leaf, held)
+    except NotPermitted:
+        if not is_relocated(held.delta.header):
+            raise
+        return False
+    return True
+
+
+async def left_behind(call: Call, targets: Sequence[Held], *, by_content: bool) -> set[DeltaId]:
+    """Those of a filter's matches that are only withdrawn, because the memory lives on elsewhere.
+
+    A filter on content takes the whole memory if it has matched a copy of the current version.
+    """
+    matched = {held.delta.id for held in targets}
+    withdrawn: set[DeltaId] = set()
+    places: set[str] = set()
+    for copies in await all_copies(call, targets):
+        memory = copies.memory
+        ids = matched.intersection(copies.deltas)
+        if by_content:
+            is_matched = any(map(memory.is_current, ids))
+        else:
+            is_matched = any(head.id in ids for head in memory.heads)
+            if copies.layout is None:  # this node cannot tell which copy is in use
+                is_matched = all(id in ids for id in copies.deltas if memory.is_current(id))
+        if memory.heads and not is_matched:
+            withdrawn |= ids
+            places.add(memory.namespace)
+    if shown := sorted(filter(call.may_read, places)):
+        call.warnings.append(
+            f"these memories live on in {', '.join(shown[:3])}: forget them there, or by id, "
+            "to erase them everywhere"
+        )
+    return withdrawn
+
+
+def was_copied_without_link(call: Call, held: Held) -> bool:
+    """Whether release 0.6 erased this original after copying it. If so, the caller is warned."""
+    if MOVED_WITHOUT_LINK not in forget_reasons(call.node.store, held):
+        return False
+    warning = (
+        f"a copy of {held.delta.id.hex()[:12]} may exist, also at your partners: release 0.6 "
+        "copied it under a new id when its project was shared. Find the copy with `hive search`, "
+        "and forget that id"
+    )
+    if warning not in call.warnings:
+        call.warnings.append(warning)
+    return True

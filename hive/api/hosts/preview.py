@@ -1,0 +1,76 @@
+"""Lists what other people would receive if a project were shared in a namespace."""
+
+from __future__ import annotations
+
+from collections import Counter
+from functools import partial
+from typing import Annotated, Final, TypedDict
+
+from hive.api.calls.call import Call
+from hive.api.calls.pacing import paced_map
+from hive.memory.deltas.log import Held
+from hive.memory.queries.filters import NO_FILTER
+from hive.node.hosts.bindings import PRIVATE_SUFFIX
+from hive.node.presentation import views
+from hive.node.relocation.layouts import Layout
+from hive.node.relocation.planning import OTHER_PROJECTS, own_entries, why_never_shared
+from hive.trust.capability import covers_namespace
+
+EXAMPLE_COUNT: Final = 5
+EXAMPLE_LENGTH: Final = 70
+
+
+class Preview(TypedDict):
+    """What a binding or an invite shares, besides all that hosts store afterwards."""
+
+    present: Annotated[dict[str, int], "The memories that are there, by namespace."]
+    relocated: Annotated[dict[str, int], "Those whose current version goes there, by namespace."]
+    statement_count: Annotated[int, "Their disputes, confirmations and invalidations."]
+    examples: Annotated[list[str], "The start of the oldest texts."]
+    staying: Annotated[dict[str, int], "What stays where it is, by a description."]
+
+
+async def preview_of(call: Call, layout: Layout, *, with_present: bool) -> Preview:
+    """`with_present` is for an invite, which also gives away what the namespace has."""
+    node = call.node
+    plan = await node.relocator.plan(layout)
+    contents = await paced_map(lambda held: views.content_in(held.delta), plan.entries)
+    memories = [held for held, content in zip(plan.entries, contents, strict=True) if content]
+    present = await _current_memories(call, layout) if with_present else []
+    examples = [*present[:EXAMPLE_COUNT], *memories][:EXAMPLE_COUNT]
+    for held in examples:
+        call.disclose(held.delta.header.namespace, [held.delta.id])
+    return Preview(
+        present=dict(Counter(held.delta.header.namespace for held in present)),
+        relocated=dict(Counter(held.delta.header.namespace for held in memories)),
+        statement_count=len(plan.entries) - len(memories),
+        examples=[views.text_of(held.delta)[:EXAMPLE_LENGTH] for held in examples],
+        staying=dict(plan.staying),
+    )
+
+
+async def _current_memories(call: Call, layout: Layout) -> list[Held]:
+    """Oldest first, with the queued ones."""
+    reader = call.node.relocator.finder().reader
+    namespaces = call.namespaces(layout.home)
+    count = sum((await call.node.indexer.counts(namespaces)).values()) + len(reader.writes)
+    select = partial(reader.unexpired, namespaces, NO_FILTER)
+    ids = await reader.page(select, layout.home, NO_FILTER, (count + 1, None, 0))
+    return list(filter(None, await paced_map(reader.get, reversed(ids))))
+
+
+async def private_contents(call: Call, layout: Layout) -> list[str]:
+    """Describes what a project's namespace holds besides its knowledge, in any version."""
+    node = call.node
+    entries = await own_entries(node, node.relocator.finder(), [layout.home])
+    found = set(
+        await paced_map(lambda held: why_never_shared(views.content_in(held.delta)), entries)
+    )
+    if any(covers_namespace(layout.home, root) for root, _ in layout.joint):
+        found.add(OTHER_PROJECTS)
+    return sorted(found - {""})
+
+
+async def can_share_in_place(call: Call, layout: Layout) -> bool:
+    """Whether a private namespace can simply gain an owner, so that nothing is copied."""
+    return not (layout.home.endswith(PRIVATE_SUFFIX) or await private_contents(call, layout))

@@ -1,0 +1,156 @@
+"""Leads from any id that a memory has had to the namespace in which it now is.
+
+`hive.memory.relocation` has the rules. A caller never gets a version that it may not read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from hive.api.calls.arguments import digits_of
+from hive.api.calls.call import PREFIX_MATCH_COUNT_MAX, Call
+from hive.api.calls.pacing import paced_map
+from hive.errors import NotFound, NotPermitted
+from hive.memory.deltas.log import Held
+from hive.node.relocation.copies import Copies
+from hive.trust.capability import covers_namespace
+from hive.wire.ids import DeltaId
+
+
+async def copies_of(call: Call, held: Held) -> Copies | None:
+    """None unless a project of this node has the entry in several namespaces."""
+    relocator = call.node.relocator
+    if not relocator.covers(held.delta.header.namespace):
+        return None
+    copies = await relocator.finder().of(held)
+    return copies if copies.is_spread else None
+
+
+async def find_relocated(call: Call, id: str) -> Held:
+    """`Call.find`, for the entry that stands for the id where its memory now is."""
+    try:
+        named = call.find(id)
+    except NotFound:
+        original = _find_unseen(call, id)
+        if original is None or (found := await follow(call, original)) is original:
+            raise
+        return found
+    return await follow(call, named)
+
+
+def _find_unseen(call: Call, id: str) -> Held | None:
+    """An entry in a namespace that the caller's project has left, or outside its scope."""
+    store = call.node.store
+    if not call.node.relocator.layouts:
+        return None
+    digits = digits_of(id)
+    octets = DeltaId(bytes.fromhex(digits[: len(digits) // 2 * 2]))
+    known = [*store.ids_with_prefix(octets, PREFIX_MATCH_COUNT_MAX), *call.node.outbox.entries]
+    named = dict(store.restored_pairs(PREFIX_MATCH_COUNT_MAX, (octets, DeltaId(b""))))
+    named.update(zip(known, known, strict=True))
+    found = [entry for name, entry in named.items() if name.hex().startswith(digits)]
+    return call.node.relocator.finder().get(found[0]) if len(found) == 1 else None
+
+
+async def follow(call: Call, named: Held) -> Held:
+    """The copy of an entry in its memory's present namespace, or else the current version there.
+
+    Raises `NotFound` if the memory has ended in another namespace.
+    """
+    if (copies := await copies_of(call, named)) is None:
+        return named
+    memory = copies.memory
+    namespace = named.delta.header.namespace
+    if not memory.heads and memory.lives[namespace].current and call.may_read(namespace):
+        raise NotFound(
+            f"{named.delta.id.hex()[:12]} is not a live memory",
+            hint="it was forgotten or has expired after its project changed its namespace",
+        )
+    for place in (memory.namespace, copies.layout.in_home(namespace) if copies.layout else ""):
+        if place == namespace and _is_reachable(call, named):
+            break
+        heads = memory.lives[place].heads if place in memory.lives else []
+        equal = memory.copies_in(place, named.delta.id)
+        for version in (*(head for head in heads if head in equal), *reversed(heads)):
+            if _is_reachable(call, copies.deltas[version.id]):
+                return call.require_in_scope(copies.deltas[version.id])
+    return named
+
+
+def _is_reachable(call: Call, held: Held) -> bool:
+    scope = call.scope.name if call.scope.confines_ids else ""
+    return covers_namespace(scope, held.delta.header.namespace) and bool(call.get(held.delta.id))
+
+
+async def follow_key(call: Call, namespace: str, key: str, current: Held | None) -> Held | None:
+    """A key's newest value in its project. `current` is the one in the namespace itself.
+
+    A namespace that is no longer shared still answers with what its other readers see.
+    """
+    relocator = call.node.relocator
+    layouts = [layout for layout in relocator.layouts if layout.root_of(namespace)]
+    if all(layout.root_of(namespace) in layout.closed for layout in layouts):
+        return current
+    finder = relocator.finder()
+    elsewhere = map(finder.get, await finder.with_key_elsewhere(namespace, key))
+    if (start := current or next(filter(None, elsewhere), None)) is None:
+        return None
+    copies = await finder.of(start)
+    if not copies.is_spread:
+        return current
+    newest = copies.current
+    return newest and (call.get(newest.delta.id) or current)
+
+
+async def has_current_value(call: Call, memory: Held, id: str) -> bool | None:
+    """Whether an id names a relocated memory's current value; None for any other memory."""
+    if (copies := await copies_of(call, memory)) is None:
+        return None
+    return any(
+        name.hex().startswith(digits_of(id))
+        for _, version in copies.memory.versions
+        if copies.memory.is_current(version.id)
+        for name in (version.id, *version.origins)
+    )
+
+
+async def to_change(call: Call, held: Held) -> Held:
+    """What a change of a followed entry must name, so that it is shared only if its project is.
+
+    A caller that names the shared namespace, or may not read the private one, changes it there.
+    """
+    relocator = call.node.relocator
+    namespace = held.delta.header.namespace
+    await relocator.follow_bindings()
+    for layout in relocator.layouts:
+        is_closed = layout.root_of(namespace) in layout.closed and not layout.is_joint(namespace)
+        is_named = call.scope.confines_ids and not covers_namespace(call.scope.name, layout.home)
+        if is_closed and layout.is_private and not is_named and call.may_read(layout.home):
+            if not await relocator.make_private(held, layout):
+                return held
+            if (private := await follow(call, held)) is held:
+                raise NotPermitted(
+                    f"this project is not shared in {namespace} now, and "
+                    f"{held.delta.id.hex()[:12]} cannot have a private copy",
+                    hint="store a new memory; or give that namespace, to change it for everybody",
+                )
+            return private
+    return held
+
+
+async def all_copies(call: Call, entries: Sequence[Held]) -> list[Copies]:
+    """Like `copies_of` for an erasure, which must also work on a node that lacks the project."""
+    node = call.node
+    if not (node.relocator.layouts or node.store.restored_pairs(1)):
+        return []
+    finder = node.relocator.finder()
+    found: list[Copies] = []
+    seen: set[bytes] = set()
+    for held, is_candidate in zip(
+        entries, await paced_map(finder.may_have_copies, entries), strict=True
+    ):
+        if is_candidate and held.delta.id not in seen:
+            copies = await finder.of(held)
+            seen.update(copies.deltas)
+            found += [copies] if copies.is_spread else []
+    return found

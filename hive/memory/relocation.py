@@ -1,0 +1,241 @@
+"""The life cycle of a memory that has versions in several namespaces.
+
+A namespace's holders cannot be changed for one memory, so a project that starts or stops sharing
+*relocates* its memories: their current versions are reissued in its new namespace. Nothing is
+erased. `hive.memory.life_cycle` decides the state within each namespace, and `Relocated` joins the
+results:
+
+- A version and its reissues have one *value*, which is dated by its first signature.
+- A value that is replaced, forgotten or expired in one namespace is so in all.
+- The newest remaining value is current. If several namespaces have it, the project's own counts.
+
+A *withdrawal* is a forget that erases only the copies which a memory has left behind.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Iterable, Mapping
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import body_for, content_of
+from hive.memory.deltas.delta import PARENT_COUNT_MAX, Delta, Kind
+from hive.memory.deltas.expiry import expires_at_ms, expiry_marker, replaced_by
+from hive.memory.deltas.version_hints import with_hints
+from hive.memory.life_cycle import Life, Version
+from hive.memory.moved import with_new_ends
+from hive.memory.reissue import (
+    ELSEWHERE,
+    CurrentId,
+    cited_parents,
+    first_signed_ms,
+    origin_parents,
+    origins_in,
+    reissue_draft,
+)
+from hive.wire.ids import DeltaId
+
+WITHDRAWN: Final = "withdrawn from this namespace"
+"""The start of a withdrawal's reason."""
+MOVED_WITHOUT_LINK: Final = "the project moved"
+"""The reason with which release 0.6 forgot a memory after copying it under an unrelated id."""
+
+
+class Placed(NamedTuple):
+    namespace: str
+    version: Version
+
+
+class Relocated:
+    """One memory at one time, given all its versions in each namespace."""
+
+    def __init__(
+        self,
+        lives: Mapping[str, Life],
+        preference: Callable[[str], int],
+        forgotten: Container[bytes] = (),
+        expired: Container[bytes] = (),
+        unlinked_copies: Iterable[tuple[bytes, bytes]] = (),
+    ) -> None:
+        """`forgotten` and `expired` are the versions whose end also applies to their copies.
+
+        `unlinked_copies` are pairs with one value, although neither names the other as its origin.
+        """
+        self.lives = lives
+        self.versions = [
+            Placed(namespace, version)
+            for namespace, life in sorted(lives.items())
+            for version in life.versions
+            if not version.is_cut_off
+        ]
+        self._values = _values([version for _, version in self.versions], unlinked_copies)
+        self._forgotten = {
+            self._values[version.id]
+            for _, version in self.versions
+            if version.id in forgotten or version.text_id in forgotten
+        }
+        self._expired = {value for id, value in self._values.items() if id in expired}
+        latest = self._latest()
+        newest = max(
+            latest,
+            key=lambda placed: (self._values[placed.version.id], preference(placed.namespace)),
+            default=None,
+        )
+        self.has_expired = newest is not None and self._is_expired(newest.version)
+        self.namespace = newest.namespace if newest and not self.has_expired else ""
+        """Where the memory is read and updated; empty once it has ended."""
+        self.heads = [
+            version
+            for version in (lives[self.namespace].heads if self.namespace else ())
+            if Placed(self.namespace, version) in latest and not self._is_expired(version)
+        ]
+        """The current version comes last, after any concurrent ones."""
+
+    def _is_expired(self, version: Version) -> bool:
+        return self._values[version.id] in self._expired
+
+    def _latest(self) -> list[Placed]:
+        """The readable or expired versions whose value is neither replaced nor forgotten."""
+        unreplaced = [placed for placed in self.versions if not placed.version.replaced_hlc]
+        standing = {(namespace, self._values[version.id]) for namespace, version in unreplaced}
+        gone = self._forgotten | {
+            self._values[version.id]
+            for namespace, version in self.versions
+            if (namespace, self._values[version.id]) not in standing
+        }
+        return [
+            Placed(namespace, version)
+            for namespace, version in unreplaced
+            if self._values[version.id] not in gone
+            if self.lives[namespace].is_readable(version) or self._is_expired(version)
+        ]
+
+    def copies_in(self, namespace: str, id: bytes) -> list[Version]:
+        """The versions in a namespace that have the value of this one, also erased ones."""
+        value = self._values.get(id)
+        return [
+            version
+            for name, version in self.versions
+            if name == namespace and self._values[version.id] == value
+        ]
+
+    def is_current(self, id: bytes) -> bool:
+        """Whether a version in any namespace has a current value."""
+        return any(self._values[head.id] == self._values.get(id) for head in self.heads)
+
+    def missing_from(self, namespace: str) -> list[Version]:
+        """What a relocation into a namespace must reissue. A withdrawn copy counts as missing."""
+        life = self.lives.get(namespace)
+        has_text = bool(life and life.current and not life.current.is_removal)
+        return [
+            head
+            for head in self.heads
+            if has_text or not head.is_removal
+            if all(copy.is_forgotten for copy in self.copies_in(namespace, head.id))
+        ]
+
+    def left_behind(self) -> list[Placed]:
+        """The versions that would pass for current in the other namespaces."""
+        return [
+            Placed(namespace, head)
+            for namespace, life in self.lives.items()
+            if namespace != self.namespace
+            for head in life.heads
+        ]
+
+    def to_erase(self) -> list[Placed]:
+        """The stored versions that an erasure in another namespace ends.
+
+        As within a namespace, a later text survives a forget that did not know it.
+        """
+        last_forgotten = {
+            namespace: version.hlc
+            for namespace, version in self.versions
+            if self._values[version.id] in self._forgotten
+        }
+        return [
+            Placed(namespace, version)
+            for namespace, version in self.versions
+            if self.lives[namespace].is_readable(version) and version not in self.heads
+            if self.has_expired or version.hlc <= last_forgotten.get(namespace, 0)
+        ]
+
+    def history(self) -> list[Placed]:
+        """One readable version for each value: oldest first, and the current one last."""
+        readable = {id for life in self.lives.values() for id in life.history()}
+        by_value = {
+            self._values[placed.version.id]: placed
+            for placed in sorted(self.versions, key=self._history_order)
+            if placed.version.id in readable and not self._is_expired(placed.version)
+        }
+        ordered = [by_value[value] for value in sorted(by_value) if value not in self._forgotten]
+        return sorted(ordered, key=lambda placed: placed.version in self.heads)
+
+    def _history_order(self, placed: Placed) -> tuple[bool, bool]:
+        return placed.namespace == self.namespace, placed.version in self.heads
+
+
+class _Value(NamedTuple):
+    """The first version that had a value. Values sort oldest first."""
+
+    signed_ms: int
+    hlc: int
+    id: bytes
+
+
+def _values(versions: list[Version], pairs: Iterable[tuple[bytes, bytes]]) -> dict[bytes, _Value]:
+    """Groups versions that share an id or an origin, and the time of their first signature."""
+    groups: dict[bytes, list[Version]] = {version.id: [version] for version in versions}
+    first_named: dict[tuple[bytes, int], bytes] = {}
+    links = [
+        (first_named.setdefault((name, version.signed_ms), version.id), version.id)
+        for version in versions
+        for name in (version.id, *version.origins)
+    ]
+    for one, other in (*links, *pairs):
+        if one in groups and other in groups and groups[one] is not groups[other]:
+            joined = groups[one] + groups[other]
+            groups.update((version.id, joined) for version in joined)
+    return {
+        id: min(_Value(version.signed_ms, version.hlc, version.id) for version in group)
+        for id, group in groups.items()
+    }
+
+
+def relocation_draft(
+    original: Delta,
+    salt: bytes,
+    destination: Life | None,
+    new_id: CurrentId,
+    *,
+    keeps_text: bool = False,
+) -> Draft:
+    """The draft that reissues a delta in another namespace. Raises `MalformedFrame`.
+
+    `destination` is what the memory already has there; the reissue replaces its current version.
+    """
+    header = original.header
+    draft = reissue_draft(original, new_id)
+    # Holders would apply the withdrawal of an earlier copy to a reissue that names it.
+    origins = [
+        origin._replace(author=ELSEWHERE)
+        for origin in origins_in(draft.parents)
+        if not (destination and destination.get(origin.id))
+    ]
+    origins[0] = origins[0]._replace(signed_at_ms=first_signed_ms(header))
+    named = origin_parents(origins)
+    kind = draft.kind
+    body = with_new_ends(replace(draft.body, salt=salt), new_id)
+    replaced: list[DeltaId] = []
+    if content := content_of(body):
+        if destination and destination.current:
+            replaced = [destination.current.id]
+            hints = destination.hints_after(destination.current, keeps_text=keeps_text)
+            salt = with_hints(salt, hints)
+        kind = Kind.SUPERSEDE if replaced else Kind.MEMORY
+        body = body_for(replace(content, supersedes=replaced[0] if replaced else None), salt)
+        if at_ms := expires_at_ms(header):
+            named = [expiry_marker(at_ms, len(replaced)), *named]
+    cited = [new_id(DeltaId(id)) for id in cited_parents(header) if id not in replaced_by(header)]
+    return Draft(kind, body, (*[*replaced, *cited][: PARENT_COUNT_MAX - len(named)], *named))

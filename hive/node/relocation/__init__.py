@@ -1,0 +1,1 @@
+"""Keeps a project's memories whole when it starts, stops or resumes sharing."""

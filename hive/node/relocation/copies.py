@@ -1,0 +1,205 @@
+"""Finds an entry's copies in other namespaces, and gives them to the life cycle.
+
+Only this organisation's deltas count, so a partner cannot claim that its own is a copy.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple, Protocol
+
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.delta import PERMANENT_KINDS, Header
+from hive.memory.deltas.expiry import expires_at_ms
+from hive.memory.deltas.log import Held, State
+from hive.memory.life_cycle import VERSION_KINDS, BodyState, Life, version_of
+from hive.memory.reissue import first_signed_ms, is_relocated, origins_of
+from hive.memory.relocation import MOVED_WITHOUT_LINK, WITHDRAWN, Relocated
+from hive.node import clocks
+from hive.node.config import NodeConfig
+from hive.node.hosts.bindings import Binding
+from hive.node.identity.agents import Agents
+from hive.node.outbox.reader import OutboxReader, Queueing
+from hive.node.presentation import views
+from hive.node.relocation.layouts import Layout
+from hive.node.relocation.state import RelocationState
+from hive.node.storage.memory_reader import MemoryReader
+from hive.protocol.ports import StoreReader, binding_forgets
+from hive.wire.ids import DeltaId, Inception, RecordId
+
+
+class Finding(Queueing, Binding, Protocol):
+    """The parts of a node that finding copies needs."""
+
+    agents: Agents
+    settings: NodeConfig
+
+
+class Copies(NamedTuple):
+    """A memory, link, entity or invalidation in all its namespaces."""
+
+    memory: Relocated
+    deltas: dict[bytes, Held]
+    """Every version, also erased and queued ones."""
+    layout: Layout | None
+    """Its project, if this node knows it."""
+    ends_ms: dict[bytes, int]
+    """When each version that has an end takes its copies along."""
+
+    @property
+    def current(self) -> Held | None:
+        heads = self.memory.heads
+        return self.deltas[heads[-1].id] if heads else None
+
+    @property
+    def is_spread(self) -> bool:
+        return len(self.memory.lives) > 1
+
+
+def forget_reasons(store: StoreReader, held: Held) -> list[str]:
+    """The reason of each stored forget that erased a delta."""
+    if held.state is not State.FORGOTTEN:
+        return []
+    forgets = (store.delta(forget.forgetting) for forget in binding_forgets(store, held.delta))
+    bodies = (views.body_of(forget.delta) for forget in forgets if forget)
+    return [body.reason for body in bodies if isinstance(body, ForgetBody)]
+
+
+class CopyFinder:
+    """Reads the store and a snapshot of the outbox. The caller checks who may see the result."""
+
+    def __init__(self, node: Finding, layouts: Sequence[Layout], state: RelocationState) -> None:
+        self._node = node
+        self._layouts = layouts
+        self._state = state
+        self._now_ms = clocks.read().wall_us // 1_000
+        self.reader = MemoryReader(node)
+        if node.outbox.entries:
+            self.reader = OutboxReader(node, lambda queued: not queued.write.refusal)
+
+    def get(self, id: bytes) -> Held | None:
+        """A stored or queued entry of this organisation that can have copies."""
+        held = self.reader.get(DeltaId(id))
+        if held is None or held.state is State.VOID or held.delta.header.kind in PERMANENT_KINDS:
+            return None
+        org = self._node.trust.org_of(RecordId(held.delta.header.leaf))
+        return held if org == self._node.own.org or id in self.reader.writes else None
+
+    def is_local(self, header: Header) -> bool:
+        """Whether this node, or the one from whose backup it was restored, wrote a delta."""
+        node = self._node
+        is_writer = header.writer == node.own.inception
+        return is_writer or bool(node.agents.record_of(Inception(header.author)))
+
+    def may_have_copies(self, held: Held) -> bool:
+        """A cheap test for one version, which also works on a node that lacks the project."""
+        header = held.delta.header
+        if is_relocated(header) or any(
+            layout.root_of(header.namespace) for layout in self._layouts
+        ):
+            return True
+        related = map(self.get, self._related_ids(held))
+        return any(other and is_relocated(other.delta.header) for other in related)
+
+    async def of(self, start: Held) -> Copies:
+        deltas: dict[bytes, Held] = {}
+        lives: dict[str, Life] = {}
+        pending: list[bytes] = [start.delta.id]
+        while pending:
+            id = pending.pop()
+            if id in deltas or (held := self.get(id)) is None:
+                continue
+            namespace = held.delta.header.namespace
+            life = await self._life_of(held)
+            deltas[id] = held
+            for relative in filter(None, (self.get(version.id) for version in life.versions)):
+                deltas[relative.delta.id] = relative
+                pending += self._related_ids(relative)
+            known = lives[namespace].versions if namespace in lives else []
+            found = [version for version in life.versions if version.id in deltas]
+            lives[namespace] = life.having([*known, *found])
+            current = deltas.get(life.current.id) if life.current else None
+            content = views.content_in(current.delta) if current else None
+            if content and content.key is not None:
+                pending += await self.with_key_elsewhere(namespace, content.key)
+        return self._decide(lives, deltas)
+
+    async def with_key_elsewhere(self, namespace: str, key: str) -> list[DeltaId]:
+        """The key's current versions in the project's other namespaces."""
+        found = []
+        for layout in self._layouts:
+            for sibling in layout.siblings(namespace):
+                (life,) = await self.reader.keyed(sibling, self._node.own.org, [key])
+                if life.current:
+                    found.append(life.current.id)
+        return found
+
+    async def _life_of(self, held: Held) -> Life:
+        """An entry that is no memory has one version."""
+        header = held.delta.header
+        if header.kind in VERSION_KINDS:
+            return await self.reader.life_of(held, whole=True)
+        is_forgotten = held.state is State.FORGOTTEN or held.delta.id in self.reader.forgets
+        version = version_of(held.delta, None, is_forgotten=is_forgotten)
+        if held.delta.body:
+            version = version._replace(body=BodyState.STORED)
+        expired_ms = self._node.retention.expired_up_to_ms(header.namespace)
+        return Life([version], self._now_ms, expired_ms)
+
+    def _related_ids(self, held: Held) -> Iterator[bytes]:
+        id = held.delta.id
+        origins = [origin.id for origin in origins_of(held.delta.header)]
+        yield from origins
+        for name in (id, *origins):
+            yield from self._node.store.reissues_of(name)
+        yield from self._state.same_key.get(id, ())
+        yield from self._state.same_content.get(id, ())
+
+    def _decide(self, lives: dict[str, Life], deltas: dict[bytes, Held]) -> Copies:
+        def share(layout: Layout) -> tuple[int, bool]:
+            roots = list(filter(None, map(layout.root_of, lives)))
+            return len(roots), layout.home in roots
+
+        owners = [layout for layout in self._layouts if any(map(layout.root_of, lives))]
+        layout = max(owners, key=share, default=None)
+        ends_ms = {
+            id: end_ms
+            for id, held in deltas.items()
+            if (end_ms := self._end_ms(held.delta.header, layout))
+        }
+        memory = Relocated(
+            lives,
+            layout.preference if layout else lambda _: 0,
+            forgotten={id for id, held in deltas.items() if self._is_forgotten_everywhere(held)},
+            expired={id for id, end_ms in ends_ms.items() if end_ms <= self._now_ms},
+            unlinked_copies=[
+                (id, other) for id in deltas for other in self._state.same_content.get(id, ())
+            ],
+        )
+        return Copies(memory, deltas, layout, ends_ms)
+
+    def _is_forgotten_everywhere(self, held: Held) -> bool:
+        reasons = forget_reasons(self._node.store, held)
+        return any(not reason.startswith((WITHDRAWN, MOVED_WITHOUT_LINK)) for reason in reasons)
+
+    def _end_ms(self, header: Header, layout: Layout | None) -> int:
+        period_ms = self._retention_ms(header, layout)
+        ends = expires_at_ms(header), period_ms and first_signed_ms(header) + period_ms
+        return min(filter(None, ends), default=0)
+
+    def _retention_ms(self, header: Header, layout: Layout | None) -> int:
+        """The retention period that follows a version into other namespaces; 0 if none."""
+        access = self._node.facades.access
+        period_ms = access.rules.retention_ms(header.namespace)
+        if not (period_ms and layout):
+            return 0
+        policy = access.policies.of(header.namespace)
+        if period_ms != policy.active.retention_ms and self.is_local(header):
+            return period_ms  # this node's own setting, which says nothing about others' writes
+        if layout.root_of(header.namespace) not in layout.entry.left:
+            return policy.active.retention_ms
+        # What its other owners decide after the person has left must not end a private memory.
+        left_ms = layout.entry.changed_ms
+        epochs = [old.epoch for old in policy.versions if 0 < old.activated_at_ms <= left_ms]
+        periods = policy.at(max(epochs, default=0)).retention_ms, policy.active.retention_ms
+        return max(periods) if all(periods) else 0

@@ -1,0 +1,445 @@
+"""Relocates a project's memories, and keeps their copies consistent afterwards.
+
+All work is one idempotent step, the *review* of a memory. It finds the memory's copies and then:
+
+1. reissues the current version in the project's home, if that is approved and missing;
+2. forgets the copies that a forget or an expiry in another namespace has ended;
+3. records which copies listings leave out.
+
+A memory is reviewed when this organisation writes to it, when its project's namespaces change, and
+when it is due to expire. That also covers a crash, an outage and a second machine's late write.
+
+Only `relocate` approves a write into a shared namespace. A private one needs no approval.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from itertools import groupby
+from typing import Final
+
+import trio
+
+from hive.errors import HiveError
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held
+from hive.memory.life_cycle import VERSION_KINDS, without_displaced
+from hive.memory.queries.filters import RecallFilter
+from hive.node import clocks
+from hive.node.concurrency.committing import commit_in_order
+from hive.node.concurrency.pacing import paced_map
+from hive.node.hosts.bindings import has_paused
+from hive.node.hosts.project_table import Entry
+from hive.node.presentation import views
+from hive.node.relocation import planning
+from hive.node.relocation.copies import Copies, CopyFinder
+from hive.node.relocation.layouts import Layout, layout_of
+from hive.node.relocation.state import Hidden, RelocationState, connect
+from hive.node.relocation.writer import Relocating, RelocationWriter
+from hive.protocol.policy.queued_writes import Queued
+from hive.trust.capability import covers_namespace
+from hive.wire.ids import digest
+
+POLL_S: Final = 2
+RETRY_MS: Final = 10_000
+PAGE_COUNT: Final = 64
+"""The entries that are reviewed while updates and forgets wait."""
+ERASED_WITH_COPY: Final = "erased with its copy in another namespace"
+
+
+class Relocator:
+    def __init__(self, node: Relocating) -> None:
+        self._node = node
+        self._lock = trio.Lock()
+        self._state = RelocationState.load(node.store)
+        self._saved = self._state.to_write()
+        self._hidden = self._state.hidden_groups()
+        self._reviewed_row = -1
+        self._retry_at_ms = 0
+        self.layouts: list[Layout] = []
+        """The projects that have several namespaces."""
+        self.failure: HiveError | None = None
+        """Why the last attempt left some writes undone."""
+
+    def start(self) -> None:
+        self.layouts = self._current_layouts()
+
+    # Reading.
+
+    def finder(self, layouts: Sequence[Layout] = ()) -> CopyFinder:
+        return CopyFinder(self._node, layouts or self.layouts, self._state)
+
+    def layout_of(self, entry: Entry) -> Layout:
+        node = self._node
+        return layout_of(node, entry, node.settings.namespace, node.projects.current)
+
+    def covers(self, namespace: str) -> bool:
+        """Whether a namespace belongs to a project that has several."""
+        return any(layout.root_of(namespace) for layout in self.layouts)
+
+    def hidden_in(self, namespaces: Collection[str], *, memories: bool = True) -> frozenset[bytes]:
+        """The copies of memories, or else of links, that a read of these namespaces leaves out."""
+        groups = [
+            ids
+            for where, ids in self._hidden.items()
+            if where.is_memory == memories
+            if where.namespace in namespaces and where.beside in namespaces
+        ]
+        return groups[0] if len(groups) == 1 else frozenset().union(*groups)
+
+    async def corrected(self, wanted: RecallFilter, namespaces: Sequence[str]) -> RecallFilter:
+        """`KeyOrder.corrected`, without the copies that memories have left behind."""
+        wanted = await self._node.key_order.corrected(wanted, namespaces)
+        return (
+            without_displaced(wanted, self.hidden_in(set(namespaces))) if self._hidden else wanted
+        )
+
+    def pending_count(self, entry: Entry) -> int:
+        """The approved entries of a project that are not relocated yet."""
+        approval = _approval(self.layout_of(entry))
+        return sum(given == approval for given in self._state.approved.values())
+
+    def holds_back(self, queued: Queued) -> bool:
+        """Whether a write was queued after another machine had stopped sharing its namespace."""
+        for entry in () if queued.is_forget else self._node.projects.current:
+            if entry.stopped and covers_namespace(entry.stopped, queued.write.namespace):
+                changed_ms, learnt_ms = self._state.learnt_ms.get(entry.name, (0, 0))
+                was_unaware = changed_ms != entry.changed_ms or queued.at_ms <= learnt_ms
+                if was_unaware and not entry.is_decided_here and queued.at_ms >= entry.changed_ms:
+                    return not self.layout_of(entry).is_joint(queued.write.namespace)
+        return False
+
+    async def plan(self, layout: Layout, *, is_stop: bool = False) -> planning.Plan:
+        """What `relocate` would take along. A stop leaves private memories where they are."""
+        entry = layout.entry
+        sources = [name for name in layout.closed if name in (entry.stopped, *entry.uncopied)]
+        if not is_stop:
+            sources += layout.earlier
+        return await planning.plan_relocation(self._node, self.finder([layout]), layout, sources)
+
+    # Writing.
+
+    async def relocate(self, entry: Entry, *, is_stop: bool = False) -> planning.Plan:
+        """Saves a new binding, and approves what it takes along. `catch_up` then writes that."""
+        async with self._lock:
+            await self._node.projects.put(entry)
+            layout = self.layout_of(entry)
+            await self._connect_unlinked(layout)
+            plan = await self.plan(layout, is_stop=is_stop)
+            self._state.approved.update((held.delta.id, _approval(layout)) for held in plan.entries)
+            await self._save()
+        return plan
+
+    async def make_private(self, held: Held, layout: Layout) -> bool:
+        """Relocates one entry into a private home, before it is changed. Raises a `HiveError`.
+
+        Returns False if it is somebody else's, or has ended.
+        """
+        assert layout.is_private
+        finder = self.finder()
+        is_live = (await finder.of(held)).current is not None
+        if not (is_live and planning.is_by_person(self._node, finder, held.delta.header)):
+            return False
+        async with self._lock:
+            self._state.approved[held.delta.id] = _approval(layout)
+            if failure := await self._review([held.delta.id]):
+                raise failure
+        return True
+
+    async def after_write(self, ids: Sequence[bytes]) -> None:
+        """Lets the next read see what a small write replaces elsewhere. `run` does the rest."""
+        if len(ids) <= PAGE_COUNT and not (self._lock.locked() or self._node.editing.locked()):
+            async with self._lock:
+                await self._review(ids)
+
+    async def run(self) -> None:
+        """Reviews changes until it is cancelled."""
+        while True:
+            await self.try_catch_up()
+            await trio.sleep(POLL_S)
+
+    async def try_catch_up(self) -> None:
+        try:
+            await self.catch_up()
+        except HiveError as error:
+            self._report(error)
+
+    async def follow_bindings(self) -> None:
+        """Catches up if a project's namespaces have changed since the last review."""
+        is_unreviewed = self.layouts and not self._state.conditions
+        if is_unreviewed or self._current_layouts() != self.layouts:
+            await self.try_catch_up()
+
+    async def catch_up(self, *, retries_now: bool = False) -> None:
+        """Reviews all that has changed or is due."""
+        if not (self._state.conditions or self._current_layouts()):
+            return
+        async with self._lock:
+            self.layouts = self._current_layouts()
+            has_changed = await self._review_changes()
+            has_changed |= await self._review_due(retries_now)
+            await self._take_back_queued()
+            if has_changed:
+                await self._save()
+            await self._finish_bindings()
+
+    def _current_layouts(self) -> list[Layout]:
+        node = self._node
+        personal = node.settings.namespace
+        entries = node.projects.current
+        layouts = (
+            layout_of(node, entry, personal, entries)
+            for entry in entries
+            if entry.name and (entry.changed_ms or has_paused(node, entry, personal))
+        )
+        return [layout for layout in layouts if len(layout.roots) > 1]
+
+    async def _review_changes(self) -> bool:
+        node = self._node
+        state = self._state
+        conditions = {layout.entry.name: self._conditions(layout) for layout in self.layouts}
+        row = node.store.last_row()
+        is_whole = conditions != state.conditions
+        if not is_whole and row == self._reviewed_row:
+            return False
+        roots = [root for layout in self.layouts for root in layout.roots]
+        heads = await planning.own_heads(node, roots)
+        lengths: dict[bytes, int] = {head.chain: head.sequence for head in heads}
+        is_whole |= any(lengths.get(chain, 0) < done for chain, done in state.reviewed.items())
+        ids: list[bytes] = []
+        if is_whole:
+            ids += [*state.hidden, *state.approved]
+            for layout in self.layouts:
+                if state.learnt_ms.get(layout.entry.name, (0, 0))[0] != layout.entry.changed_ms:
+                    state.learnt_ms[layout.entry.name] = layout.entry.changed_ms, _now_ms()
+                ids += await self._connect_unlinked(layout)
+        for head in () if is_whole else heads:
+            for first in range(
+                state.reviewed.get(head.chain, 0) + 1, head.sequence + 1, PAGE_COUNT
+            ):
+                page = node.store.chain_slice(head.chain, first, PAGE_COUNT)
+                ids += [id for held in page for id in _concerned_ids(held)]
+                await trio.lowlevel.checkpoint()
+        await self._review(ids)
+        state.conditions = conditions
+        state.reviewed = lengths
+        self._reviewed_row = row
+        return is_whole or bool(ids)
+
+    def _conditions(self, layout: Layout) -> bytes:
+        """A digest of what, besides new writes, can change the result of a review."""
+        node = self._node
+        rules = [
+            (node.facades.access.rules.retention_ms(root), self._is_readable(root))
+            for root in layout.roots
+        ]
+        cut_off = node.store.cut_off_bytes().get(node.own.org, 0)
+        facts = layout[1:], layout.entry.changed_ms, rules, cut_off, node.own.inception
+        return digest("hive/relocation-conditions", repr(facts).encode())
+
+    async def _connect_unlinked(self, layout: Layout) -> list[bytes]:
+        """Finds the copies that release 0.6 made. Returns the ids of all the project's entries."""
+        entries = await planning.own_entries(self._node, self.finder(), layout.roots)
+        groups = await trio.to_thread.run_sync(
+            lambda: list(planning.unlinked_copies(entries, layout))
+        )
+        for ids in groups:
+            connect(self._state.same_content, ids)
+        return [held.delta.id for held in entries]
+
+    async def _review_due(self, retries_now: bool) -> bool:
+        state = self._state
+        now_ms = _now_ms()
+        if now_ms < self._retry_at_ms <= now_ms + RETRY_MS and not retries_now:
+            return False
+        ids = [*state.approved, *(id for id, at_ms in state.due_ms.items() if at_ms <= now_ms)]
+        self.failure = await self._review(ids)
+        return bool(ids)
+
+    async def _review(self, ids: Iterable[bytes]) -> HiveError | None:
+        """Returns the error of a write that failed, if any did."""
+        wanted = list(dict.fromkeys(ids))
+        found = await paced_map(self.finder().get, wanted)
+        entries: list[Held] = []
+        for id, held in zip(wanted, found, strict=True):
+            if held and self.covers(held.delta.header.namespace):
+                entries.append(held)
+            else:
+                self._drop(id)
+        entries.sort(key=planning.writing_order)
+        failures: dict[bytes, HiveError] = {}
+        done: set[bytes] = set()
+        for first in range(0, len(entries), PAGE_COUNT):
+            async with self._node.editing:
+                await self._review_page(entries[first : first + PAGE_COUNT], done, failures)
+        if wanted:
+            self._hidden = self._state.hidden_groups()
+        if failure := next(iter(failures.values()), None):
+            self._report(failure)
+        return failure
+
+    async def _review_page(
+        self, page: Sequence[Held], done: set[bytes], failures: dict[bytes, HiveError]
+    ) -> None:
+        finder = self.finder()
+        writer = RelocationWriter(self._node, finder)
+        writer.failures = failures
+        changed: list[Held] = []
+        for held in page:
+            if held.delta.id in done:
+                continue
+            copies = await finder.of(held)
+            done.update(copies.deltas)
+            if await self._write_due(finder, writer, copies):
+                changed.append(held)
+            else:
+                self._record(copies)
+        await writer.flush()
+        for held in changed:
+            copies = await self.finder().of(held)
+            self._record(copies, has_failed=not failures.keys().isdisjoint(copies.deltas))
+
+    async def _write_due(
+        self, finder: CopyFinder, writer: RelocationWriter, copies: Copies
+    ) -> bool:
+        """Returns whether anything was due."""
+        node = self._node
+        memory = copies.memory
+        erased = [copies.deltas[version.id] for _, version in memory.to_erase()]
+        if not copies.is_spread or (memory.has_expired and not self._is_past_end(copies)):
+            erased = []
+        queued = [held.delta.id for held in erased if held.delta.id in node.outbox.entries]
+        if queued:
+            await node.outbox.discard(queued)
+        stored = (held for held in erased if held.delta.id not in queued)
+        for _, targets in groupby(stored, lambda held: held.delta.header.namespace):
+            await writer.forget(list(targets), ERASED_WITH_COPY)
+        is_due = bool(erased)
+        for layout in self.layouts:
+            for version in memory.missing_from(layout.in_home(memory.namespace)):
+                held = copies.deltas[version.id]
+                is_wanted = self._is_wanted(finder, layout, copies, held)
+                if is_wanted and not planning.why_it_stays(node, layout, held):
+                    await writer.reissue(copies, held, layout)
+                    is_due = True
+        return is_due
+
+    def _is_past_end(self, copies: Copies) -> bool:
+        """An erasure cannot be undone, so it does not rely on a clock that has jumped."""
+        now_ms = _now_ms()
+        ended = (copies.deltas[id] for id, end_ms in copies.ends_ms.items() if end_ms <= now_ms)
+        return all(self._node.retention.may_erase(held.delta.header) for held in ended)
+
+    def _is_wanted(self, finder: CopyFinder, layout: Layout, copies: Copies, held: Held) -> bool:
+        """After a stop, late writes to the shared namespace follow without an approval."""
+        if any(self._state.approved.get(id) == _approval(layout) for id in copies.deltas):
+            return True
+        header = held.delta.header
+        stopped = layout.entry.stopped
+        if not (layout.is_private and stopped and layout.root_of(header.namespace) == stopped):
+            return False
+        had_copy = copies.memory.copies_in(layout.in_home(header.namespace), held.delta.id)
+        if had_copy or layout.is_joint(header.namespace):
+            return False
+        if layout.entry.is_decided_here:
+            return planning.is_by_person(self._node, finder, header)
+        return finder.is_local(header) and header.hlc >> 16 >= layout.entry.changed_ms
+
+    def _record(self, copies: Copies, *, has_failed: bool = False) -> None:
+        state = self._state
+        memory = copies.memory
+        for id in copies.deltas:
+            self._drop(id, keeps_approval=has_failed)
+        if has_failed:
+            state.due_ms[next(iter(copies.deltas))] = 0
+        if not (copies.is_spread and (layout := copies.layout)):
+            return
+        left_behind = memory.left_behind()
+        is_at_home = layout.root_of(memory.namespace) == layout.home
+        for namespace, version in left_behind:
+            if not layout.entry.decision and layout.root_of(namespace) in layout.entry.left:
+                continue  # release 0.6 stopped it, and an upgrade changes no listing
+            is_vacated = layout.root_of(namespace) in layout.earlier and not layout.is_joint(
+                namespace
+            )
+            is_obsolete = is_vacated and is_at_home and self._is_readable(layout.home)
+            beside = namespace if is_obsolete or memory.has_expired else memory.namespace
+            is_memory = copies.deltas[version.id].delta.header.kind in VERSION_KINDS
+            state.hidden[version.id] = Hidden(namespace, beside, is_memory)
+            if version.key_digest and memory.heads and not memory.is_current(version.id):
+                first = memory.lives[memory.namespace].versions[0]
+                connect(state.same_key, (version.id, first.id))
+        ends = [end_ms for id, end_ms in copies.ends_ms.items() if memory.is_current(id)]
+        if memory.has_expired and left_behind:
+            ends = [_now_ms() + RETRY_MS]
+        if ends:
+            state.due_ms.setdefault(next(iter(copies.deltas)), min(ends))
+
+    def _drop(self, id: bytes, *, keeps_approval: bool = False) -> None:
+        self._state.hidden.pop(id, None)
+        self._state.due_ms.pop(id, None)
+        if not keeps_approval:
+            self._state.approved.pop(id, None)
+
+    def _is_readable(self, namespace: str) -> bool:
+        """False on a machine that joined before the person accepted the namespace."""
+        node = self._node
+        agent = node.agents.find(node.settings.agent)
+        record = node.agents.record_of(agent) if agent else None
+        chain = node.trust.chain_of(record) if record else None
+        return chain is None or any(
+            covers_namespace(grant.prefix, namespace) for grant in chain.capabilities
+        )
+
+    async def _take_back_queued(self) -> None:
+        """Removes the writes that `holds_back` from the outbox, once they have a private copy."""
+        outbox = self._node.outbox
+        unsent = [queued for queued in outbox.entries.values() if not queued.write.refusal]
+        late = list(filter(self.holds_back, unsent))
+        if not late or await self._review(queued.id for queued in late):
+            return
+        finder = self.finder()
+        async with self._node.editing:
+            await outbox.discard(
+                [
+                    queued.id
+                    for queued in late
+                    if (await finder.of(queued.held)).memory.namespace != queued.write.namespace
+                ]
+            )
+            await outbox.refuse(late, "another machine had stopped sharing this project")
+
+    async def _finish_bindings(self) -> None:
+        """Hosts read a stopped namespace until the person's memories there have private copies."""
+        projects = self._node.projects
+        for entry in list(projects.entries):
+            if entry.uncopied and entry.decision and not self.pending_count(entry):
+                await projects.put(entry._replace(uncopied=()))
+                self.layouts = self._current_layouts()
+
+    async def _save(self) -> None:
+        write = self._state.to_write()
+        if write != self._saved and not self._node.store.is_read_only:
+            await commit_in_order(self._node.store, [write])
+            self._saved = write
+
+    def _report(self, error: HiveError) -> None:
+        if str(error) != str(self.failure):
+            self._node.log.write("warning", "relocation_delayed", reason=str(error))
+        self.failure = error
+        self._retry_at_ms = _now_ms() + RETRY_MS
+
+
+def _approval(layout: Layout) -> tuple[str, int]:
+    """An approval holds for one binding, so a later stop or pause cancels it."""
+    return layout.home, layout.entry.changed_ms
+
+
+def _concerned_ids(held: Held) -> Sequence[bytes]:
+    body = views.body_of(held.delta) if held.delta.header.kind == Kind.FORGET else None
+    return body.targets if isinstance(body, ForgetBody) else [held.delta.id]
+
+
+def _now_ms() -> int:
+    return clocks.read().wall_us // 1_000

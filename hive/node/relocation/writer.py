@@ -1,0 +1,150 @@
+"""Signs the reissues of a relocation, and the forgets that follow a copy's erasure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Protocol
+
+import trio
+
+from hive.errors import HiveError, NotPermitted
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import TARGET_COUNT_MAX, ForgetBody, InvalidateBody
+from hive.memory.deltas.delta import ACTION_OF, SALT_BYTES, Header, Kind
+from hive.memory.deltas.log import Held
+from hive.memory.reissue import cited_parents
+from hive.memory.relocation import relocation_draft
+from hive.node import clocks
+from hive.node.coordination.key_order import KeyOrder
+from hive.node.memories.admission import Admitting, error_of, require_admissible
+from hive.node.presentation import views
+from hive.node.relocation.copies import Copies, CopyFinder, Finding
+from hive.node.relocation.layouts import Layout
+from hive.node.relocation.planning import subjects_of
+from hive.node.reporting.logs import Log
+from hive.policy.decisions import ALLOW
+from hive.policy.model import CLIENT_CUSTODY
+from hive.protocol.commands import Author, Declined
+from hive.trust.verification.chain import Chain
+from hive.wire.ids import DeltaId
+
+
+class Relocating(Finding, Admitting, Protocol):
+    """The parts of a node that a relocation needs."""
+
+    editing: trio.Lock
+    key_order: KeyOrder
+    log: Log
+
+
+class RelocationWriter:
+    """Collects drafts and stores them in batches. The caller holds the lock `editing`.
+
+    Nothing goes to the outbox or waits for an approval, where a forget of the original would miss
+    it. A write that fails is in `failures`, and is planned again later.
+    """
+
+    def __init__(self, node: Relocating, finder: CopyFinder) -> None:
+        self._node = node
+        self._finder = finder
+        self._batches: dict[tuple[bytes, str], tuple[Chain, list[tuple[DeltaId, Draft]]]] = {}
+        self._unwritten: set[bytes] = set()
+        self.failures: dict[bytes, HiveError] = {}
+        """By the id of the original, or of a forget's first target."""
+
+    async def reissue(self, copies: Copies, original: Held, layout: Layout) -> None:
+        delta = original.delta
+        namespace = layout.in_home(delta.header.namespace)
+        body = views.body_of(delta)
+        subjects = subjects_of(body)
+        named = [id for id in (*cited_parents(delta.header), *subjects) if id not in copies.deltas]
+        if not self._unwritten.isdisjoint(named):
+            await self.flush()
+        is_invalidation = isinstance(body, InvalidateBody)
+        new_ids = {id: await self._in_home(id, layout, same_text=is_invalidation) for id in named}
+        if (is_invalidation or not layout.is_private) and not all(map(new_ids.get, subjects)):
+            if self.failures:  # its subject may be among them
+                self.failures[delta.id] = next(iter(self.failures.values()))
+            return
+        life = copies.memory.lives.get(namespace)
+        replaced = copies.deltas[life.current.id].delta if life and life.current else None
+        draft = relocation_draft(
+            delta,
+            clocks.entropy(SALT_BYTES),
+            life,
+            lambda id: new_ids.get(id) or id,
+            keeps_text=replaced is not None and views.text_of(replaced) == views.text_of(delta),
+        )
+        await self._add(namespace, draft, [original])
+        self._unwritten.update(copies.deltas)
+
+    async def _in_home(self, id: bytes, layout: Layout, *, same_text: bool) -> DeltaId | None:
+        """The version that stands for an entry in the project's home."""
+        if (held := self._finder.get(id)) is None:
+            return None
+        memory = (await self._finder.of(held)).memory
+        source = memory.lives[held.delta.header.namespace]
+        namespace = layout.in_home(held.delta.header.namespace)
+        named = source.get(id)
+        with_its_text = [
+            copy
+            for version in source.versions
+            if named and version.text_id == named.text_id
+            for copy in memory.copies_in(namespace, version.id)
+            if copy.has_body
+        ]
+        others = memory.heads if memory.namespace == namespace and not same_text else []
+        found = with_its_text or others
+        return found[-1].id if found else None
+
+    async def forget(self, targets: Sequence[Held], reason: str) -> None:
+        """`targets` are in one namespace."""
+        for first in range(0, len(targets), TARGET_COUNT_MAX):
+            page = targets[first : first + TARGET_COUNT_MAX]
+            ids = tuple(held.delta.id for held in page)
+            draft = Draft(Kind.FORGET, ForgetBody(clocks.entropy(SALT_BYTES), ids, reason))
+            await self._add(page[0].delta.header.namespace, draft, page)
+
+    async def _add(self, namespace: str, draft: Draft, about: Sequence[Held]) -> None:
+        """The original's author signs if it can, so that readers still see which host wrote it."""
+        node = self._node
+        id = about[0].delta.id
+        headers = [held.delta.header for held in about]
+        candidates = map(node.agents.find, (headers[0].author.hex(), node.settings.agent))
+        for agent in filter(None, candidates):
+            await node.agents.use(agent)
+            record = node.agents.record_of(agent)
+            chain = node.facades.records.live_chain(record) if record else None
+            if chain and self._may_sign(chain, namespace, draft.kind, headers):
+                self._batches.setdefault((agent, namespace), (chain, []))[1].append((id, draft))
+                return
+        self.failures[id] = NotPermitted(
+            f"neither its author nor the default agent may write {id.hex()[:12]} in {namespace} "
+            "without approval",
+            hint=f"see `hive doctor`, and the policy of {namespace}",
+        )
+
+    def _may_sign(self, agent: Chain, namespace: str, kind: Kind, about: Sequence[Header]) -> bool:
+        node = self._node
+        now_ms = clocks.read().wall_us // 1_000
+        if agent.custody_class == CLIENT_CUSTODY:
+            return False
+        if kind == Kind.FORGET:
+            return all(node.retention.may_expire(agent, header, now_ms) for header in about)
+        region = node.own.region
+        decision = node.facades.access.decide_write(agent, kind, namespace, region, now_ms)
+        return agent.allows(ACTION_OF[kind], namespace, region, now_ms) and decision.effect == ALLOW
+
+    async def flush(self) -> None:
+        node = self._node
+        for (_, namespace), (agent, batch) in self._batches.items():
+            drafts = tuple(draft for _, draft in batch)
+            try:
+                await require_admissible(node, agent, namespace, drafts)
+                answer = await node.driver.ask(Author(agent.identity, namespace, drafts))
+                if isinstance(answer, Declined):
+                    raise error_of(answer.refusal)
+            except HiveError as error:
+                self.failures.update((id, error) for id, _ in batch)
+        self._batches.clear()
+        self._unwritten.clear()
