@@ -49,7 +49,6 @@ from hive.protocol.ports import Write
 from hive.protocol.refusals import Refusal
 from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.identity.clones import clones_in, source_revocation
-from hive.trust.links import org_of
 from hive.trust.records import (
     AgentRecord,
     FreshnessRecord,
@@ -492,12 +491,13 @@ class RecordSync(Component):
         """Tells a peer since when its namespaces are shared, so that it refuses lapsed writes.
 
         A node that joined late has seen only renewals, and only of the organisations that it met.
+        One that was off or restored may lack a grant, and take the namespace for private.
         """
         core = self.core
         ids = co_ownership_records(core.trust, lambda prefix: core.access.may_name(peer, prefix))
         records = list(filter(None, map(core.trust.signed, ids)))
-        if len({org_of(each) for each in records}) == len(records):
-            return []  # nothing was renewed yet
+        if not records or len(core.trust.records_of(OrgRecord)) == core.trust.org_count:
+            return []  # nothing was renewed or granted yet
         envelopes = [each.to_bytes() for each in records]
         bytes_max = self._config.record_bytes_per_message
         return [SendFrame(peer, Records(some).to_body()) for some in portions(envelopes, bytes_max)]
