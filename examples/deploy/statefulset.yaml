@@ -32,6 +32,7 @@ spec:
       terminationGracePeriodSeconds: 300
       securityContext:
         runAsNonRoot: true
+        seccompProfile: {type: RuntimeDefault}
         fsGroup: 7440
         # Otherwise each mount makes the key files group-readable, and the node refuses them.
         fsGroupChangePolicy: OnRootMismatch
@@ -39,7 +40,11 @@ spec:
         - name: hive
           # Build it from the Containerfile, and push it to your registry.
           image: registry.example.org/hive:0.7.0
-          args: [up, --join, hive.invite]
+          # Some storage drivers apply fsGroup at every mount, and hive refuses group-readable keys.
+          command:
+            - sh
+            - -c
+            - 'test ! -d "$HIVE_HOME" || chmod -R go-rwx "$HIVE_HOME"; exec hive up --join hive.invite'
           env:
             - {name: HIVE_HOME, value: /var/lib/hive/node}
             - {name: CREDENTIALS_DIRECTORY, value: /etc/hive}
@@ -47,11 +52,16 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: HIVE_LISTEN
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            # With IPv6, write "[$(HIVE_LISTEN)]:7480".
-            - {name: HIVE_HTTP, value: "$(HIVE_LISTEN):7480"}
+            # With IPv6, write "[::]:7480".
+            - {name: HIVE_HTTP, value: "0.0.0.0:7480"}
             # Plain HTTP. Before agents send tokens, add a TLS proxy or set HIVE_HTTP_CERT_FILE.
             - {name: HIVE_HTTP_BEHIND_PROXY, value: "true"}
-            - {name: HIVE_HTTP_HOSTS, value: "hive,$(HIVE_NAME).hive"}
+            - name: NS
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            - name: HIVE_HTTP_HOSTS
+              value: "hive,hive.$(NS),hive.$(NS).svc,hive.$(NS).svc.cluster.local,\
+                $(HIVE_NAME).hive,$(HIVE_NAME).hive.$(NS),$(HIVE_NAME).hive.$(NS).svc,\
+                $(HIVE_NAME).hive.$(NS).svc.cluster.local"
           ports:
             - {name: peers-udp, containerPort: 7440, protocol: UDP}
             - {name: peers-tcp, containerPort: 7440, protocol: TCP}

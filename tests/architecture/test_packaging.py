@@ -74,3 +74,13 @@ def test_the_client_distribution_imports_only_its_declared_dependencies():
     for name, text in hatch_build.sources(ROOT / "hive").items():
         imported = set(re.findall(r"^(?:from|import) (\w+)\S*(?: import |$)", text, re.MULTILINE))
         assert "/adapters/" in name or imported <= allowed, name
+
+
+def test_no_allowed_pynacl_accepts_keys_outside_the_subgroup():
+    """Before 1.6.2 it does (CVE-2025-69277), so nodes could disagree about a signature."""
+    client = tomllib.loads((ROOT / "hive/client/pyproject.toml").read_text())["project"]
+    groups = [client["dependencies"], *client["optional-dependencies"].values()]
+    declared = [*requirements(), *(Requirement(line) for group in groups for line in group)]
+    bounds = [wanted.specifier for wanted in declared if wanted.name.lower() == "pynacl"]
+    assert bounds
+    assert not [old for bound in bounds for old in bound.filter(["1.5.0", "1.6.0", "1.6.1"])]

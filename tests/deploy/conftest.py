@@ -27,9 +27,12 @@ class Fleet:
         return json.loads(done.stdout)
 
     def start(self, name, *words, **environment):
+        self.spawn(name, [forking_hive(), *words], environment)
+
+    def spawn(self, name, command, environment):
         with open(f"{name}.log", "w") as log:
             self.nodes[name] = subprocess.Popen(
-                [forking_hive(), *words], env=os.environ | environment, stdout=log, stderr=log
+                command, env=os.environ | environment, stdout=log, stderr=log
             )
 
     def await_output(self, name, text):

@@ -12,6 +12,7 @@ import yaml
 from node_world import eventually
 
 from tests.deploy.deploy_world import DEPLOY, PATIENCE_S
+from tests.forking import forking_hive
 
 SERVICE, STATEFUL_SET = yaml.safe_load_all((DEPLOY / "statefulset.yaml").read_text())
 POD = STATEFUL_SET["spec"]["template"]
@@ -23,7 +24,8 @@ SUBNET = f"127.{64 + os.getpid() // 256 % 128}.{os.getpid() % 256}"
 
 
 def environment_of(pod, ip):
-    fields, found = {"metadata.name": pod, "status.podIP": ip}, {}
+    fields = {"metadata.name": pod, "metadata.namespace": "memory", "status.podIP": ip}
+    found = {}
     volumes = {MOUNTS["data"]: pod, MOUNTS["credentials"]: "secret"}
     for each in CONTAINER["env"]:
         value = each.get("value") or fields[each["valueFrom"]["fieldRef"]["fieldPath"]]
@@ -34,11 +36,19 @@ def environment_of(pod, ip):
     return found
 
 
-def passes(probe, ip):
+def start(fleet, pod, ip):
+    environment = environment_of(pod, ip)
+    # A real pod has a network namespace. These share one, so each binds only its own address.
+    environment["HIVE_HTTP"] = environment["HIVE_HTTP"].replace("0.0.0.0", ip)
+    environment["PATH"] = f"{forking_hive().parent}:{os.environ['PATH']}"
+    fleet.spawn(pod, CONTAINER["command"], environment)
+
+
+def passes(probe, ip, **headers):
     request = CONTAINER[probe]["httpGet"]
     with closing(http.client.HTTPConnection(ip, PORTS[request["port"]], timeout=30)) as connection:
         try:
-            connection.request("GET", request["path"])
+            connection.request("GET", request["path"], headers=headers)
         except ConnectionRefusedError:
             return False
         return connection.getresponse().status == 200
@@ -60,6 +70,11 @@ def test_the_service_selects_the_pods():
     assert all(PORTS[each["targetPort"]] == each["port"] for each in SERVICE["spec"]["ports"])
 
 
+def test_a_pod_allows_port_forwarding_and_has_the_profile_of_the_restricted_level():
+    assert environment_of("hive-0", "127.0.0.2")["HIVE_HTTP"] == "0.0.0.0:7480"
+    assert POD["spec"]["securityContext"]["seccompProfile"] == {"type": "RuntimeDefault"}
+
+
 @pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="needs all of 127.0.0.0/8")
 def test_pods_wait_for_the_issuer_join_and_restart_at_another_address(fleet):
@@ -71,15 +86,21 @@ def test_pods_wait_for_the_issuer_join_and_restart_at_another_address(fleet):
     fleet.stop("acme")
     pods = {"hive-0": f"{SUBNET}.1", "hive-1": f"{SUBNET}.2"}
     for pod, ip in pods.items():
-        fleet.start(pod, *CONTAINER["args"], **environment_of(pod, ip))
+        start(fleet, pod, ip)
         fleet.await_output(pod, "Waiting for the inviting node")
         assert not passes("startupProbe", ip)
     fleet.up("acme")
     for pod, ip in pods.items():
         await_ready(fleet, pod, ip)
+        for domain in ("", ".memory", ".memory.svc", ".memory.svc.cluster.local"):
+            for name in ("hive", f"{pod}.hive"):
+                assert passes("livenessProbe", ip, Host=f"{name}{domain}:7480")
+        assert not passes("livenessProbe", ip, Host="other.memory:7480")
         assert "earlier" in str(fleet.ask(f"{pod}/node", "list"))
         assert not Path(pod, "node/keys/keyring.unlock").exists()
     assert fleet.ask("hive-0/node", "up --join secret/hive.invite --detach")["was_running"]
     assert [fleet.stop(each) for each in ("acme", *pods)] == [0, 0, 0]
-    fleet.start("hive-0", *CONTAINER["args"], **environment_of("hive-0", f"{SUBNET}.3"))
+    for path in Path("hive-0").rglob("*"):  # as when the kubelet applies fsGroup again
+        path.chmod(path.stat().st_mode | (0o2770 if path.is_dir() else 0o660))
+    start(fleet, "hive-0", f"{SUBNET}.3")
     await_ready(fleet, "hive-0", f"{SUBNET}.3")

@@ -128,3 +128,9 @@ def test_the_node_stays_within_the_sandbox_of_the_unit(environment, tmp_path):
     written = re.findall(r'"(/[^"]+)", O_(?:WRONLY|RDWR)', trace)
     assert written
     assert [each for each in written if not each.startswith((str(tmp_path), "/dev/null"))] == []
+
+
+def test_a_lasting_failure_reaches_the_start_limit_even_if_each_start_takes_a_minute():
+    assert "StartLimit" not in UNIT.partition("[Service]")[2]
+    interval_s = 60 * int(SETTINGS["StartLimitIntervalSec"].removesuffix("min"))
+    assert int(SETTINGS["StartLimitBurst"]) * (int(SETTINGS["RestartSec"]) + 60) < interval_s
