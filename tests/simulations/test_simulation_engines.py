@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from hive.errors import ConfigError
+from hive.errors import ConfigError, StateError
 from simulations.engine.runs.dask_pool import SETTINGS, DaskPool
 from simulations.engine.runs.pool import Died, Pool
 from simulations.sweeps.sweep import engine_of
@@ -162,6 +162,18 @@ def test_workers_that_join_after_the_start_get_tasks_before_any_has_finished(emp
 
     with DaskPool(meet, 1, empty_cluster.scheduler_address) as pool:
         assert dict(pool.run(tasks())) == {0: 0, 1: 1, 2: 2}
+
+
+@needs_dask
+@pytest.mark.filterwarnings("default")
+def test_a_worker_with_another_build_stops_the_sweep(empty_cluster, monkeypatch):
+    monkeypatch.setattr("simulations.engine.runs.dask_pool.build", threading.get_ident)
+    empty_cluster.scale(1)
+    with (
+        DaskPool(abs, 1, empty_cluster.scheduler_address) as pool,
+        pytest.raises(StateError, match="another build"),
+    ):
+        list(pool.run([1]))
 
 
 def test_a_scheduler_requires_the_dask_engine() -> None:

@@ -7,15 +7,17 @@ only one task for each worker thread, and counts the threads again as workers jo
 
 from __future__ import annotations
 
+import platform
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
 from itertools import islice
 from queue import Empty, SimpleQueue
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from hive.errors import ConfigError, StateError, extra_hint
 
 from .pool import Died
+from .provenance import build
 
 Task = TypeVar("Task")
 Result = TypeVar("Result")
@@ -58,7 +60,9 @@ class DaskPool(Generic[Task, Result]):
         done: SimpleQueue[Any] = SimpleQueue()
         while True:
             for task in islice(waiting, max(0, self._capacity() - len(running))):
-                future = self._client.submit(self._work, task, pure=False, retries=0)
+                future = self._client.submit(
+                    _work_in_build, build(), self._work, task, pure=False, retries=0
+                )
                 running[future] = task
                 future.add_done_callback(done.put)
             if not running:
@@ -87,7 +91,12 @@ class DaskPool(Generic[Task, Result]):
             if self._client.status != "running":
                 raise _disconnected()
             return Died(task, None, f"the task was {future.status}")
-        result: Result = future.result()
+        result: Result | _OtherBuild = future.result()
+        if isinstance(result, _OtherBuild):
+            raise StateError(
+                f"a Dask worker on {result.host} runs another build of hive than this machine",
+                hint="install the same source everywhere, and restart the workers",
+            )
         return result
 
     def _start_cluster(self, opening: ExitStack) -> Any:
@@ -114,6 +123,15 @@ class DaskPool(Generic[Task, Result]):
                 hint="start it with DASK_DISTRIBUTED__SCHEDULER__ALLOWED_FAILURES=0",
             )
         return client
+
+
+class _OtherBuild(NamedTuple):
+    host: str
+
+
+def _work_in_build(wanted: str, work: Callable[[Task], Result], task: Task) -> Result | _OtherBuild:
+    """Results are labelled with the caller's build, and Dask compares only its own packages."""
+    return work(task) if build() == wanted else _OtherBuild(platform.node())
 
 
 def _disconnected() -> StateError:

@@ -30,7 +30,9 @@ def build() -> str:
     digest = hashlib.sha256()
     for folder in (Path(hive.__file__).parent, Path(__file__).parents[2]):
         for path in sorted(folder.rglob("*.py")):
-            digest.update(path.read_bytes())
+            # A wheel has these two inside the package, and must get the hash of its checkout.
+            if path.relative_to(folder).parts[0] not in ("cli", "simulations"):
+                digest.update(path.read_bytes())
     return digest.hexdigest()
 
 
