@@ -146,18 +146,26 @@ def test_a_new_probe_replaces_one_that_is_still_being_answered() -> None:
     victim = Victim(ReconciliationConfig(slice_lines=1))
     answers = [victim.hear(Probe(bytes([number]) * 8, b"r" * 32)) for number in range(8)]
     victim.world.run(SECOND_US)
+    sent = [parse_untrusted(send.payload) for _, send in victim.world.sent]
+    assert [reply.session for reply in sent if isinstance(reply, Roots)] == [bytes([7]) * 8]
     assert sum(map(len, answers)) + len(victim.world.sent) <= 9
     assert victim.replica.machine.deadline is not None
 
 
-def test_an_overflowing_inbox_ends_the_session() -> None:
+@pytest.mark.parametrize("count", [1, INBOX_MAX + 3])
+def test_an_overflowing_inbox_ends_the_session(count: int) -> None:
     victim = Victim(ReconciliationConfig(slice_lines=1))
     victim.hear(Probe(SESSION, b"r" * 32))
     victim.world.run(SECOND_US)
-    for _ in range(INBOX_MAX + 3):
+    assert any(isinstance(parse_untrusted(send.payload), Roots) for _, send in victim.world.sent)
+    for _ in range(count):
         victim.hear(WantIds(SESSION, NOTES, TOP, (victim.top,)))
     victim.world.run(SECOND_US)
-    assert not victim.hear(Buckets(SESSION, NOTES, TOP, (), (), (), b""))
+    victim.world.sent.clear()
+    answers = victim.hear(Buckets(SESSION, NOTES, TOP, (), (), (), b""))
+    victim.world.run(SECOND_US)
+    answers += [parse_untrusted(send.payload) for _, send in victim.world.sent]
+    assert any(not isinstance(reply, Probe) for reply in answers) == (count <= INBOX_MAX)
 
 
 def test_a_session_id_collision_is_repaired_in_the_next_session(
@@ -248,6 +256,7 @@ def test_a_lying_responder_causes_only_bounded_work() -> None:
     assert isinstance(probe, Probe)
     root = Root(NOTES, b"h" * 8, b"s" * 8)
     said = victim.hear(Roots(probe.session, b"t" * 8, "", True, (root,)))
+    assert said, "the victim follows up the claimed difference"
     for _ in range(300):
         said = victim.hear(
             Buckets(probe.session, NOTES, TOP, (), (victim.top,), (80,), b"dddd")

@@ -58,7 +58,7 @@ def test_hellos_without_cookie_allocate_nothing_and_are_not_verified() -> None:
         source = (f"203.{number % 256}.{number // 256}.7", number % 65_536)
         hello = packets.hello(name)
         effects = bob.machine.handle(Arrived(source, hello), now_at(world.now_us + number))
-        assert sent_to(effects, source) * 3 <= len(hello)
+        assert 0 < sent_to(effects, source) * 3 <= len(hello)
     assert bob.machine.state_count == 0
     assert bob.machine.deadline is None
     assert bob.news == []
@@ -176,12 +176,12 @@ def test_a_cookie_outlives_one_change_of_secret_and_not_two() -> None:
 
 @pytest.mark.parametrize("kind", range(256))
 def test_replies_to_an_unknown_sender_amplify_at_most_threefold(kind: int) -> None:
-    world, _alice, bob = met()
+    _world, _alice, bob = met()
     source = ("203.0.113.9", 9)
+    assert sent_to(bob.handle(Arrived(source, packets.hello(bytes(16)))), source)
     for size in (1, 17, 25, 41, 106, 200, 1_200):
         datagram = (bytes((kind,)) + bytes(range(256)) * 5)[:size]
         assert sent_to(bob.handle(Arrived(source, datagram)), source) <= 3 * size
-    assert world.now_us
 
 
 # -- replay
@@ -487,6 +487,8 @@ def test_mutated_conversations_never_raise_and_stay_bounded(data: st.DataObject)
     world.run(40 * SECOND_US)
     assert alice.machine.state_count <= 1
     assert bob.machine.state_count <= 1
+    newcomer = ("203.0.113.9", 9)
+    assert sent_to(bob.handle(Arrived(newcomer, packets.hello(bytes(16)))), newcomer)
 
 
 def test_the_kind_of_a_message_is_kept() -> None:

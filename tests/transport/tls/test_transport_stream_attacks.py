@@ -80,7 +80,7 @@ def refused_client(member: Member, book: Book = BOOK, server_book: Book = BOOK) 
 
 def refused_server(member: Member, client_book: Book = BOOK) -> None:
     async def scene(server: TlsStreams, address: Address) -> None:
-        with pytest.raises(TransportError):
+        with pytest.raises(TransportError, match="certificate"):  # not just a closed connection
             await tls(CLIENT, client_book).dial(address, SERVER.inception)
         await until_empty(server)
 
