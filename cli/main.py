@@ -14,6 +14,7 @@ from hive.system import VERSION
 
 from .common.command import SETTINGS
 from .common.output import open_streams
+from .common.usage_hints import HintingGroup
 
 SECTIONS: Final[dict[str, tuple[str, ...]]] = {
     "Start": ("demo", "init", "invite", "join", "up", "down", "mcp", "completion"),
@@ -102,7 +103,7 @@ _FIRST_GC_THRESHOLD: Final = 500_000
 """More than the imports allocate, so that a short command ends without any collection."""
 
 
-class LazyGroup(click.Group):
+class LazyGroup(HintingGroup):
     """Loads `<section>/<name>.py` when the command is asked for."""
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
@@ -164,7 +165,7 @@ def _show_all(ctx: click.Context, option: click.Parameter, is_given: bool) -> No
 @click.group(
     cls=LazyGroup,
     context_settings=SETTINGS,
-    epilog='\b\nExample:\n  hive init && hive remember "Water boils at 100 °C" && hive recall boil',
+    epilog='\b\nExample:\n  hive init --upgraded && hive remember "Ice melts" && hive recall melt',
 )
 @click.version_option(VERSION)
 @click.option(

@@ -10,11 +10,17 @@ import click
 from ..common.command import command, group
 from ..common.custody import CUSTODY, call_with_custody
 from ..common.grants import allow_option, assertion_option, hours_option
-from ..common.inputs import INVITE_BYTES_MAX, NAMESPACE, NEW_FILE, OLD_FILE, read_file_bounded
+from ..common.inputs import (
+    INVITE_BYTES_MAX,
+    NAMESPACE,
+    NEW_FILE,
+    OLD_FILE,
+    Duration,
+    read_file_bounded,
+)
 from ..common.output import table
 from ..common.session import Session
 from ..common.times import moment
-from .token import duration_s
 
 BATCH_COUNT: Final = 1_000
 NAMES_BYTES_MAX: Final = 16 * 1024 * 1024
@@ -171,14 +177,14 @@ def issue_many(
     "--used-within",
     "used_within_s",
     metavar="DURATION",
-    callback=duration_s,
+    type=Duration(),
     help="Only agents that made a call this recently, such as 15m or 12h.",
 )
 @click.option(
     "--idle-for",
     "idle_for_s",
     metavar="DURATION",
-    callback=duration_s,
+    type=Duration(),
     help="Only agents that made no call for this long, such as 30d.",
 )
 @click.option("--after", metavar="NAME", help="Continue after this name.")

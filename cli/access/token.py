@@ -2,26 +2,15 @@
 
 from __future__ import annotations
 
-import re
-from typing import Any, Final
+from typing import Any
 
 import click
 
 from ..common.command import command, group
+from ..common.inputs import Duration
 from ..common.output import outline, table
 from ..common.session import Session
 from ..common.times import moment
-
-_UNIT_S: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400, "w": 7 * 86_400}
-
-
-def duration_s(ctx: click.Context, param: click.Parameter, text: str | None) -> int | None:
-    """The callback of an option that takes a duration."""
-    if text is None:
-        return None
-    if not re.fullmatch("[1-9][0-9]{0,9}[smhdw]", text):
-        raise click.BadParameter("write a number and a unit, such as 90s, 15m, 12h, 30d or 4w")
-    return int(text[:-1]) * _UNIT_S[text[-1]]
 
 
 @group("token", example="hive token list")
@@ -35,7 +24,7 @@ def token() -> None:
     "--expires-in",
     "expires_in_s",
     metavar="DURATION",
-    callback=duration_s,
+    type=Duration(),
     help="Its lifetime, such as 12h or 30d.  [default: until revoked]",
 )
 @click.option("--label", default="", help="A note on what the token is for.")
@@ -95,7 +84,7 @@ def revoke(session: Session, id: str) -> None:
     metavar="DURATION",
     default="15m",
     show_default=True,
-    callback=duration_s,
+    type=Duration(),
     help="Its lifetime, up to 24h.",
 )
 def task_(session: Session, actions: str, **options: Any) -> None:

@@ -19,6 +19,7 @@ from .flags import refuse_repeated, warn_ignored, warn_repeated
 from .inputs import NamedPath
 from .output import Failure
 from .session import Session
+from .usage_hints import HintingGroup, with_hint
 
 SETTINGS: Final[dict[str, Any]] = {"help_option_names": ["-h", "--help"]}
 
@@ -33,15 +34,14 @@ class HiveCommand(click.Command):
     """Options for which using only the last of several values could destroy the wrong data."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Parses the arguments, with a hint if text was mistaken for an option."""
+        """Parses the arguments, with a hint for an unknown option."""
         try:
             if not ctx.resilient_parsing:
                 refuse_repeated(ctx, args, self.unrepeatable)
                 warn_repeated(ctx, args)
             return super().parse_args(ctx, args)
         except click.NoSuchOption as error:
-            told = f"{error.message} Put `--` before an argument that starts with a dash."
-            raise click.NoSuchOption(error.option_name, told, error.possibilities, ctx) from None
+            raise with_hint(error, ctx) from None
 
     def invoke(self, ctx: click.Context) -> Any:
         """Runs the command, converting hive, OS and out-of-memory errors to `Failure`."""
@@ -114,9 +114,9 @@ def group(name: str, *, example: str) -> Callable[[Callable[..., Any]], click.Gr
     """Declares a command group, such as `hive keys`."""
 
     def make(function: Callable[..., Any]) -> click.Group:
-        return click.group(name, epilog=f"\b\nExample:\n  {example}", context_settings=SETTINGS)(
-            function
-        )
+        return click.group(
+            name, cls=HintingGroup, epilog=f"\b\nExample:\n  {example}", context_settings=SETTINGS
+        )(function)
 
     return make
 

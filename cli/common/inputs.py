@@ -264,3 +264,22 @@ def read_file_bounded(path: Path, bytes_max: int) -> bytes:
             f"{path} exceeds {bytes_max:,} bytes", hint="check that this is the right file"
         )
     return content
+
+
+_UNIT_S: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400, "w": 7 * 86_400}
+
+
+class Duration(_ParamType):
+    """Seconds, from a text such as `12h`. A number without a unit needs the type `plain`."""
+
+    name = "duration"
+
+    def __init__(self, plain: _ParamType | None = None) -> None:
+        self._plain = plain
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        if found := re.fullmatch("([1-9][0-9]{0,9})([smhdw])", str(value)):
+            return int(found[1]) * _UNIT_S[found[2]]
+        if self._plain is None or str(value)[-1:].isalpha():
+            self.fail("write a number and a unit, such as 90s, 15m, 12h, 30d or 4w", param, ctx)
+        return self._plain.convert(value, param, ctx)

@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from ..common.command import command
-from ..common.inputs import NAMESPACE
+from ..common.inputs import NAMESPACE, Duration
 from ..common.output import table
 from ..common.session import Session
 from ..common.times import moment
@@ -17,7 +17,12 @@ from .options import acting_agent, given, scope_option
 @command("claim", example="hive claim task-17 --ttl 300")
 @click.argument("name", required=False)
 @click.option("--namespace", "-n", type=NAMESPACE, help="Where the name is claimed.")
-@click.option("--ttl", "ttl_s", type=int, metavar="SECONDS", help="How long. Default: 60.")
+@click.option(
+    "--ttl",
+    "ttl_s",
+    type=Duration(click.INT),
+    help="How long: seconds, or such as 5m. Default: 60.",
+)
 @click.option("--renew", type=int, metavar="FENCE", help="Extend the claim with this number.")
 @click.option("--release", type=int, metavar="FENCE", help="End the claim with this number.")
 @click.option("--end", "ends", is_flag=True, help="End the claim without its number.")

@@ -8,7 +8,7 @@ from typing import Any, Final, TypeVar
 
 import click
 
-from ..common.inputs import MOMENT
+from ..common.inputs import MOMENT, Duration
 from ..common.output import line, plain, quoted, unbroken, whose
 from ..common.times import moment
 
@@ -117,9 +117,8 @@ field_options = _combined(
     click.option(
         "--ttl",
         "ttl_s",
-        type=click.FloatRange(min=0.001),
-        metavar="SECONDS",
-        help="Erase it after this many seconds.",
+        type=Duration(click.FloatRange(min=0.001)),
+        help="Erase it after this time: seconds, or such as 12h or 30d.",
     ),
 )
 

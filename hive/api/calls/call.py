@@ -21,6 +21,7 @@ from hive.api.calls.idempotency import LogLocks
 from hive.api.calls.queueing import NO_OUTBOX, OutboxUse, write_or_queue
 from hive.api.calls.results import Written
 from hive.api.calls.schema import ECHO_MAX
+from hive.api.calls.spelling import likely_namespace
 from hive.api.calls.tokens import TokenTable
 from hive.errors import (
     ConfigError,
@@ -38,7 +39,6 @@ from hive.memory.deltas.delta import ACTION_OF, Header, Kind
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.tasks import task_markers
 from hive.memory.durability import LOCAL, require_class
-from hive.memory.namespaces import COMMONS
 from hive.memory.projects import ANNOUNCEMENTS, Project
 from hive.node import clocks
 from hive.node.approvals.pending_writes import request_approval
@@ -661,11 +661,8 @@ class Call:
 
     def _namespace_hint(self, namespace: str, kind: Kind) -> str:
         """For callers who misspell `commons` or leave out the organisation, as in `my-project`."""
-        from difflib import get_close_matches  # only a refusal needs it
-
-        is_misspelt = namespace != COMMONS and get_close_matches(namespace, [COMMONS], cutoff=0.85)
-        meant = COMMONS if is_misspelt else f"{self.default_namespace}/{namespace}"
-        if "/" in namespace or kind != Kind.MEMORY or not self.allows(ACTION_OF[kind], meant):
+        meant = likely_namespace(namespace, self.default_namespace)
+        if not meant or kind != Kind.MEMORY or not self.allows(ACTION_OF[kind], meant):
             return ""
         return f"Check the spelling of {namespace}. Did you mean the namespace {meant}? If not: "
 

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from hive.api.calls.call import Call
 from hive.api.calls.schema import ECHO_MAX
+from hive.api.calls.spelling import likely_namespace
 from hive.errors import ConfigError
 from hive.graph.model import format_time, is_ambiguous_ms
 from hive.memory.namespaces import is_namespace
@@ -176,9 +177,9 @@ def namespace_warnings(call: Call, prefix: object, result: Mapping[str, Any]) ->
         if (at := f"{name}/".find(inner)) >= 0
     }
     names = sorted(longer, key=lambda name: (len(name), name))[:SUGGESTION_COUNT]
-    default = call.default_namespace
-    if not names and default and "/" not in prefix and not _is_known_root(call, prefix):
-        names = [f"{default}/{prefix}"]
+    if not names and not _is_known_root(call, prefix.partition("/")[0]):
+        meant = likely_namespace(prefix, call.default_namespace)
+        names = [meant] if meant else []
     told = f"This node has no readable namespace {prefix}."
     return [f"{told} Did you mean the namespace {' or '.join(names)}?"] if names else []
 
