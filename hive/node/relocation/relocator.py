@@ -83,7 +83,7 @@ class Relocator:
         groups = [
             ids
             for where, ids in self._hidden.items()
-            if where.is_memory == memories
+            if (where.kind in VERSION_KINDS) == memories
             if where.namespace in namespaces and where.beside in namespaces
         ]
         return groups[0] if len(groups) == 1 else frozenset().union(*groups)
@@ -365,8 +365,8 @@ class Relocator:
             )
             is_obsolete = is_vacated and is_at_home and self._is_readable(layout.home)
             beside = namespace if is_obsolete or memory.has_expired else memory.namespace
-            is_memory = copies.deltas[version.id].delta.header.kind in VERSION_KINDS
-            state.hidden[version.id] = Hidden(namespace, beside, is_memory)
+            kind = int(copies.deltas[version.id].delta.header.kind)
+            state.hidden[version.id] = Hidden(namespace, beside, kind)
             if version.key_digest and memory.heads and not memory.is_current(version.id):
                 first = memory.lives[memory.namespace].versions[0]
                 connect(state.same_key, (version.id, first.id))

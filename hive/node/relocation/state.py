@@ -3,14 +3,30 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-import msgpack
-
 from hive.protocol.ports import PutMeta, StoreReader, noted
+from hive.trust.capability import NAMESPACE_BYTES_MAX
+from hive.wire.codec import Array, Fields, Integer, Octets, Text, decode_untrusted, encode
+from hive.wire.ids import DIGEST_BYTES
 
 META: Final = "relocations"
+_ROW_COUNT_MAX: Final = 2**24
+_ID: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)
+_NAME: Final = Text(NAMESPACE_BYTES_MAX)
+_TABLES: Final = {
+    "hidden": (_ID, Fields((_NAME, _NAME, Integer()))),
+    "due_ms": (_ID, Integer()),
+    "approved": (_ID, Fields((_NAME, Integer()))),
+    "same_key": (_ID, Array(_ID, _ROW_COUNT_MAX)),
+    "same_content": (_ID, Array(_ID, _ROW_COUNT_MAX)),
+    "reviewed": (_ID, Integer()),
+    "conditions": (_NAME, _ID),
+    "learnt_ms": (_NAME, Fields((Integer(), Integer()))),
+}
+"""The stored form: for each field of the state, an array of its keys and values."""
+_STORED: Final = Fields(tuple(Array(Fields(row), _ROW_COUNT_MAX) for row in _TABLES.values()))
 
 
 class Hidden(NamedTuple):
@@ -19,7 +35,7 @@ class Hidden(NamedTuple):
     namespace: str
     beside: str
     """Only reads that also cover this namespace, which has the current version."""
-    is_memory: bool
+    kind: int
 
 
 @dataclass(slots=True)
@@ -48,14 +64,15 @@ class RelocationState:
 
     @classmethod
     def _parse(cls, stored: bytes) -> RelocationState:
-        tables = msgpack.unpackb(stored, use_list=False)
-        state = cls(**{column.name: dict(tables[column.name]) for column in fields(cls)})
+        tables = decode_untrusted(stored, _STORED, bytes_max=len(stored))
+        state = cls(**{name: dict(rows) for name, rows in zip(_TABLES, tables, strict=True)})
         state.hidden = {id: Hidden(*row) for id, row in state.hidden.items()}
         return state
 
     def to_write(self) -> PutMeta:
-        tables = {column.name: getattr(self, column.name) for column in fields(self)}
-        return PutMeta(META, msgpack.packb(tables))
+        tables = {name: sorted(getattr(self, name).items()) for name in _TABLES}
+        tables["hidden"] = [(id, tuple(where)) for id, where in tables["hidden"]]
+        return PutMeta(META, encode(tuple(map(tuple, tables.values()))))
 
     def hidden_groups(self) -> dict[Hidden, frozenset[bytes]]:
         groups: dict[Hidden, list[bytes]] = {}
