@@ -20,12 +20,15 @@ pytestmark = pytest.mark.slow
 
 @pytest.mark.release
 def test_writes_are_timed_in_quiet_and_while_another_organisation_floods() -> None:
-    report = flood.measure(writes_count=20, rounds_count=2)
+    report = flood.measure(writes_count=20, rounds_count=2, memories_count=200, phase_s=1)
     assert report.flooded_count > 0
     assert len(report.quiet_ms) == len(report.flood_ms) == 2
     assert 0 < report.quiet.p50 <= report.quiet.p99
     assert 0 < report.flood.p50 <= report.flood.p99
-    assert json.loads(json.dumps(report.as_dict()))["goal_met"] == (report.ratio_p99 <= 2)
+    service = report.service["hive"]
+    assert min(service.overload.answered_at_2, service.private_flooded_ms) > 0
+    is_met = report.ratio_p99 <= 2 and service.goal_met
+    assert json.loads(json.dumps(report.as_dict()))["goal_met"] == is_met
     assert "p99 x" in report.text()
 
 

@@ -1,4 +1,4 @@
-"""How much one organisation's flood delays the writes of another.
+"""How a node serves its agents under another organisation's flood, and under overload.
 
 Two node processes run on loopback. An agent of the first writes one memory at a time and waits for
 each. It does so without other traffic, and then while an agent of the second organisation writes as
@@ -11,6 +11,12 @@ only three of them. All times are wall times in one process.
 Real organisations do not share a machine. So the flooding node and its agent are bound to half of
 the cores, and its home is on a RAM disk, where the system allows these. The nodes still share CPU
 caches and the kernel, and that cost is included.
+
+Then a new pair of nodes runs for this version, and one for `--baseline`. The CPU time of single
+calls on the idle nodes is measured in alternation. Each node gets private memories, and one HTTP
+client measures its capacity in recalls. Four agents offer two and five times that, and give up
+after a second. One agent offers twice the capacity while another recalls four times a second.
+Last, the partner floods while an agent recalls in a private namespace, and in the flooded one.
 """
 
 from __future__ import annotations
@@ -20,17 +26,21 @@ import tempfile
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from statistics import median
 from typing import Final, NamedTuple
+
+import trio
 
 from hive.client.client import Client, connect
 from hive.errors import HiveError, StateError
 from hive.node import clocks
 
 from ..fixtures.homes import COMMONS, READY_S, found_homes, running
+from ..fixtures.program import programs
+from .flood_service import IDLE_COST_GOAL, NOTES, Pair, ServiceFigures, idle_cpu_ms
 
 RATIO_GOAL: Final = 2.0
 BATCH_COUNT: Final = 256
@@ -55,6 +65,16 @@ class FloodReport:
     quiet_ms: tuple[Spans, ...]
     """The latencies of each round."""
     flood_ms: tuple[Spans, ...]
+    service: dict[str, ServiceFigures] = field(default_factory=dict)
+    """Recalls and overload, for `hive` and any `baseline`."""
+
+    @property
+    def idle_cost_ratio(self) -> float | None:
+        """The highest CPU time of a call on an idle node, relative to the baseline."""
+        if "baseline" not in self.service:
+            return None
+        baseline_ms = self.service["baseline"].idle_cpu_ms
+        return max(ms / baseline_ms[name] for name, ms in self.service["hive"].idle_cpu_ms.items())
 
     @property
     def quiet(self) -> Spans:
@@ -73,8 +93,10 @@ class FloodReport:
 
     @property
     def goal_met(self) -> bool:
-        """Whether the flood at most doubles the p99."""
-        return self.ratio_p99 <= RATIO_GOAL
+        """Whether the flood at most doubles the p99, and this version meets the other goals."""
+        is_serving = "hive" not in self.service or self.service["hive"].goal_met
+        is_cheap = (self.idle_cost_ratio or 0) <= IDLE_COST_GOAL
+        return self.ratio_p99 <= RATIO_GOAL and is_serving and is_cheap
 
     def as_dict(self) -> dict[str, object]:
         """The figures and the goal, for `--json`."""
@@ -84,11 +106,20 @@ class FloodReport:
             "flooded_count": self.flooded_count,
             "quiet_ms": [each._asdict() for each in self.quiet_ms],
             "flood_ms": [each._asdict() for each in self.flood_ms],
+            "service": {version: asdict(figures) for version, figures in self.service.items()},
+            "idle_cost_ratio": self.idle_cost_ratio,
             **more,
         }
 
     def text(self) -> str:
         """The figures as text."""
+        lines = [self._writes_text()]
+        lines += [f"{version}:\n{figures.text()}" for version, figures in self.service.items()]
+        if ratio := self.idle_cost_ratio:
+            lines.append(f"idle calls x {ratio:.2f} of the baseline   goal <= {IDLE_COST_GOAL}")
+        return "\n".join(lines)
+
+    def _writes_text(self) -> str:
         return (
             f"{len(self.quiet_ms)} rounds of {self.writes_count} writes by one organisation, p50 / "
             f"p99: quiet {self.quiet.p50:.1f} / {self.quiet.p99:.1f} ms, while another floods "
@@ -106,7 +137,51 @@ def _listed(rounds: Sequence[Spans]) -> str:
     return " ".join(f"{each.p99:.1f}" for each in rounds)
 
 
-def measure(writes_count: int = 300, rounds_count: int = 7) -> FloodReport:
+def measure(
+    writes_count: int = 300,
+    rounds_count: int = 7,
+    memories_count: int = 10_000,
+    phase_s: int = 8,
+    baseline: Path | None = None,
+) -> FloodReport:
+    """Measures this version's writes, and then each version's recalls."""
+    versions = programs(baseline)
+    writes = _measure_writes(writes_count, rounds_count)
+    with ExitStack() as stack:
+        pairs = {version: _start_pair(stack, program) for version, program in versions.items()}
+        costs = idle_cpu_ms(pairs, writes_count)
+        service = {
+            version: _measure_service(pair, costs[version], memories_count, phase_s)
+            for version, pair in pairs.items()
+        }
+    return replace(writes, service=service)
+
+
+def _start_pair(stack: ExitStack, program: Sequence[str]) -> Pair:
+    folder = stack.enter_context(_folder())
+    pair = Pair(stack.enter_context(ExitStack()), program, folder, _kept_to(_halves()[1]))
+    for client in (pair.client, pair.partner):
+        _await(partial(_is_fresh, client), "meet")
+    pair.write_note()
+    return pair
+
+
+def _measure_service(
+    pair: Pair, costs_ms: dict[str, float], memories_count: int, phase_s: int
+) -> ServiceFigures:
+    """Stops the pair at the end, so that its backlog takes no time from the next version."""
+    with pair.stack:
+        pair.fill(memories_count)
+        idle_ms = pair.median_recall_ms(NOTES, phase_s / 4)
+        overload = trio.run(pair.overload, phase_s)
+        with _flooding(pair.partner, _halves()[1]):
+            _await(lambda: _stored(pair.client) > 0, "replicate the flood")
+            private_ms = pair.median_recall_ms(NOTES, phase_s / 2)
+            shared_ms = pair.median_recall_ms(COMMONS, phase_s / 2)
+    return ServiceFigures(costs_ms, overload, idle_ms, private_ms, shared_ms)
+
+
+def _measure_writes(writes_count: int, rounds_count: int) -> FloodReport:
     """Measures writes without and with a flood in turn, for several rounds."""
     cores = _halves()
     with _folder() as folder, _folder(MEMORY) as memory, ExitStack() as stack:
