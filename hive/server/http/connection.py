@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final, cast
 
@@ -16,7 +17,7 @@ from hive.server.http.direct import DirectServer
 SEND_S: Final = 10
 """How long a client may take to accept each `CHUNK_BYTES` of a response."""
 CHUNK_BYTES: Final = 256 * 1_024
-_PRIVATE_METHODS: Final = ("_read_data", "_initiate_server_close")
+_PRIVATE_METHODS: Final = ("_read_data", "_close", "_initiate_server_close")
 
 
 class Connection(trio.abc.HalfCloseableStream):
@@ -26,6 +27,8 @@ class Connection(trio.abc.HalfCloseableStream):
         self._stream = stream
         self.socket = stream.socket
         self.scope = trio.CancelScope()
+        self.close_when_idle: Callable[[], None] = lambda: None
+        """Tells its `DirectServer`, if it has one, that the node stops."""
         self.is_authenticated = False
         self.is_last_request = False
         """Ends the connection after the next response. A client that retries at once then waits
@@ -75,26 +78,37 @@ class HttpServer(TCPServer):
     _head = b""
     _idle_scope: trio.CancelScope | None = None
 
+    async def run(self) -> None:
+        """Sets up hypercorn only if it is needed, because that doubles the cost of a refusal."""
+        connection: Connection = self.state["connection"]
+        is_tls = isinstance(self.stream, trio.SSLStream)
+        try:
+            if is_tls:
+                with trio.fail_after(self.config.ssl_handshake_timeout):
+                    await self.stream.do_handshake()
+            scope = {
+                "client": connection.socket.getpeername()[:2],
+                "server": connection.socket.getsockname()[:2],
+                "state": self.state,
+                "scheme": "https" if is_tls else "http",
+                "root_path": "",
+            }
+        except (OSError, trio.BrokenResourceError, trio.TooSlowError):
+            return  # the client has gone, or does not speak TLS
+        self._direct = DirectServer(self.stream, cast("Any", self.app).app, self.config, scope)
+        connection.close_when_idle = self._direct.stop
+        if self.context.terminated.is_set():
+            return
+        if await self._direct.serve():
+            await super().run()
+        else:
+            await self._close()
+
     async def _read_data(self) -> None:
         await self.idle_task.stop()  # the timer that `run` starts for the first request
-        protocol, app = self.protocol, cast("Any", self.app).app
-        scope: dict[str, Any]
-        scope = {"client": protocol.client, "server": protocol.server, "state": protocol.state}
-        scope |= {"scheme": "https" if protocol.ssl else "http", "root_path": ""}
-        direct = DirectServer(self.stream, app, self.config, scope)
-        watching = trio.CancelScope()
-        self._task_group.spawn(self._stop_with_the_node, direct, watching)
-        is_handed_over = await direct.serve()
-        watching.cancel()
-        if is_handed_over:
-            self._close_if_idle_until(direct.idle_deadline)
-            await protocol.handle(RawData(direct.unread))
-            await super()._read_data()
-
-    async def _stop_with_the_node(self, direct: DirectServer, scope: trio.CancelScope) -> None:
-        with scope:
-            await self.context.terminated.wait()
-            direct.stop()
+        self._close_if_idle_until(self._direct.idle_deadline)
+        await self.protocol.handle(RawData(self._direct.unread))
+        await super()._read_data()
 
     async def protocol_send(self, event: Event) -> None:
         """Sends the head of a response of known length together with its body."""

@@ -214,7 +214,7 @@ class _Exchange:
         start = {"status": response.status_code, "headers": response.raw_headers}
         await self.send({"type": "http.response.start", **start})
         await self.send({"type": "http.response.body", "body": response.body, "more_body": True})
-        with trio.move_on_after(LINGER_S):
+        with trio.move_on_after(LINGER_S) if self._has_more else nullcontext():
             while self._has_more:
                 await self._next()
         if self._has_more:

@@ -9,10 +9,11 @@ version of hypercorn.
 from __future__ import annotations
 
 import ipaddress
+import os
 import resource
 import socket
 import ssl
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, cast
@@ -112,6 +113,8 @@ class _Server:
                 task_status.started()
                 await self.stopping.wait()
                 await self._context.terminated.set()
+                for connection in self._connections:
+                    connection.close_when_idle()
                 with trio.move_on_after(LAST_ANSWERS_S):
                     while self._connections:  # noqa: ASYNC110
                         await trio.sleep(0.01)
@@ -119,23 +122,37 @@ class _Server:
                     connection.abort()
 
     async def accept(self, listener: trio.SocketListener) -> None:
+        """Accepts connections until cancelled."""
+        with socket.socket(fileno=os.dup(listener.socket.fileno())) as listening:
+            listening.setblocking(False)
+            while True:
+                try:
+                    self._add(Connection(await listener.accept()))
+                    self._accept_waiting(listening)
+                except OSError as error:
+                    self._log.write("warning", "http_accept_failed", reason=str(error))
+                    await trio.sleep(ACCEPT_RETRY_S)
+
+    def _accept_waiting(self, listening: socket.socket) -> None:
+        """Trio accepts one connection in each pass of the event loop. Under load that is too few,
+        and calls would grow old in the kernel's queue, where they can be neither shed nor ordered.
+        """
+        with suppress(BlockingIOError, ConnectionAbortedError):
+            while 2 * len(self._connections) < self._count_max:
+                accepted, _ = listening.accept()
+                self._add(Connection(trio.SocketStream(trio.socket.from_stdlib_socket(accepted))))
+
+    def _add(self, connection: Connection) -> None:
         """At the limit, the oldest connection that has shown no token makes room."""
-        while True:
-            try:
-                connection = Connection(await listener.accept())
-            except OSError as error:
-                self._log.write("warning", "http_accept_failed", reason=str(error))
-                await trio.sleep(ACCEPT_RETRY_S)
-                continue
-            self._connections[connection] = None
-            # Idle keep-alive connections must leave room for new clients.
-            connection.is_last_request = 4 * len(self._connections) > 3 * self._count_max
-            if len(self._connections) > self._count_max:
-                evicted = next(each for each in self._connections if not each.is_authenticated)
-                evicted.abort()
-                del self._connections[evicted]
-                self._log.write("warning", "http_connection_limit", count=self._count_max)
-            self._nursery.start_soon(self._handle, connection)
+        self._connections[connection] = None
+        # Idle keep-alive connections must leave room for new clients.
+        connection.is_last_request = 4 * len(self._connections) > 3 * self._count_max
+        if len(self._connections) > self._count_max:
+            evicted = next(other for other in self._connections if not other.is_authenticated)
+            evicted.abort()
+            del self._connections[evicted]
+            self._log.write("warning", "http_connection_limit", count=self._count_max)
+        self._nursery.start_soon(self._handle, connection)
 
     async def _handle(self, connection: Connection) -> None:
         stream: Any = connection
