@@ -155,15 +155,16 @@ class Api:
         caller: Caller,
         patience: turns.Patience,
     ) -> turns.Turn:
-        """An agent has a lane each for reads, writes and the rest, so that its own import delays
-        neither its recalls nor the renewal of a claim."""
         is_sheddable = (found.is_read or found.is_write) and not arguments.get("wait_s")
         patience = turns.Patience(
             patience.wait_s_max if is_sheddable else math.inf,
             patience.is_gone if found.read_only else None,
         )
         agent = caller.agent or self._named_agent(arguments)
-        lane = (agent, found.is_read, found.is_write)
+        if found.is_read and not found.is_feed:
+            lane = turns.LaneKey(agent, "read")
+        else:
+            lane = turns.LaneKey(agent, "write" if found.is_write else "other")
         return await self.node.calls.take(lane, found.name, patience)
 
     def _named_agent(self, arguments: Mapping[str, Any]) -> str:

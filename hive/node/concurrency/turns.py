@@ -5,8 +5,12 @@ lanes instead, and a lane is charged the time that its calls run. **The lane tha
 time goes next.** An idle lane saves no credit.
 
 A running call cannot be interrupted. Its time counts while it runs, though, so the next call starts
-beside it once it is ahead by twice that call's expected time, and after `BLOCK_S_MAX` at the
-latest. So similar calls run one at a time, and a short call does not wait for a long one to end.
+beside it once it is ahead by twice that call's expected time, or after `BLOCK_S_MAX`.
+So similar calls run one at a time, and a short call does not wait for a long one to end.
+
+The short call may still wait for a lock or for the GIL, which the long one holds nearly all the
+time. So while another agent makes occasional short reads, their share is kept free in advance: the
+lane of long calls rests after each one. Other lanes may use that time.
 
 A call that waits for anything but this node's CPU does so inside `waiting()`. It then holds
 no turn and is not charged. It then goes on without queueing again, because it may hold a lock.
@@ -22,7 +26,7 @@ from collections import deque
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 import trio
 
@@ -30,7 +34,14 @@ from hive.errors import ResourceError
 from hive.protocol.limits.bounded import BoundedMap
 
 BLOCK_S_MAX: Final = 1.0
-"""The longest that one running call keeps another from starting."""
+"""The longest that a running call blocks another, unless that is expected to take long itself."""
+SHORT_S: Final = 0.025
+SHORT_MULTIPLE: Final = 4
+REST_MULTIPLE: Final = 1.5
+"""A call is long by what it exceeds both `SHORT_S` and `SHORT_MULTIPLE` times the other agent's
+read. Its lane rests for this multiple of the excess, so that most such reads find the node free."""
+READER_S: Final = 2.0
+"""How long a lane keeps resting after it last met such a read."""
 DEBT_S_MAX: Final = 2.0
 """How far a lane can be ahead of the others, so that one very long call does not starve it."""
 FIRST_COST_S: Final = 0.01
@@ -74,14 +85,28 @@ class Patience(NamedTuple):
 UNLIMITED: Final = Patience()
 
 
+class LaneKey(NamedTuple):
+    """An agent has three lanes, so that its import delays neither its recalls nor its claims."""
+
+    agent: Hashable
+    kind: Literal["read", "write", "other"]
+
+
 class _Lane:
-    def __init__(self) -> None:
+    def __init__(self, key: LaneKey) -> None:
+        self.key = key
         self.used_s = 0.0
         """Its position on the queue's virtual clock, without its running calls."""
         self.queued: deque[Turn] = deque()
         self.costs_s: dict[str, float] = {}
         """The moving average of each operation's running time."""
+        self.shortest_s = math.inf
+        """The shortest of its recent calls, which no other call has slowed down."""
         self.newest_first_until = -math.inf
+        self.reader: _Lane | None = None
+        """The other agent's lane for which it rests, until `reader_until`."""
+        self.reader_until = -math.inf
+        self.rests_until = -math.inf
 
 
 class Turn:
@@ -135,7 +160,7 @@ class CallQueue:
         """`width` is the number of calls that can usefully run at once."""
         self.queued_count = 0
         self._width = width
-        self._lanes: BoundedMap[Hashable, _Lane] = BoundedMap(LANE_COUNT_MAX)
+        self._lanes: BoundedMap[LaneKey, _Lane] = BoundedMap(LANE_COUNT_MAX)
         self._backlogged: dict[_Lane, None] = {}
         self._running: dict[Turn, float] = {}
         """When each running call started or resumed."""
@@ -150,12 +175,14 @@ class CallQueue:
         self._overloaded_until = -math.inf
         self._dispatcher_sleep = trio.CancelScope()
 
-    async def take(self, key: Hashable, operation: str, patience: Patience = UNLIMITED) -> Turn:
+    async def take(self, key: LaneKey, operation: str, patience: Patience = UNLIMITED) -> Turn:
         """Waits for a turn in the lane `key`, which this task must `end`. Raises `Overloaded`."""
-        lane = self._lanes.pop(key) or _Lane()  # so that the least recently used is evicted
+        lane = self._lanes.pop(key) or _Lane(key)  # the least recently used is evicted
         self._lanes.put(key, lane)
         if not lane.queued:
             lane.used_s = max(lane.used_s, self._virtual_s)
+            if key.kind == "read":
+                self._note_reader(lane)
         turn = Turn(self, lane, operation, patience)
         try:
             if self._backlogged or self._start_time(turn) > turn.arrived_at:
@@ -184,6 +211,8 @@ class CallQueue:
         average_s = (2 * turn.lane.costs_s.get(turn.operation, cost_s) + cost_s) / 3
         turn.lane.costs_s[turn.operation] = average_s
         self._costs_s[turn.operation] = average_s
+        turn.lane.shortest_s = min(cost_s, 1.1 * turn.lane.shortest_s or cost_s)
+        self._rest(turn.lane, min(cost_s, average_s))
 
     def pause(self, turn: Turn) -> bool:
         """Stops charging a call. Returns whether it was running."""
@@ -211,6 +240,17 @@ class CallQueue:
         usual_s = self._costs_s.get(turn.operation, FIRST_COST_S)
         return turn.lane.costs_s.get(turn.operation, usual_s)
 
+    def _note_reader(self, reader: _Lane) -> None:
+        for lane in (*self._backlogged, *(turn.lane for turn in self._running)):
+            if lane.key.agent != reader.key.agent:
+                lane.reader = reader
+                lane.reader_until = trio.current_time() + READER_S
+
+    def _rest(self, lane: _Lane, cost_s: float) -> None:
+        if lane.reader and (now := trio.current_time()) < lane.reader_until:
+            excess_s = cost_s - max(SHORT_S, SHORT_MULTIPLE * lane.reader.shortest_s)
+            lane.rests_until = max(lane.rests_until, now + REST_MULTIPLE * excess_s)
+
     def _next(self, now: float) -> Turn:
         heads = (
             lane.queued[-1 if now < lane.newest_first_until else 0] for lane in self._backlogged
@@ -218,17 +258,19 @@ class CallQueue:
         return min(heads, key=lambda turn: (max(now, self._start_time(turn)), turn.lane.used_s))
 
     def _start_time(self, turn: Turn) -> float:
-        """When the running calls stop blocking this one."""
+        """When the running calls stop blocking this one, and its lane has rested."""
         if len(self._running) < self._width:
-            return -math.inf
+            return turn.lane.rests_until
         # The margin doubles with each running call of the lane, in case the estimate is too low.
         own_count = sum(other.lane is turn.lane for other in self._running)
-        position_s: float = turn.lane.used_s + self._cost_s(turn) * 2 ** min(1 + own_count, 16)
+        cost_s = self._cost_s(turn)
+        position_s: float = turn.lane.used_s + cost_s * 2 ** min(1 + own_count, 16)
+        block_s_max = max(BLOCK_S_MAX, 2 * cost_s)
         ends = sorted(
-            started_at + min(BLOCK_S_MAX, position_s - other.lane.used_s)
+            started_at + min(block_s_max, position_s - other.lane.used_s)
             for other, started_at in self._running.items()
         )
-        return ends[-self._width]
+        return max(ends[-self._width], turn.lane.rests_until)
 
     def _start(self, turn: Turn) -> None:
         self._virtual_s = max(self._virtual_s, turn.lane.used_s)
@@ -263,7 +305,7 @@ class CallQueue:
         """
         used_s = self._unyielded_s
         self._unyielded_s = 0.0
-        until = trio.current_time() + used_s / 4
+        until = trio.current_time() + used_s / 2
         for _ in range(min(YIELD_COUNT_MAX, int(used_s / YIELD_EVERY_S))):
             await trio.lowlevel.checkpoint()
             if trio.current_time() >= until:

@@ -9,7 +9,7 @@ import trio
 from trio.testing import MockClock
 
 from hive.node.concurrency import turns
-from hive.node.concurrency.turns import UNLIMITED, CallQueue, Overloaded, Patience
+from hive.node.concurrency.turns import UNLIMITED, CallQueue, LaneKey, Overloaded, Patience
 
 HTTP = Patience(0.5)
 
@@ -32,7 +32,7 @@ class Service:
     async def call(self, agent, step_s, patience=UNLIMITED, step_count=1):
         began = trio.current_time()
         try:
-            turn = await self.queue.take(agent, "recall", patience)
+            turn = await self.queue.take(LaneKey(agent, "read"), "recall", patience)
         except Overloaded:
             self.outcomes["refused" if trio.current_time() == began else "dropped"] += 1
             return
@@ -116,6 +116,27 @@ async def test_a_quiet_agent_waits_for_little_of_a_busy_agents_work(step_count):
 
 
 @virtual
+async def test_long_calls_leave_the_node_free_for_most_reads_only_while_somebody_reads():
+    service = Service()
+    await service.call("quiet", 0.005)
+    await service.call("busy", 0.3)
+    async with trio.open_nursery() as nursery:
+        for _ in range(10):
+            nursery.start_soon(service.repeat, "busy", 0.3)
+        free_count = 0
+        for _ in range(40):
+            await trio.sleep(0.437)
+            free_count += not service.cpu.locked()
+            nursery.start_soon(service.call, "quiet", 0.005)
+        assert free_count > 20
+        await trio.sleep(2 * turns.READER_S)
+        before = service.steps["busy"]
+        await trio.sleep(3)
+        assert service.steps["busy"] - before == 10
+        nursery.cancel_scope.cancel()
+
+
+@virtual
 async def test_agents_share_time_and_not_calls():
     service = Service()
     with trio.move_on_after(10):
@@ -131,7 +152,7 @@ async def test_a_waiting_call_holds_no_turn_and_is_not_charged():
     queue = CallQueue()
 
     async def poll():
-        turn = await queue.take("agent", "changes", HTTP)
+        turn = await queue.take(LaneKey("agent", "other"), "changes", HTTP)
         with turns.waiting():
             await turns.sleep(60)
         queue.end(turn)
@@ -145,6 +166,6 @@ async def test_a_waiting_call_holds_no_turn_and_is_not_charged():
 @virtual
 async def test_a_call_that_hangs_does_not_stop_the_queue():
     service = Service()
-    await service.queue.take("agent", "recall")
+    await service.queue.take(LaneKey("agent", "read"), "recall")
     await service.call("agent", 0.02)
     assert service.outcomes == {"in time": 1}
