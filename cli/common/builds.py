@@ -100,5 +100,5 @@ def _seems_for_mcp(home: Path, pid: int) -> bool:
 
 def is_unknown_to_node(error: HiveError) -> bool:
     """Whether the node refused an operation or an argument that this release has."""
-    pattern = r"unknown operation|\w+: unknown argument"
+    pattern = r"unknown operation|\w+: (?:\S+ )?unknown argument"
     return isinstance(error, ConfigError) and re.match(pattern, str(error)) is not None

@@ -1,9 +1,13 @@
 """Which repository has a project, and which only reads it."""
 
 import shutil
+from types import SimpleNamespace
 
 import pytest
 
+from cli.mcp.projects import open_project
+from cli.start.sharing.accepting import _require_same_repository
+from hive.errors import ConfigError
 from hive.node.hosts.identification import KnownProjects
 from hive.node.hosts.project_table import Entry, decode_entries, encode_entries
 from hive.node.hosts.repositories import Repository, repository_of
@@ -107,3 +111,22 @@ def test_a_namespace_with_the_folders_name_is_read_and_never_shared(in_world, tm
         await world.settle()
         assert world.files_containing("bell-1", "zqwork")
         assert not world.files_containing("bell-1", "zqdiagnosis")
+
+
+def test_a_node_of_release_6_is_asked_with_its_own_digest(served):
+    def call(operation, repository):
+        if "former_origins" in repository:  # refused as any unknown field is
+            repository |= {"unknown": ""}
+        return served.operator.call(operation, repository=repository)
+
+    assert open_project(SimpleNamespace(call=call), ANN, served.home).name == "notes-old"
+
+
+def test_an_invite_of_release_6_matches_and_another_accounts_does_not():
+    def accept(origin):
+        invite = SimpleNamespace(origin=origin, repository="notes", namespace="home/notes")
+        _require_same_repository(SimpleNamespace(repository=ANN), invite, None)
+
+    accept("old")
+    with pytest.raises(ConfigError, match="another origin"):
+        accept(TEAM.origin)

@@ -43,8 +43,8 @@ def test_a_run_fails_without_the_check(check, monkeypatch):
 @pytest.mark.parametrize(
     ("promise", "function", "result"),
     [
-        ("P15", "derived_name", "api"),
-        pytest.param("L1", "Projects.unannounced", [], marks=pytest.mark.release),
+        ("P15", "identification.derived_name", "api"),
+        pytest.param("L1", "projects.Projects.unannounced", [], marks=pytest.mark.release),
     ],
 )
 def test_a_run_fails_if_namesakes_merge_or_a_stop_stays_local(
@@ -56,5 +56,5 @@ def test_a_run_fails_if_namesakes_merge_or_a_stop_stays_local(
         "acme-1 project-stop project=shop",
     )
     assert run(case).violations == ()
-    monkeypatch.setattr(f"hive.node.hosts.projects.{function}", lambda *_: result)
+    monkeypatch.setattr(f"hive.node.hosts.{function}", lambda *_: result)
     assert promise in [each.promise for each in run(case).violations]

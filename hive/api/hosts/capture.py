@@ -100,16 +100,17 @@ async def capture(
 async def _without_off_periods(call: Call, project: str, items: Sequence[Item]) -> list[Item]:
     """Records the digests of what it leaves out, because a fork can repeat that with new times."""
     entry = call.node.projects.named(project)
-    times_ms = [item.get("created_at_ms") or 0 for item in items]
-    verdicts = said_while_off(entry, times_ms, call.now_ms)
+    if not (entry.is_off or entry.off_periods):
+        return list(items)
+    contents = await trio.to_thread.run_sync(lambda: list(map(checked_content, items)))
+    verdicts = said_while_off(entry, [content.created_at_ms for content in contents], call.now_ms)
     kept = []
     exclusions = []
-    for item, time_ms, was_off in zip(items, times_ms, verdicts, strict=True):
+    for item, content, was_off in zip(items, contents, verdicts, strict=True):
         if not was_off:
             kept.append(item)
-        elif time_ms or entry.is_off:
+        elif content.created_at_ms or entry.is_off:
             await trio.lowlevel.checkpoint()
-            content = checked_content(item)
             digest = history.digest_of(_stored_text(content.text), content.tags)
             exclusions.append(history.exclusion(digest))
     if exclusions:
