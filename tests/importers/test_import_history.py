@@ -83,6 +83,8 @@ def test_a_history_of_many_edits_shrinks_and_stays_locked(tmp_path):
         marks.ask(keys)
         marks.take(keys[1:])
         marks.rename([("old", "new")])
+        marks.record_passages({"passage": {"key"}})
+        marks.begin("interrupted", [])
         for count in range(990, 1_001):
             marks.record([Manifest("old", "/a.md", ["a.md"], keys[:count])])
     before = path.stat().st_size
@@ -92,6 +94,8 @@ def test_a_history_of_many_edits_shrinks_and_stays_locked(tmp_path):
     with Marks(path) as marks:
         assert (marks.taken, marks.in_doubt) == (set(keys[1:]), {keys[0]})
         assert marks.manifest_of(marks.name_of("new"), "/a.md").keys == keys
+        assert marks.keys_with_passage("passage") == {"key"}
+        assert list(marks.records) == ["old", "interrupted"]
 
 
 def test_a_file_in_a_folder_that_cannot_be_listed_counts_as_present(tmp_path, monkeypatch):
