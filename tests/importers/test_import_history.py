@@ -95,7 +95,7 @@ def test_a_history_of_many_edits_shrinks_and_stays_locked(tmp_path):
         assert (marks.taken, marks.in_doubt) == (set(keys[1:]), {keys[0]})
         assert marks.manifest_of(marks.name_of("new"), "/a.md").keys == keys
         assert marks.keys_with_passage("passage") == {"key"}
-        assert list(marks.records) == ["old", "interrupted"]
+        assert list(marks.records) == ["interrupted", "old"]
 
 
 def test_a_file_in_a_folder_that_cannot_be_listed_counts_as_present(tmp_path, monkeypatch):
