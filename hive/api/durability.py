@@ -64,6 +64,7 @@ async def wait_durable(
     """Wait until stored writes meet their durability class, and return the storage receipts."""
     call.require_durability(durability, timeout_s)
     found = await paced_map(lambda id: call.find(id, or_own=True), ids)
+    call.node.driver.followers.confirm([held.row for held in found])
     receipts = await _collect(call, found)
     return {"ids": [each.delta.id.hex() for each in found], "durability": receipts}
 

@@ -196,8 +196,9 @@ class VersionTable:
             self._reload(
                 filter(self.family_of, body.targets if isinstance(body, ForgetBody) else ())
             )
-        sql = "SELECT target, kind FROM marks WHERE row >= ?"
-        for target, kind in self.db.execute(sql, (batch[0].row,)).fetchall():
+        sql = "SELECT target, kind FROM marks WHERE row IN (SELECT value FROM json_each(?))"
+        rows = json.dumps([held.row for held in batch])
+        for target, kind in self.db.execute(sql, (rows,)).fetchall():
             self._mark(bytes.fromhex(target), kind)
         self._finish()
 

@@ -47,7 +47,9 @@ from hive.search.snapshots import (
 
 MANIFEST = "manifest"
 FORMAT = 4
-FORMATS_READ = (FORMAT,)
+FORMAT_WITH_GAPS = 5
+"""Written while rows below the last one are missing, which a reader of format 4 would never add."""
+FORMATS_READ = (FORMAT, FORMAT_WITH_GAPS)
 """A snapshot in any other format is discarded, and the index is rebuilt from the store."""
 FORGOTTEN_MIN = 1_024
 """Forgotten rows of a namespace that are not worth the trouble of making its columns anew."""
@@ -185,6 +187,8 @@ class VectorIndex:
         self._ungraphed: dict[str, None] = {}
         self._uses = _RecentUses()
         self.last_row = 0
+        self.complete_row = 0
+        """No row up to this one is missing. It is at most `last_row`."""
 
     @property
     def namespaces(self) -> Sequence[str]:
@@ -241,7 +245,30 @@ class VectorIndex:
         terms: NDArray[np.uint32],
         attributes: Attributes = NO_ATTRIBUTES,
     ) -> None:
-        """Adds a row newer than `last_row`; `grow_graphs` then brings it into the graph."""
+        """Adds the row that follows `complete_row`."""
+        self.insert(namespace, row_id, delta_id, vector, terms, attributes)
+        self.complete_up_to(row_id)
+
+    def lacks(self, row_id: int) -> bool:
+        """Whether a row may still be added."""
+        if row_id > self.last_row:
+            return True
+        return row_id > self.complete_row and self._places.find(row_id) is None
+
+    def complete_up_to(self, row_id: int) -> None:
+        """Notes that no earlier row will come."""
+        self.complete_row = max(self.complete_row, min(row_id, self.last_row))
+
+    def insert(
+        self,
+        namespace: str,
+        row_id: int,
+        delta_id: bytes,
+        vector: NDArray[np.int8],
+        terms: NDArray[np.uint32],
+        attributes: Attributes,
+    ) -> None:
+        """Adds a row that the index `lacks`; `grow_graphs` then brings it into the graph."""
         held = self._namespaces.get(namespace)
         if held is None:
             held = self._admit(namespace, Columns(self._dimensions))
@@ -249,7 +276,7 @@ class VectorIndex:
         slot = held.columns.append(row_id, delta_id, vector, terms, attributes)
         self._places.append(row_id, held.number, slot)
         held.saved = None
-        self.last_row = row_id
+        self.last_row = max(self.last_row, row_id)
         if held.lacks_graph(self._config.exact_items_max):
             self._ungraphed[namespace] = None
 
@@ -373,8 +400,14 @@ class VectorIndex:
             system.release_free_heap()
 
     def _manifest(self, stamp: str) -> Iterator[bytes]:
-        """The JSON of `[format, stamp, last row, entries]`, in pieces."""
-        yield json.dumps([FORMAT, stamp, self.last_row, []]).encode()[:-2]
+        """The JSON of `[format, stamp, last row, entries]`, in pieces.
+
+        In `FORMAT_WITH_GAPS`, the third value is `[complete row, last row]`.
+        """
+        head = [FORMAT, stamp, self.last_row]
+        if self.complete_row < self.last_row:
+            head = [FORMAT_WITH_GAPS, stamp, [self.complete_row, self.last_row]]
+        yield json.dumps([*head, []]).encode()[:-2]
         for at in range(0, len(self._numbered), PACK_COUNT_MAX):
             entries = [held.manifest_entry for held in self._numbered[at : at + PACK_COUNT_MAX]]
             yield (b", " if at else b"") + json.dumps(entries).encode()[1:-1]
@@ -462,7 +495,7 @@ class VectorIndex:
 
     def _read(self, directory: Path, stamp: str, notice: Notice) -> None:
         values = _manifest_values(str(read_checked(directory / MANIFEST), "utf-8"))
-        saved_format, saved_stamp, last_row = islice(values, 3)
+        saved_format, saved_stamp, position = islice(values, 3)
         if saved_format not in FORMATS_READ:
             raise SnapshotBroken(f"unsupported format {saved_format}")
         if saved_stamp != stamp:
@@ -479,7 +512,9 @@ class VectorIndex:
             if graph_file:
                 self._load_graph(directory, held, saved, notice)
         self._reindex()
-        self.last_row = last_row
+        has_gaps = saved_format == FORMAT_WITH_GAPS
+        self.complete_row = position[0] if has_gaps else position
+        self.last_row = position[1] if has_gaps else position
 
     def _admit(self, name: str, stored: Columns | EncodedColumns) -> _Namespace:
         return self._add(_Namespace(name, stored, self._uses))

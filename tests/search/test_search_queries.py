@@ -521,3 +521,33 @@ def test_offsets_and_key_prefixes_follow_additions_and_forgets():
             for at, after in enumerate(["", *folders]):
                 found = memories.index.key_prefixes("n", wanted, "/", after, 3)
                 assert found == folders[at : at + 3]
+
+
+@contract
+def test_rows_fed_ahead_are_found_at_once_and_never_indexed_twice(tmp_path):
+    texts = [*FILLER, "The fence is red.", "The fence is blue."]
+    items = [memory(text, at, source=f"doc:{at}") for at, text in enumerate(texts[:-1], 1)]
+    items.append(update(texts[-1], texts[-2], len(texts)))
+    entries = [
+        Entry(row, id_of(text), namespace, text, attributes)
+        for row, (namespace, text, attributes) in enumerate(items, 1)
+    ]
+    query = Query("blue fence", ("n",), 10, is_exact=True)
+    index = Memories.open_index(tmp_path, EMBEDDER, None)
+    index.feed(entries[:2])
+    assert index.feed_ahead(entries[-1:]) + index.feed_ahead(entries[3:6]) == 4
+    assert index.query(query)[0][0].delta_id == id_of(texts[-1])
+    index.forget([4, 9])
+    index.close()
+    if isinstance(index, SearchIndex):
+        index = SearchIndex(tmp_path, EMBEDDER)
+    else:
+        index.reopen()
+    assert (index.complete_row, index.last_row) == (2, len(texts))
+    assert index.query(query)[0][0].delta_id == id_of(texts[-1])
+    assert index.feed(entries) == len(texts) - 7
+    assert index.complete_row == len(texts)
+    index.forget([3])
+    in_order = SearchIndex(None, EMBEDDER)
+    in_order.feed(entry for entry in entries if entry.row_id not in (3, 4, 9))
+    assert index.query(query) == in_order.query(query)

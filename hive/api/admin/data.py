@@ -60,7 +60,9 @@ async def take_bundle(call: Call, bundle: Annotated[Encoded, "The bundle in base
     count_absent = partial(absent_count, call.node.store, deltas)
     before = await trio.to_thread.run_sync(count_absent)
     for batch in _batches(envelopes):
+        first_row = call.node.store.last_row() + 1
         answer = await call.node.driver.ask(Import(batch))
+        call.node.driver.followers.confirm(range(first_row, call.node.store.last_row() + 1))
         if not isinstance(answer, Imported):
             raise refused(answer)
     absent = await trio.to_thread.run_sync(count_absent)

@@ -40,6 +40,7 @@ from hive.memory.namespaces import is_namespace
 from hive.node import clocks
 from hive.node.memories.admission import is_denial
 from hive.node.node import Node
+from hive.node.runtime.followers.graph_indexer import need_of
 from hive.protocol import refusals
 from hive.protocol.audit import RecordReads
 from hive.protocol.commands import Declined
@@ -208,7 +209,10 @@ async def _namings(
             if each.origin.org == org
         ]
 
-    return await call.node.graph.read(read)
+    # The query has already waited for the rows that it used.
+    return await call.node.graph.read(
+        read, need=need_of(scope)._replace(accepts=lambda lane: False)
+    )
 
 
 def _unchanged(

@@ -277,6 +277,7 @@ class Recollection(Warned):
     reach: NotRequired[ReachReport]
     links: NotRequired[Annotated[list[LinkView], "Graph links about the question or the hits."]]
     evidence_incomplete: NotRequired[Annotated[str, "Why marks or links may be missing."]]
+    incomplete: NotRequired[Annotated[bool, "Other nodes' writes are still being indexed."]]
 
 
 class Page(TypedDict):

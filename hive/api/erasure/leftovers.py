@@ -18,6 +18,7 @@ from hive.api.erasure.selection import (
     match_of,
     pending_matches,
 )
+from hive.api.graph.evidence import evidence_need
 from hive.api.memories.versions import version_ids
 from hive.errors import ConfigError, StoreError
 from hive.memory.deltas.delta import Kind
@@ -103,9 +104,12 @@ class Leftovers:
         ids = [each.delta.id for each in targets]
         updates = [each.delta.id for each in targets if each.delta.header.kind == Kind.SUPERSEDE]
         call, count = self._call, len(ids) + LEFT_COUNT_MAX + 1
+        need = evidence_need(call, targets, None)
 
         async def look_up(namespaces: Sequence[str] | None) -> list[bytes]:
-            return await call.node.graph.read(lambda index: index.referring(ids, namespaces, count))
+            return await call.node.graph.read(
+                lambda index: index.referring(ids, namespaces, count), need=need
+            )
 
         try:
             # An entry can refer to a version that has expired, and so is no target.

@@ -39,6 +39,7 @@ from hive.memory.erasure.terms import Term, text_in
 from hive.node.approvals.pending_writes import written_by
 from hive.node.erasure.split_items import is_part, item_of
 from hive.node.presentation import views
+from hive.node.runtime.followers.graph_indexer import need_of
 from hive.policy.actions import Action
 from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.erasure.body_scan import scan_bodies
@@ -298,7 +299,8 @@ async def _aliases(
         return {(org, each) for org, name in named for each in entities.names(org.hex(), name)}
 
     try:
-        return {each for each in await call.node.graph.read(resolve) if not term.is_in(each[1])}
+        aliases = await call.node.graph.read(resolve, need=need_of(scope))
+        return {(org, name) for org, name in aliases if not term.is_in(name)}
     except WorkLimitReached:
         hint = "take one namespace at a time with --namespace"
         raise StateError("the entity has too many aliases", hint=hint) from None

@@ -24,6 +24,7 @@ from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import ALIAS_COUNT_MAX, EntityBody
 from hive.memory.deltas.delta import SALT_BYTES, Kind
 from hive.node import clocks
+from hive.node.runtime.followers.graph_indexer import need_of
 from hive.trust.capability import ENTITY, RECALL
 from hive.wire.ids import DeltaId
 
@@ -194,7 +195,9 @@ async def entity_get_by_alias(
 
 async def _read(call: Call, scope: Scope, function: Callable[[Graph], T]) -> T:
     try:
-        return await call.node.graph.read(lambda index: function(Graph(View(index, scope))))
+        return await call.node.graph.read(
+            lambda index: function(Graph(View(index, scope))), need=need_of(scope)
+        )
     except WorkLimitReached:
         raise StateError(
             "there are too many statements about these names", hint="use a narrower namespace"

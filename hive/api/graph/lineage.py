@@ -31,6 +31,7 @@ from hive.memory.deltas.log import Held
 from hive.memory.proofs.bundle import DELTA_COUNT_MAX, PART_BYTES_MAX
 from hive.memory.proofs.lineage import write_lineage
 from hive.node.presentation import views
+from hive.node.runtime.followers.backlog import Need
 from hive.protocol.ports import StoreReader, all_cut_offs
 from hive.trust.capability import RECALL
 from hive.wire.ids import DeltaId, Inception
@@ -223,7 +224,7 @@ async def lineage_bundle(call: Call, id: Id) -> LineageBundle:
         ancestors = Lineage(index, call.node.store, readable).walk(held, "up")
         return _take(ancestors, DELTA_COUNT_MAX, DELTA_COUNT_MAX)
 
-    ancestors, is_truncated = await call.node.graph.read(walk)
+    ancestors, is_truncated = await call.node.graph.read(walk, need=Need(readable))
     if is_truncated:
         raise DeltaTooLarge(
             f"the lineage of {id} exceeds {DELTA_COUNT_MAX:,} deltas or {PART_BYTES_MAX:,} bytes",

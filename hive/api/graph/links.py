@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Annotated, NotRequired, TypedDict
 
 import trio
@@ -33,6 +34,7 @@ from hive.memory.deltas.delta import SALT_BYTES, Kind
 from hive.memory.deltas.log import Held
 from hive.node import clocks
 from hive.node.presentation import views
+from hive.node.runtime.followers.backlog import Need
 from hive.trust.capability import INVALIDATE, LINK
 
 
@@ -99,8 +101,11 @@ async def link_many(
     if call.node.store.restored_pairs(1):
         facts = await paced_map(lambda fact: _with_current_ids(call, fact), facts)
     await paced_map(lambda fact: require_citable(call, where, (fact.subject, fact.object)), facts)
+    written = partial(
+        graph.read, lambda index: index.written(where, author, facts), need=Need([where])
+    )
     if dry_run:
-        known = await graph.read(lambda index: index.written(where, author, facts)) if once else {}
+        known = await written() if once else {}
         new = [fact for fact in (dict.fromkeys(facts) if once else facts) if fact not in known]
         drafts = await call.check(where, _drafts(new))
         size = sum(await paced_map(lambda each: len(each.body.to_body()), drafts))
@@ -110,7 +115,7 @@ async def link_many(
         ids = await _write(call, where, facts)
         return {"ids": [id.hex() for id in ids], "written": len(ids), "skipped": 0}
     async with write_lock(call, where):
-        known = await graph.read(lambda index: index.written(where, author, facts))
+        known = await written()
         new = [fact for fact in dict.fromkeys(facts) if fact not in known]
         known.update(zip(new, await _write(call, where, new), strict=True))
     return {

@@ -15,6 +15,7 @@ from hive.memory.deltas.log import State
 from hive.memory.queries.filters import RecallFilter
 from hive.node.coordination.requests import is_coordinated
 from hive.node.presentation.views import View, content_in
+from hive.node.runtime.followers.backlog import Need
 from hive.wire.ids import DeltaId
 
 
@@ -37,7 +38,8 @@ async def brief_memories(
         return cast("Memory", node.render.brief(held.delta, content, provenances))
 
     memories = list(filter(None, await paced_map(view_of, ids)))
-    ended = await node.graph.read_always(lambda index: index.possibly_invalidated(ids))
+    need = Need({memory["namespace"] for memory in memories})
+    ended = await node.graph.read_always(lambda index: index.possibly_invalidated(ids), need=need)
     marked = [
         each
         for each in memories

@@ -275,6 +275,7 @@ async def _scan(
             work.filtered_bytes += watch.compared_characters - compared if watch else 0
         for event in await _passing(events, only):
             found.append(_change(call, event))
+            call.node.driver.followers.confirm([event.held.row])
             if len(found) == count:
                 return found, event.held.row
         row = page[-1].row

@@ -29,6 +29,7 @@ from hive.node.coordination.outcomes import REMOVAL_REASON, is_removed, removal_
 from hive.node.coordination.requests import Coordinating
 from hive.node.coordination.table import KeyTable, Value
 from hive.node.presentation import views
+from hive.node.runtime.followers.backlog import Need
 from hive.policy.table import Coordinated
 from hive.protocol.ports import DropMeta, PutMeta, Row
 from hive.protocol.state.table_storage import table_name
@@ -126,7 +127,9 @@ class DisplacedVersions:
 
     async def latest_versions(self) -> list[DeltaId]:
         """The versions that a sweep must check."""
-        found = await self._node.graph.read_always(lambda x: x.versions.latest_keyed(self._prefix))
+        found = await self._node.graph.read_always(
+            lambda index: index.versions.latest_keyed(self._prefix), need=Need.under(self._prefix)
+        )
         return [id for _, id in found if id not in self.ids]
 
     def removed_by(self, record: Held, watched: Iterable[bytes]) -> list[bytes]:
@@ -189,11 +192,14 @@ class DisplacedVersions:
         if is_fresh := len(self._by_target) >= self._hashed_count_max:
             self._by_target, self._hashed_row = {}, 0
 
+        last = self._node.store.last_row()  # later rows may be indexed out of order
+
         def read(index: GraphIndex) -> None:
             for row, id in index.versions.latest_keyed(self._prefix, self._hashed_row):
-                self._by_target[removal_target(id)], self._hashed_row = id, row
+                self._by_target[removal_target(id)] = id
+                self._hashed_row = min(row, last)
 
-        await self._node.graph.read_always(read)
+        await self._node.graph.read_always(read, need=Need.under(self._prefix))
         if is_fresh:
             self._hashed_count_max = 2 * len(self._by_target) + SLACK_COUNT
 

@@ -35,6 +35,7 @@ from hive.node.coordination.displaced import DisplacedVersions, Displacement, di
 from hive.node.coordination.requests import Coordinating
 from hive.node.coordination.table import KeyTable
 from hive.node.presentation import views
+from hive.node.runtime.followers.backlog import Need
 from hive.node.runtime.followers.follower import StoreFollower
 from hive.policy.table import Coordinated, Period
 from hive.protocol.coordination.messages import Verb
@@ -329,9 +330,11 @@ class KeyOrder(StoreFollower):
     async def _page(self, state: _Prefix, after_row: int = 0) -> list[tuple[int, DeltaId]]:
         """The rows and ids of the next versions that have not been scanned."""
         row, prefix = max(state.row, after_row), state.order.prefix
-        return await self._node.graph.read_always(
-            lambda index: index.versions.after_row(row, prefix, PAGE_COUNT)
+        last = self._reader.last_row()  # later rows may be indexed out of order
+        page = await self._node.graph.read_always(
+            lambda index: index.versions.after_row(row, prefix, PAGE_COUNT), need=Need.under(prefix)
         )
+        return [(number, id) for number, id in page if number <= last]
 
     async def _check_with_table(self, state: _Prefix, within_s: float) -> None:
         last = self._reader.last_row()
@@ -360,7 +363,8 @@ class KeyOrder(StoreFollower):
         def keys_of(index: GraphIndex) -> list[tuple[tuple[str, str], str] | None]:
             return [self._key_of(index, id) for id in ids]
 
-        found = await node.graph.read_always(keys_of) if ids else []
+        need = Need.under(state.order.prefix)
+        found = await node.graph.read_always(keys_of, need=need) if ids else []
         count, gone = len(state.uncommitted), dict[bytes, Displacement]()
         for id, each in zip(ids, found, strict=True):
             if each and self._is_in(state, id, each[0][0]):

@@ -31,6 +31,7 @@ from hive.node import clocks
 from hive.node.coordination.outcomes import Outcome, is_removed
 from hive.node.coordination.requests import Coordinating, Ordering
 from hive.node.presentation import views
+from hive.node.runtime.followers.backlog import Need
 from hive.policy.table import Period
 from hive.protocol.coordination.messages import ANY_REVISION, TTL_MS_MAX, Change, Status, Verb
 from hive.protocol.coordination.orderer import ENDED_KEPT_MS, LOCK_US
@@ -147,7 +148,7 @@ class KeyTable:
         def read(index: GraphIndex) -> dict[str, Stored]:
             return {key: {org: of(index, org, key) for org in self._owners} for key in keys}
 
-        return await self._node.graph.read_always(read) if keys else {}
+        return await self._node.graph.read_always(read, need=Need([self.namespace])) if keys else {}
 
     def _entry_of(self, key: str) -> Entry:
         shared, *others = self._entries[key]
@@ -281,7 +282,7 @@ class KeyTable:
                 verdicts |= dict.fromkeys(uncommitted_among(leaves, index.versions.get, test), True)
 
         if doubtful:
-            await self._node.graph.read_always(read)
+            await self._node.graph.read_always(read, need=Need([self.namespace]))
         return found
 
     async def void(self) -> dict[bytes, dict[bytes, bool]]:

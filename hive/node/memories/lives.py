@@ -11,6 +11,7 @@ from hive.memory.life_cycle import Life, key_digest
 from hive.node import clocks
 from hive.node.coordination.key_order import KeyOrder
 from hive.node.facades.retention import Retention
+from hive.node.runtime.followers.backlog import Need
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.wire.ids import DeltaId
 
@@ -51,7 +52,9 @@ class Lives:
                 return [(1, DeltaId(id))]
             return [x for each in table.memory_of(family)[0] for x in table.outliving(each, at_ms)]
 
-        return await self._graph.read_always(look_up)
+        held = self._graph.deltas.delta(DeltaId(id))
+        need = Need([held.delta.header.namespace] if held else [])
+        return await self._graph.read_always(look_up, need=need)
 
     async def read(
         self, namespace: str, function: Callable[[LifeReader], T], *, is_quick: bool = False
@@ -62,4 +65,4 @@ class Lives:
         def run(index: GraphIndex) -> T:
             return function(LifeReader(index, clocks.read().wall_us // 1_000, lambda _: expired_ms))
 
-        return await self._graph.read_always(run, is_quick=is_quick)
+        return await self._graph.read_always(run, is_quick=is_quick, need=Need([namespace]))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import field
 from typing import Annotated, Final
 
@@ -82,6 +82,8 @@ class ReceiptSigner(Component):
     ) -> None:
         super().__init__(core)
         self._placement, self._wants, self._deliver_own = placement, wants, deliver_own
+        self.on_confirmed: Callable[[Sequence[int]], None] = lambda rows: None
+        """Gets the rows of each receipt before it is signed."""
         self.backends: dict[str, BackendCommitted] = {}
         self._watches: SharedMap[tuple[PeerId, WantReceipt], _Watch] = SharedMap(WATCH_COUNT_MAX, 1)
         self._signing: BoundedMap[Token, tuple[PeerId, StorageReceipt]]
@@ -160,6 +162,7 @@ class ReceiptSigner(Component):
         for backend in (LMDB, *synced):
             if backend not in watch.signed_for:
                 watch.signed_for.append(backend)
+                self.on_confirmed(watch.rows)
                 zone, at_ms = self._zone(backend), now.wall_us // MILLISECOND_US
                 receipt = StorageReceipt(core.own.record, backend, zone, name, wanted.ids, at_ms)
                 token = core.tokens.fresh()

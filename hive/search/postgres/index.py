@@ -100,6 +100,17 @@ _SKETCH_ROWS: Final = f"""
         AND {label_hash(UNINDEXED, "")} <> ALL(labels)
     ORDER BY row_id
 """
+_NEWEST_AFTER: Final = "SELECT row_id, id FROM entries WHERE row_id > %s ORDER BY 1 DESC LIMIT 1"
+_FEED_STATE: Final = """
+    SELECT last_row, half,
+        ARRAY(SELECT row_id FROM forgotten WHERE row_id = ANY(%(rows)s::bigint[])),
+        ARRAY(SELECT row_id FROM entries WHERE row_id = ANY(%(rows)s::bigint[]))
+    FROM search_state
+"""
+_ADVANCE: Final = """
+    WITH passed AS (DELETE FROM forgotten WHERE row_id <= %(last)s)
+    UPDATE search_state SET last_row = %(last)s, last_id = %(id)s
+"""
 _UNEMBEDDED: Final = """
     SELECT row_id, id FROM entries WHERE row_id > %s AND row_id <= %s AND l2_norm(embedding) = 0
     ORDER BY row_id LIMIT %s
@@ -150,20 +161,25 @@ class PostgresIndex:
         self._changing = threading.RLock()
         """Makes a change of the table and the same change of the sketch one step."""
         self.last_row = 0
+        self.complete_row = 0
+        """The column `last_row` of `search_state`."""
         self.last_delta: bytes | None = None
         self.reopen()
 
     def reopen(self) -> None:
-        """Resumes where the database really is. The sketch is kept unless rows were lost."""
+        """Resumes where the database really is. The sketch is kept unless rows may be lost."""
         with self._changing:
             with self._database.transaction() as connection:
                 [(model, row, id)] = connection.execute(
                     "SELECT model, last_row, last_id FROM search_state"
                 )
-            self.last_row, self.last_delta = row, id
+                ahead = connection.execute(_NEWEST_AFTER, [row]).fetchone()
+            has_gaps = ahead is not None or self.complete_row < self.last_row
+            self.complete_row = row
+            self.last_row, self.last_delta = ahead or (row, id)
             if model != index_version(self._embedder):
                 self.clear()
-            elif row < self._sketch.last_row:
+            elif has_gaps or row < self._sketch.last_row:
                 self._sketch = Sketch(self._embedder.dimensions)
 
     def clear(self) -> None:
@@ -173,14 +189,18 @@ class PostgresIndex:
                 connection.execute(CLEAR_SEARCH)
                 model = index_version(self._embedder)
                 connection.execute("UPDATE search_state SET model = %s", [model])
-            self.last_row, self.last_delta = 0, None
+            self.last_row = self.complete_row = 0
+            self.last_delta = None
             self._sketch = Sketch(self._embedder.dimensions)
 
     def feed(self, entries: Iterable[Entry]) -> int:
         remaining, added_count = iter(entries), 0
         while batch := list(islice(remaining, FEED_ROWS)):
-            added_count += self._add(batch)
+            added_count += self._add(batch, is_ahead=False)
         return added_count
+
+    def feed_ahead(self, entries: Sequence[Entry]) -> int:
+        return self._add(entries, is_ahead=True) if entries else 0
 
     def forget(self, row_ids: Sequence[int]) -> None:
         with self._changing:
@@ -345,7 +365,7 @@ class PostgresIndex:
     @contextmanager
     def _transaction(self, *, writes: bool = False) -> Iterator[Connection]:
         """Refuses a database that lost rows, as after a failover: feeding it would leave a gap."""
-        expected = self.last_row
+        expected = self.complete_row
         with self._database.transaction(writes=writes) as connection:
             sql = "SELECT model, last_row FROM search_state" + (" FOR UPDATE" if writes else "")
             [(model, row)] = connection.execute(sql)
@@ -370,53 +390,59 @@ class PostgresIndex:
             self._sketch.extend(rows, last)
             return last - first
 
-    def _add(self, batch: list[Entry]) -> int:
-        vectors = entry_vectors(self._embedder, batch)
-        halves, header = vectors.astype(">f2"), struct.pack(">HH", vectors.shape[1], 0)
-        rows = [_table_row(e, header + v.tobytes()) for e, v in zip(batch, halves, strict=True)]
+    def _add(self, batch: Sequence[Entry], *, is_ahead: bool) -> int:
         with self._changing:
-            added, first = self._insert(batch, rows)
-            if self._sketch.last_row == first:
-                signs = np.packbits(vectors > 0, axis=1)
-                sketched = [
-                    _sketch_row(rows[at], signs[at].tobytes())
-                    for at in added
-                    if (row := batch[at].attributes).is_indexed and row.role != Role.INVALIDATE
-                ]
-                self._sketch.extend(sketched, self.last_row)
-        return len(added)
+            with self._transaction(writes=True) as connection:
+                [(first, half, forgotten, known)] = connection.execute(
+                    _FEED_STATE, {"rows": [entry.row_id for entry in batch]}
+                )
+                entries = {entry.row_id: entry for entry in batch if entry.row_id > first}
+                for row_id in forgotten:
+                    entries.pop(row_id, None)
+                if not entries:
+                    return 0
+                newest = entries[max(entries)]
+                new = [entries[row_id] for row_id in sorted(entries.keys() - set(known))]
+                sketched = self._insert(connection, new, half) if new else []
+                if not is_ahead:
+                    connection.execute(_ADVANCE, {"last": newest.row_id, "id": newest.delta_id})
+            # Rows beyond the loaded part of the sketch come with a later page.
+            loaded_row = self._sketch.last_row
+            if loaded_row == self.last_row >= max(first, *known, 0):
+                loaded_row = max(loaded_row, newest.row_id)
+            self._sketch.extend([row for row in sketched if row.row_id <= loaded_row], loaded_row)
+            if newest.row_id > self.last_row:
+                self.last_row = newest.row_id
+                self.last_delta = newest.delta_id
+            if not is_ahead:
+                self.complete_row = newest.row_id
+        return len(new)
 
-    def _insert(self, batch: list[Entry], rows: list[dict[str, Any]]) -> tuple[list[int], int]:
-        """Returns the indexes of the entries that were added, and the last row before them."""
-        with self._transaction(writes=True) as connection:
-            [(first, id, half, forgotten)] = connection.execute(
-                """SELECT last_row, last_id, half,
-                ARRAY(SELECT row_id FROM forgotten WHERE row_id <= %s) FROM search_state""",
-                [batch[-1].row_id],
-            )
-            last, skipped, added = first, set(forgotten), []
-            sql = f"COPY entries ({', '.join(_COLUMNS)}) FROM STDIN (FORMAT BINARY)"
-            with connection.cursor().copy(sql) as copy:
-                copy.set_types(list(_COLUMNS.values()))
-                for at, entry in enumerate(batch):
-                    if entry.row_id > last and entry.row_id not in skipped:
-                        copy.write_row((*rows[at].values(), half))
-                        last, id = entry.row_id, entry.delta_id
-                        added.append(at)
-            for entry in (each for each in batch if each.attributes.origins):
-                origins, org = list(entry.attributes.origins), entry.attributes.org
+    def _insert(self, connection: Connection, batch: list[Entry], half: int) -> list[SketchRow]:
+        """Inserts new entries, and returns the searchable ones as the sketch needs them."""
+        vectors = entry_vectors(self._embedder, batch)
+        header = struct.pack(">HH", vectors.shape[1], 0)
+        rows = [
+            _table_row(entry, header + vector.tobytes())
+            for entry, vector in zip(batch, vectors.astype(">f2"), strict=True)
+        ]
+        sql = f"COPY entries ({', '.join(_COLUMNS)}) FROM STDIN (FORMAT BINARY)"
+        with connection.cursor().copy(sql) as copy:
+            copy.set_types(list(_COLUMNS.values()))
+            for row in rows:
+                copy.write_row((*row.values(), half))
+        for entry in batch:
+            if origins := list(entry.attributes.origins):
                 connection.execute(
                     "UPDATE entries SET target = %s"
                     " WHERE target = ANY(%s::bytea[]) AND namespace = %s AND org = %s",
-                    [entry.delta_id, origins, entry.namespace, org],
+                    [entry.delta_id, origins, entry.namespace, entry.attributes.org],
                 )
-            connection.execute(
-                """WITH passed AS (DELETE FROM forgotten WHERE row_id <= %(last)s)
-                UPDATE search_state SET last_row = %(last)s, last_id = %(id)s""",
-                {"last": last, "id": id},
-            )
-        self.last_row, self.last_delta = last, id
-        return added, first
+        return [
+            _sketch_row(row, signs.tobytes())
+            for entry, row, signs in zip(batch, rows, np.packbits(vectors > 0, axis=1), strict=True)
+            if entry.attributes.is_indexed and entry.attributes.role != Role.INVALIDATE
+        ]
 
 
 class _Shortlisted(Corpus):

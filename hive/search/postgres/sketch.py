@@ -81,7 +81,7 @@ def sign_words(packed: NDArray[np.uint8]) -> NDArray[np.uint64]:
 
 
 class Sketch:
-    """Columns by slot, in row order. Thread-safe for one writer and many readers."""
+    """Columns by slot, mostly in row order. Thread-safe for one writer and many readers."""
 
     def __init__(self, dimensions: int) -> None:
         self.last_row = 0
@@ -89,6 +89,9 @@ class Sketch:
         self.count = 0
         self.forgotten_count = 0
         self.rows = np.zeros(0, dtype=np.int64)
+        self.sorted_rows = np.zeros(0, dtype=np.int64)
+        self.by_row = np.zeros(0, dtype=np.int32)
+        """The slot of each of `sorted_rows`."""
         self.live = np.zeros(0, dtype=np.bool_)
         self.namespaces = np.zeros(0, dtype=np.int32)
         self.orgs = np.zeros(0, dtype=np.int32)
@@ -107,10 +110,10 @@ class Sketch:
         self._recent = Postings()
         self._recent_terms = np.zeros(0, dtype=np.uint32)
         self._recent_ends = np.zeros(0, dtype=np.int64)
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
 
     def extend(self, rows: Sequence[tuple[Any, ...]], last_row: int) -> None:
-        """Adds the `SketchRow`s that follow `self.last_row`, up to `last_row`."""
+        """Adds ascending `SketchRow`s that it lacks, up to `last_row`."""
         with self._lock:
             if rows:
                 self._append(rows)
@@ -132,10 +135,13 @@ class Sketch:
 
     def slots_of(self, row_ids: Sequence[int] | Integers) -> Integers:
         """The slots of those rows that were added."""
-        count, wanted = self.count, np.asarray(row_ids, dtype=np.int64)
-        slots = self.rows[:count].searchsorted(wanted)
-        is_inside = slots < count
-        found: Integers = slots[is_inside][self.rows[slots[is_inside]] == wanted[is_inside]]
+        wanted = np.asarray(row_ids, dtype=np.int64)
+        with self._lock:
+            by_row = self.by_row[: self.count]
+            places = self.sorted_rows[: self.count].searchsorted(wanted)
+            is_inside = places < self.count
+            slots = by_row[places[is_inside]].astype(np.int64)
+        found: Integers = slots[self.rows[slots] == wanted[is_inside]]
         return found
 
     def namespaces_of(self, row_ids: Sequence[int]) -> list[str]:
@@ -228,7 +234,16 @@ class Sketch:
         # Of the trailer, only the fingerprint's low half is ever looked up.
         indexed = [a + b[: -4 * (TRAILER_TERMS - 1)] for a, b in zip(labels, words, strict=True)]
         self._index(indexed)
+        self._sort_in(added)
         self.count = added.stop
+
+    def _sort_in(self, added: slice) -> None:
+        """Merges new slots into `by_row`. Only the rows that were indexed ahead of them move."""
+        first = int(self.sorted_rows[: self.count].searchsorted(self.rows[added.start]))
+        self.by_row[added] = np.arange(added.start, added.stop)
+        tail = self.by_row[first : added.stop]
+        tail[:] = tail[self.rows[tail].argsort(kind="stable")]
+        self.sorted_rows[first : added.stop] = self.rows[tail]
 
     def _index(self, rows: list[bytes]) -> None:
         ends = np.cumsum([len(each) // 4 for each in rows]) + len(self._recent_terms)

@@ -157,7 +157,8 @@ class Mirror:
     def clear_search(self) -> None:
         """Empties a search index that the node no longer keeps up to date."""
         with self._database.transaction(writes=True) as connection:
-            if connection.execute("SELECT 1 FROM search_state WHERE last_row > 0").fetchone():
+            sql = "SELECT 1 FROM search_state WHERE last_row > 0 OR EXISTS (SELECT 1 FROM entries)"
+            if connection.execute(sql).fetchone():
                 connection.execute(CLEAR_SEARCH)
 
     def begin_restore(self) -> tuple[int, int]:

@@ -42,6 +42,7 @@ from hive.node.concurrency import turns
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.reporting.logs import Log
 from hive.node.runtime.embedding import Embedding
+from hive.node.runtime.followers.backlog import WAIT_BUDGET
 from hive.node.runtime.followers.follower import StoreFollower
 from hive.node.runtime.followers.indexer import GATHER_S, RETRIES, Indexer
 from hive.protocol.limits.backoff import Delays
@@ -62,6 +63,7 @@ SCANNED_ROWS: Final = 2_048
 THREAD_COUNT: Final = 8
 QUESTION_S: Final = 5.0
 """How long a recall waits for an endpoint to embed its question."""
+POLL_S: Final = 0.02
 PEER_S: Final = 1.0
 BATCH_S: Final = 120
 CATCH_UP_S: Final = 2.0
@@ -131,20 +133,38 @@ class Vectoriser(StoreFollower):
                 vector = await self._embed_question(query.text)
             if not vector:
                 return query, f"{WORDS_ONLY}: the embedding model cannot read this question."
-            if not self._is_daemon or last - self.row <= CATCH_UP_ROWS:
-                with (
-                    trio.move_on_after(catch_up_s if self._is_daemon else COMMAND_S),
-                    turns.waiting(),
-                ):
-                    await self.catch_up()
+            is_complete = await self._await_vectors(query.namespaces, last, catch_up_s)
         except ModelUnavailable as error:
             return query, f"{WORDS_ONLY}: {error}."
         warning = "" if self._withheld_namespaces.isdisjoint(query.namespaces) else WITHHELD
-        if self.row < last:
+        if not is_complete:
             warning = (
                 f"Embedding is {self.percent}% done; the other memories are ranked by words only."
             )
         return replace(query, vector=vector), warning
+
+    async def _await_vectors(self, namespaces: Sequence[str], last: int, wait_s: float) -> bool:
+        """Waits for a few new rows. Returns whether the namespaces have all their vectors."""
+        budget = None
+        if not self._is_daemon:
+            wait_s = COMMAND_S
+        elif last - self.row > CATCH_UP_ROWS:
+            return False
+        elif self.is_open:
+            spans = self._indexer.lanes_of(self.row, last)
+            lanes = [lane for lane, _ in spans if lane.namespace in namespaces]
+            if not lanes:
+                return True
+            if not any(lane.is_required for lane in lanes):
+                budget = WAIT_BUDGET.get()
+        if budget:  # a step of a local model cannot be cancelled, so the background loop does it
+            while self.row < last and budget.left_s > 0:
+                await turns.sleep(POLL_S)
+                budget.left_s -= POLL_S
+        else:
+            with trio.move_on_after(wait_s), turns.waiting():
+                await self.catch_up()
+        return self.row >= last
 
     async def prepare_for_peer(self, query: Query, asker: bytes) -> Query:
         """`prepare`, but it goes on by words before the asking node would give up."""

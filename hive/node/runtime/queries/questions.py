@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from itertools import zip_longest
 from typing import Final
 
@@ -26,6 +27,7 @@ from hive.memory.deltas.log import State
 from hive.node import clocks
 from hive.node.presentation.views import is_damaged
 from hive.node.runtime.driver import Driver
+from hive.node.runtime.followers.backlog import Need
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.runtime.followers.vectoriser import Vectoriser
 from hive.node.runtime.queries.aggregator import Aggregator
@@ -114,16 +116,17 @@ class Questions:
             asked.include_invalidated,
             self._hidden(job.namespaces, as_of_ms),
         )
+        read = partial(self._graph.read, need=Need(job.namespaces))
         if is_about_evidence(asked.lookups):
             now_ms = clocks.read().wall_us // 1_000
             if any(what == ERASED for what, _ in asked.lookups):
-                versions = await self._graph.read(
+                versions = await read(
                     lambda index: versions_after_erasure(index, scope, asked.lookups, now_ms)
                 )
                 if versions:
                     return await trio.to_thread.run_sync(self._load_versions, versions)
             question = scope, asked.lookups, now_ms
-            ids, versions = await self._graph.read(
+            ids, versions = await read(
                 lambda index: (used_by(index, *question), versions_behind_marks(index, *question))
             )
             if versions:
@@ -132,7 +135,7 @@ class Questions:
             is_truncated = len(ids) > DELTA_COUNT_MAX
             found = await trio.to_thread.run_sync(self._load, ids[:DELTA_COUNT_MAX], is_truncated)
             return replace(found, payload=ANSWERED)
-        ids, is_truncated = await self._graph.read(
+        ids, is_truncated = await read(
             lambda index: statements(index, scope, asked.lookups, DELTA_COUNT_MAX)
         )
         return await trio.to_thread.run_sync(self._load, ids, is_truncated)
