@@ -183,6 +183,8 @@ class Api:
         """Counts a finished call, and logs it if it was slow. An error's message may quote text."""
         duration_s = trio.current_time() - began_at
         self.node.metrics.calls[found.name].add(duration_s, error)
+        if error is not None and found.is_read:
+            self.node.metrics.note_read_error(found.name, error)
         wait_s = arguments.get("wait_s")
         if duration_s - SLOW_CALL_S < (max(wait_s, 0) if isinstance(wait_s, int | float) else 0):
             return

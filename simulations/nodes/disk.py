@@ -15,7 +15,7 @@ from hive.node.config import NodeConfig
 from hive.node.home import Home
 from hive.protocol.ports import StoreReader, Write
 from hive.store.errors import fault_of
-from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
+from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig, VolumeSpace
 from hive.store.memory_store import Done
 
 from .determinism import Environment
@@ -91,8 +91,9 @@ class _Store(LmdbStore):
         self._queued: deque[tuple[Sequence[Write], Done]] = deque()
         self._delayed: list[tuple[Sequence[Write], Done]] | None = None
 
-    def free_disk_bytes(self) -> int:
-        return max(0, self._home.free_bytes())
+    def volume_space(self) -> VolumeSpace:
+        size_bytes = self._home.volume.size_bytes or AMPLE_BYTES
+        return VolumeSpace(size_bytes, max(0, self._home.free_bytes()))
 
     def hold(self) -> None:
         self._delayed = self._delayed or []
@@ -119,7 +120,7 @@ class _Store(LmdbStore):
         super().close()
 
     def _commit(self, batches: Sequence[Sequence[Write]]) -> None:
-        if not self.free_disk_bytes():
+        if self._home.free_bytes() <= 0:
             raise fault_of(OSError(errno.ENOSPC, "No space left on device"))
         for watch in self._watchers:
             watch(self, [write for batch in batches for write in batch])

@@ -4,6 +4,7 @@ import shutil
 
 import pytest
 
+from hive.errors import StoreError
 from hive.node.config import MIB
 from hive.node.monitoring.prometheus import exposition
 from simulations.nodes import operators
@@ -165,3 +166,19 @@ def test_an_index_that_cannot_be_opened_is_a_finding(in_world):
         folder.unlink()
         await world.restart(ACME)
         assert "search_failing" not in await findings(world)
+
+
+def test_a_search_that_failed_once_is_a_finding(in_world, monkeypatch):
+    def fail(index, query):
+        raise StoreError("cannot search for " + query.text, hint="check the disk")
+
+    @in_world
+    async def _(world):
+        await world.call(ACME, "remember", text="Valve nine sticks", namespace=PRIVATE)
+        with monkeypatch.context() as patch:
+            patch.setattr("hive.search.index.SearchIndex.query", fail)
+            with pytest.raises(StoreError):
+                await world.call(ACME, "recall", text="valve")
+        finding = (await findings(world))["read_failed"]
+        assert finding["detail"].startswith("recall: StoreError")
+        assert "valve" not in str(finding)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import resource
-import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from itertools import accumulate
@@ -517,9 +516,9 @@ def _indexes(node: Node) -> Iterator[MetricFamily]:
 
 
 def _disk(node: Node) -> Iterator[MetricFamily]:
-    volume = shutil.disk_usage(node.home.store)
-    yield one("hive_disk_free_bytes", "gauge", "Free space on the store's volume.", volume.free)
-    yield one("hive_disk_size_bytes", "gauge", "Size of the store's volume.", volume.total)
+    size_bytes, free_bytes = node.store.volume_space()
+    yield one("hive_disk_free_bytes", "gauge", "Free space on the store's volume.", free_bytes)
+    yield one("hive_disk_size_bytes", "gauge", "Size of the store's volume.", size_bytes)
 
 
 def _process(node: Node) -> Iterator[MetricFamily]:

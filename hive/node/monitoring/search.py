@@ -10,6 +10,7 @@ from hive.errors import HiveError
 from hive.node.config import MIB
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.wire.clock import iso_time
 
 TRIAL_S_MAX: Final = 3
 """An index that takes longer is still catching up, which is no failure."""
@@ -18,14 +19,30 @@ TRIAL_S_MAX: Final = 3
 async def trial_findings(node: Node) -> list[View]:
     """Tries a search in the embedded index. Postgres has findings of its own."""
     if not node.indexer.is_local:
-        return []
+        return _past_findings(node)
     try:
         with trio.move_on_after(TRIAL_S_MAX):
             await node.indexer.search("trial", (node.settings.namespace,), 1, is_exact=False)
             await node.indexer.catch_up()
     except (HiveError, OSError) as error:
         return [_failure_finding(node, error)]
-    return _size_findings(node)
+    return _size_findings(node) + _past_findings(node)
+
+
+def _past_findings(node: Node) -> list[View]:
+    """Reports a failure that the trial does not repeat, such as that of one particular query."""
+    if (failed := node.metrics.failed_read) is None:
+        return []
+    return [
+        {
+            "code": "read_failed",
+            "step": -1,
+            "severity": "info",
+            "cause": "A search or another read has failed since this process started.",
+            "remedy": f"If it fails again, {failed.hint or 'look for errors in the log'}.",
+            "detail": f"{failed.operation}: {failed.error_name} at {iso_time(failed.at_ms)}",
+        }
+    ]
 
 
 def _failure_finding(node: Node, error: Exception) -> View:

@@ -49,7 +49,7 @@ def status(node: Node) -> View:
 def held_back(node: Node) -> list[tuple[str, Resource]]:
     """The name of each organisation that is held back, with the resource that is short."""
     names = _org_names(node)
-    held = set(node.facades.statistics.held_back().items())
+    held = set[tuple[bytes, Resource]](node.facades.statistics.held_back().items())
     held |= {(org, Resource.INDEX) for org in node.storage.index_shares.refused - {node.own.org}}
     return sorted((names.get(org, org.hex()), resource) for org, resource in held)
 

@@ -3,14 +3,24 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
-from typing import Final
+from typing import Final, NamedTuple
 
+from hive.errors import HiveError, StoreError
 from hive.node import clocks
 from hive.node.reporting.calls import CallStatistics
 from hive.protocol import events
 from hive.protocol.refusals import REASONS
 
 ARRIVAL_COUNT_MAX: Final = 8_192
+
+
+class FailedRead(NamedTuple):
+    """It lacks the error's message, which may quote text."""
+
+    at_ms: int
+    operation: str
+    error_name: str
+    hint: str
 
 
 class Metrics:
@@ -22,6 +32,8 @@ class Metrics:
         self.counts: Counter[str] = Counter()
         self.calls: defaultdict[str, CallStatistics] = defaultdict(CallStatistics)
         """By the name of a declared operation."""
+        self.failed_read: FailedRead | None = None
+        """The latest read that failed because of this node, not its caller."""
         self.arrivals: deque[tuple[bytes, int]] = deque(maxlen=ARRIVAL_COUNT_MAX)
         """The ids of the newest deltas, each with the wall time in µs at which it was durable."""
 
@@ -44,6 +56,13 @@ class Metrics:
                 self.counts[f"records_{outcome}"] += 1
             case events.ReconciledNews():
                 self.counts["deltas_reconciled"] += news.received
+
+    def note_read_error(self, operation: str, error: Exception) -> None:
+        """Keeps a storage error or a defect for `hive doctor`."""
+        if isinstance(error, StoreError) or not isinstance(error, HiveError):
+            hint = error.hint if isinstance(error, StoreError) else ""
+            at_ms = clocks.read().wall_us // 1_000
+            self.failed_read = FailedRead(at_ms, operation, type(error).__name__, hint)
 
     def snapshot(self) -> dict[str, object]:
         """Every counter. Ingress steps and reasons are included even when they are 0."""

@@ -55,7 +55,7 @@ class SpaceMeter:
         next_snapshot_bytes = max(search_bytes, sum(index.org_bytes.values()) if index else 0)
         excess_bytes = max(0, graph_bytes + next_snapshot_bytes - store_bytes)
 
-        available = self._store.free_disk_bytes() + store_bytes + graph_bytes + search_bytes
+        available = self._store.volume_space().free_bytes + store_bytes + graph_bytes + search_bytes
         available -= 2 * excess_bytes
         available -= spare_bytes(available // DISK_BYTES_PER_BYTE)
         capacity = max(0, available // DISK_BYTES_PER_BYTE)

@@ -7,6 +7,8 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import Final, NamedTuple
 
+from hive.lazy_dataclass import dataclass
+
 INDEX_BYTES_PER_BYTE: Final = 6
 """The estimated index memory for each stored byte that is not indexed yet. Prose needs under 2,
 and a text of single letters about 5."""
@@ -29,7 +31,8 @@ class IndexUsage(NamedTuple):
     """The index has every row of the store up to this one."""
 
 
-class Space(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Space:
     disk_capacity_bytes: int = sys.maxsize
     """The largest store for which the volume also has room for the indexes and an erasure pass."""
     index: IndexUsage | None = None

@@ -15,10 +15,10 @@ import sys
 import threading
 import weakref
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import field
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import lmdb
 
@@ -105,6 +105,11 @@ class LmdbStoreConfig:
         return (self.map_bytes_max + self.reserve_bytes + _MAP_UNIT - 1) // _MAP_UNIT * _MAP_UNIT
 
 
+class VolumeSpace(NamedTuple):
+    size_bytes: int
+    free_bytes: int
+
+
 class LmdbStore(LmdbReader):
     """A `StoreReader` on disk that takes writes from any thread.
 
@@ -172,13 +177,13 @@ class LmdbStore(LmdbReader):
         """Writes and waits for the disk; raises `StoreFull`, `StoreError` or `StateError`."""
         self._writer.apply(writes)
 
-    def free_disk_bytes(self) -> int:
-        """The free space on the store's volume; unlimited if the file system does not report it."""
-        try:
+    def volume_space(self) -> VolumeSpace:
+        """The store's volume counts as unlimited if the file system does not report its space."""
+        with suppress(OSError):
             volume = shutil.disk_usage(self.directory)
-        except OSError:
-            return sys.maxsize
-        return volume.free if volume.total else sys.maxsize
+            if volume.total:
+                return VolumeSpace(volume.total, volume.free)
+        return VolumeSpace(sys.maxsize, sys.maxsize)
 
     def looks_consistent(self) -> bool:
         """A quick check of the index tables; `reindex` makes the full one."""

@@ -17,7 +17,7 @@ ITEM_BYTES: Final = {
     "documents": 12_000,
     "metadata": 20_000,
     "links": 2_000,
-    "namespaces": 12_000,
+    "namespaces": 20_000,
 }
 """Roughly what one item of each load takes in a store and its indexes."""
 BATCH_BYTES: Final = 200_000
@@ -52,9 +52,9 @@ def _item(load: str, stream: Stream) -> dict[str, Any]:
             return {"text": words(700 if load == "documents" else 60)}
 
 
-async def resize_volume(world: World, node: str, size_mib: int | None) -> None:
-    """Returns once the node has measured the new size. None removes the limit."""
-    world.machines[node].home.volume.size_bytes = size_mib and size_mib * config.MIB
+async def resize_volume(world: World, node: str, size_mib: int) -> None:
+    """Returns once the node has measured the new size."""
+    world.machines[node].home.volume.size_bytes = size_mib * config.MIB
     await world.advance(2)
 
 

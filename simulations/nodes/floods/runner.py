@@ -24,6 +24,7 @@ from ..session import Mismatch, Report, Session
 from .loads import flood_calls, resize_volume, restart_with
 
 PRIVATE: Final = "acme/notes"
+CALLS_PER_RECALL: Final = 4
 SPREAD_S: Final = 3
 FORGET_S_MAX: Final = 240
 """Reconciliation may pause for a minute or two after a refusal."""
@@ -58,7 +59,7 @@ class _Run:
         await self._world.advance(SPREAD_S)
         await self._check_private_calls(Step(0, FOUNDER, "settle"))
         for node in self._world.names:
-            await resize_volume(self._world, node, None)
+            self._world.machines[node].home.volume.size_bytes = None
             default_mib = NodeConfig().search_memory_mib_max
             if self._world.node(node).settings.search_memory_mib_max != default_mib:
                 await restart_with(self._world, node, search_memory_mib_max=default_mib)
@@ -92,10 +93,11 @@ class _Run:
 
     async def _flood(self, step: Step) -> None:
         calls = flood_calls(step.options["load"], int(step.options["kib"]), step.number)
-        for operation, arguments in calls:
+        for number, (operation, arguments) in enumerate(calls):
             written = await self._session.call(step.node, operation, **arguments)
             self._flood_ids[step.node] += written["ids"]
-            await self._private_call("recall", text="note", prefix=PRIVATE)
+            if number % CALLS_PER_RECALL == 0:
+                await self._private_call("recall", text="note", prefix=PRIVATE)
 
     async def _check_private_calls(self, step: Step) -> None:
         call = self._private_call

@@ -135,7 +135,7 @@ def spare_bytes(store_bytes: int) -> int:
 def _require_space(store: LmdbStore) -> None:
     used = store.usage().bytes_used
     needed = used + spare_bytes(used)
-    if store.free_disk_bytes() < needed:
+    if store.volume_space().free_bytes < needed:
         raise DiskFull(
             f"rewriting the store needs {needed >> 20} MiB of free disk space",
             hint="free space, then run `hive compact`",
