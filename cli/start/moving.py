@@ -126,6 +126,11 @@ def _move(
             return
         if not offer.addresses:  # it founded the federation
             upgrade_new_home(replace(session, home=switch.new.path), passphrase)
+    if is_default := bool(below) and not (options.into or switch.destination or offer.is_new_org):
+        plan = Plan(offer, survey, offer.personal_prefix(switch.new.settings().name, agent), agent)
+        if plan.into != into:
+            session.say(f"The invite is reusable, so this home moves into {plan.into} instead.")
+    plan.must_be_vacant = is_default
     report = _report(plan, switch) | {"federation": switch.new.settings().federation}
     with _locked(session.home):
         if was_running := session.is_node_running():
@@ -264,7 +269,10 @@ def _described(plan: Plan, switch: Switch, network: NodeConfig, *, is_brief: boo
         )
     real = [x for x in plan.offer.shared if x.partition("/")[0] in aliases.keys() - {COMMONS}]
     if real and not is_brief:
-        lines.append(f"These names will mean the shared namespaces, not yours: {_some(real)}.")
+        lines.append(
+            f"These shared names will still mean your own namespaces: {_some(real)}. To use a "
+            'shared one, add "NAME=NAME" to `namespace_aliases` in config.toml.'
+        )
     if left := [each["name"] for each in survey["agents"] if each["name"] not in plan.agents]:
         lines.append(
             f"These agents are not issued again; {plan.default_agent} takes over their memories: "

@@ -11,6 +11,7 @@ from hive.errors import ConfigError, NotPermitted
 from hive.federation.invites import ORG, WRITER, OrgInvite, read_token
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace, prefixes_of
+from hive.memory.scopes import segment_of
 from hive.node.identity.agent_table import CLIENT
 from hive.node.presentation.views import View
 from hive.trust.capability import (
@@ -73,6 +74,16 @@ class Offer:
             prefix if self.is_new_org or "/" in prefix or not node_name else f"{prefix}/{node_name}"
         )
 
+    def personal_prefix(self, enrolled_name: str, agent: str) -> str:
+        """The default for a personal home, once the issuer has named its node.
+
+        Only a reusable invite gives a node another name than its own, and no two get the same.
+        """
+        if self.node_name in ("", enrolled_name):
+            return self.default_prefix(self.node_name or agent)
+        segment = enrolled_name if is_namespace(enrolled_name) else segment_of(enrolled_name)
+        return f"{self.default_prefix('')}/{segment}"
+
 
 class Plan:
     """A checked move. The constructor raises a `HiveError` if something would not fit."""
@@ -101,6 +112,8 @@ class Plan:
             if (capabilities := self._capabilities_of(each)) is not None
         }
         """The agents to issue again. No capabilities means all that the invite offers."""
+        self.must_be_vacant = False
+        """Set if the person did not choose `into`, so that it must not be another home's."""
         self.unknown_revocations: list[str] = []
         """After the transfer: whom this node knew to be revoked, and the first node did not."""
         self.unsent_count = 0

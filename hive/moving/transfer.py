@@ -20,6 +20,8 @@ from hive.api.calls.call import OPERATOR, Call, SharedState, find_agent
 from hive.api.calls.tokens import TABLE_FILE, TokenTable
 from hive.custody.keyfile import write_private
 from hive.custody.passphrase import Passphrase
+from hive.errors import ConfigError
+from hive.federation.file import orgs_of
 from hive.importers.marks import Marks, marks_file
 from hive.importers.model import destination, parse_destination
 from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind
@@ -40,7 +42,7 @@ from hive.node.node import Node, running
 from hive.node.presentation import views
 from hive.node.reporting.logs import Log
 from hive.trust.capability import covers_namespace
-from hive.trust.revocation import COMPROMISED
+from hive.trust.revocation import COMPROMISED, RETIRED
 
 AGENT_HOURS: Final = 24
 ORIGINALS_COUNT_MAX: Final = 16_384
@@ -63,6 +65,7 @@ async def transfer(
     ) as old:
         await require_movable(_operator(old))
         entries, left = await read_own_entries(_operator(old)), list[Delta]()
+        must_be_vacant = plan.must_be_vacant
         plan = Plan(plan.offer, await survey_of(old, entries), plan.into, plan.default_agent)
         settings = _write_settings(switch.old, switch.new, plan, network)
         for stale in switch.new.path.glob(f"{TABLE_FILE}*"):  # some may be revoked by now
@@ -73,6 +76,8 @@ async def transfer(
             copier = Copier(old, new, plan, entries)
             await copier.wait_until_ready(*plan.destinations)
             _require_private(new, plan)
+            if must_be_vacant:
+                await _require_vacant(new, plan)
             if plan.is_following:
                 await copier.wait_for_earlier_reissues()
                 entries = await _with_missed(old, new, plan, entries)
@@ -207,6 +212,35 @@ def _require_private(new: Node, plan: Plan) -> None:
     for name in plan.destinations:
         if any(org != new.own.org for org in new.access.receivers(name)):
             raise shared_error(name)
+
+
+async def _require_vacant(new: Node, plan: Plan) -> None:
+    """Raises `ConfigError` if another personal home may have the same destination.
+
+    That is so if another node has written there. A node of the same name may only write later.
+    """
+    trust = new.trust
+    org = next(signed.record for signed in orgs_of(trust) if signed.record.inception == new.own.org)
+    unfetched = (await new.identity.head_collector.collect(org, RETIRED)).heads
+    stored = (head for name in new.store.namespaces(plan.into) for head in new.store.heads(name))
+    trees = (new.settings.namespace, *plan.aliases("").values(), *plan.destinations[1:])
+    is_written = any(
+        head.writer != new.own.inception and covers_namespace(tree, head.namespace)
+        for head in (*stored, *unfetched)
+        for tree in trees
+    )
+    has_namesake = any(
+        record.inception != new.own.inception and record.org == new.own.org
+        for record in trust.nodes_named(new.own.name)
+        if not trust.is_ever_revoked(record.org, record.inception)
+    )
+    if is_written or has_namesake:
+        raise ConfigError(
+            f"{plan.into} may be another person's: "
+            + ("it has memories" if is_written else f"another node is called {new.own.name}"),
+            hint=f"choose your own with --into {plan.into}/NAME. If that home is yours too, "
+            f"--into {plan.into} merges the two",
+        )
 
 
 async def _issue_agents(new: Node, plan: Plan) -> None:

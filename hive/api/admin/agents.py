@@ -14,7 +14,9 @@ import trio
 
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.pacing import paced_map
+from hive.api.memories.scoping import real_namespace
 from hive.errors import ConfigError, StateError
+from hive.memory.namespaces import COMMONS
 from hive.node import clocks, config
 from hive.node.credentials.public_key import parse_public_key
 from hive.node.home import AGENT_PREFIX, make_pair, require_names
@@ -26,7 +28,13 @@ from hive.node.issuer.enrolment import enrol
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.node.trust import signing
-from hive.trust.capability import ACTIONS, FOREVER_MS, Capability, without_assertions
+from hive.trust.capability import (
+    ACTIONS,
+    FOREVER_MS,
+    Capability,
+    covers_namespace,
+    without_assertions,
+)
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.identity.invite import EnrolmentRequest, Invite, prove_possession, read_invite
@@ -78,9 +86,25 @@ def _require_capability(plain: Mapping[str, Any]) -> None:
 def _wanted(node: Node, plain: Sequence[Mapping[str, Any]]) -> tuple[Capability, ...]:
     """The requested capabilities; by default all that the issuer may give, without assertions."""
     if plain:
-        return capabilities_of(plain)
+        return _with_real_names(node, capabilities_of(plain))
     found = node.identity.issuer_service.agent_parent()
     return without_assertions(issuable_of(found[0].record)) if found else ()
+
+
+def _with_real_names(node: Node, grants: Sequence[Capability]) -> tuple[Capability, ...]:
+    """Resolves aliases in a new agent's grants, so that its default namespace is no partner's.
+
+    `commons` keeps its real meaning. So does a name whose private namespace another grant covers,
+    as when a host gets all of its user's rights.
+    """
+    resolved = []
+    for grant in grants:
+        real = real_namespace(node, grant.prefix)
+        is_kept = covers_namespace(COMMONS, grant.prefix) or any(
+            covers_namespace(other.prefix, real) for other in grants
+        )
+        resolved.append(grant if is_kept else replace(grant, prefix=real))
+    return tuple(resolved)
 
 
 def _capability_views(capabilities: Sequence[Capability]) -> list[View]:

@@ -21,7 +21,7 @@ from hive.api.calls.results import Warned
 from hive.api.hosts.offers import cancel_offers, has_unused_invite, invitees
 from hive.api.hosts.preview import Preview, can_share_in_place, preview_of, private_contents
 from hive.api.hosts.projects import RepositoryId, announce, has_other_nodes, open_entry
-from hive.api.memories.scoping import project_named, real_namespace
+from hive.api.memories.scoping import project_named, require_unambiguous_binding
 from hive.errors import ConfigError, NotPermitted
 from hive.federation.project_invites import ProjectInvite
 from hive.federation.requests import GRANT, PENDING, member, require_available
@@ -411,9 +411,7 @@ async def _require_bindable(call: Call, project: Project, namespace: str) -> Non
         if covers_namespace(each, namespace) or covers_namespace(namespace, each):
             hint = "choose a namespace beside it"
             raise ConfigError(f"{namespace} overlaps this project's {each}", hint=hint)
-    if real_namespace(node, namespace) != namespace and node.access.is_holder(namespace):
-        hint = "give the full name, or remove the alias from `namespace_aliases` in config.toml"
-        raise ConfigError(f"{namespace} is an alias from a move", hint=hint)
+    require_unambiguous_binding(node, project, namespace)
     wait_s = GOSSIP_WAIT_S if node.access.holders.owners(namespace) else 0
     if not await until(
         lambda: node.own.org in node.access.holders.owners(namespace), _POLL_S, wait_s

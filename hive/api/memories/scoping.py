@@ -18,18 +18,43 @@ from hive.trust.capability import NAMESPACE_BYTES_MAX, RECALL, covers_namespace
 
 
 def real_namespace(node: Node, name: str) -> str:
-    """Resolves a move's alias, unless the name is that of a namespace in this federation.
+    """Resolves a move's alias. Nothing that others offer or write changes the result.
 
-    That is one that this node stores, or that another organisation shares with this one. An alias
-    of `commons` always applies: it keeps what was meant for former partners from the new ones.
+    The alias gives way to a namespace to which the person has bound a project, and to a private one
+    that this node has written in. An alias of `commons` always applies: it keeps what was meant for
+    former partners from the new ones.
     """
     moved = node.settings.real_namespace(name)
     if moved == name or not is_namespace(name) or covers_namespace(COMMONS, name):
         return moved
-    access = node.access
-    is_reader = any(node.own.org in each.readers for each in access.policies.of(name).in_force)
-    is_shared = is_reader or (access.is_holder(name) and not access.is_private(name))
-    return name if is_shared or name in node.store.namespaces(name, "", 1) else moved
+    chosen = (place for entry in node.projects.entries for place in (entry.bound, *entry.left))
+    if any(place and covers_namespace(place, name) for place in chosen):
+        return name
+    heads = node.store.heads(name) if node.access.is_private(name) else ()
+    return name if any(head.writer == node.own.inception for head in heads) else moved
+
+
+def require_unambiguous_binding(node: Node, project: Project, namespace: str) -> None:
+    """Raises `ConfigError` if binding a project would take a name from other private memories.
+
+    Programs that use the name for those would then write to the partners.
+    """
+    private = real_namespace(node, namespace)
+    if private == namespace:
+        return
+    if covers_namespace(COMMONS, namespace):
+        hint = "give the full name, or remove the alias from `namespace_aliases` in config.toml"
+        raise ConfigError(f"{namespace} is an alias from a move", hint=hint)
+    queued = (entry.write.namespace for entry in node.outbox.entries.values())
+    is_used = node.store.namespaces(private, "", 1) or any(
+        covers_namespace(private, name) for name in queued
+    )
+    if is_used and private not in (*project.namespaces, *project.left):
+        raise ConfigError(
+            f"on this node, {namespace} means your private memories in {private}",
+            hint=f'make your programs use {private} for them. Then add "{namespace}={namespace}" '
+            "to `namespace_aliases` in config.toml, restart the node and repeat the command",
+        )
 
 
 def project_named(call: Call, name: str) -> Project:

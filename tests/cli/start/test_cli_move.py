@@ -62,6 +62,36 @@ def advance_clock(monkeypatch, seconds):
     monkeypatch.setattr(clocks, "read", later)
 
 
+def personal_home(folder):
+    person = Laptop(folder)
+    initialise(folder, listen="127.0.0.1:0")
+    person.ask("remember", f"I am {folder.name}", "--key", "name")
+    return person
+
+
+def test_homes_that_move_with_one_invite_or_name_stay_apart(company, tmp_path):
+    ann, bob, cat = (personal_home(tmp_path / name) for name in ("ann", "bob", "cat"))
+    command, _ = invited(company, uses=5)
+    places = [person.ask(*command, "--yes")["into"] for person in (ann, bob)]
+    assert places[0] != places[1]
+
+    namesake = company.call("invite", name=places[0].partition("/")[2], writer=True)["invite"]
+    command = "join", namesake, *command[2:], "--yes"
+    assert "may be another person's" in cat.type(*command).stderr
+    assert cat.ask(*command, "--into", "acme/cat")["into"] == "acme/cat"
+    for person in (ann, bob, cat):
+        with connect(person.home) as client:
+            assert client.call("get", key="name")["text"] == f"I am {person.home.name}"
+
+
+def test_a_move_does_not_default_to_namespaces_in_use(company, tmp_path):
+    command, into = invited(company)
+    company.call("remember", text="I was here first", key="name", namespace=f"{into}/home")
+    ann = personal_home(tmp_path / "ann")
+    assert "it has memories" in ann.type(*command, "--yes").stderr
+    assert ann.ask(*command, "--yes", "--into", into)["into"] == into
+
+
 def test_everything_moves_and_keeps_its_old_names(company, laptop, tmp_path):
     (notes := tmp_path / "notes").mkdir()
     (notes / "kept.txt").write_text("An imported note about herons.\n")

@@ -122,3 +122,26 @@ def test_those_whom_their_own_organisation_revoked_stay_out(in_world):
         assert (await authors(world, "bell-1")).keys() == {"kept", "sealed"}
 
     in_world(scenario, names=NAMES)
+
+
+def test_a_private_policy_and_a_restore_need_no_voters_after_an_exit(in_world):
+    async def scenario(world):
+        source = 'namespace = "bell"\n[audit]\nreads = true\n'
+        await world.call("bell-1", "policy_propose", source=source, approve=True)
+        await world.advance(30)
+        assert world.node("bell-1").access.policies.of("bell").audits_reads
+        await end_membership(world, "retired")
+        await world.advance(120)
+        await world.call("bell-1", "remember", text="saved", namespace="bell")
+        before = world.node("bell-1").store.last_row()
+        assert (await world.call("bell-1", "recall", text="saved"))["hits"]
+        await world.advance(10)
+        assert world.node("bell-1").store.last_row() > before  # the read log
+        await homes.back_up(world.machines["bell-1"])
+        await homes.lose_disk(world.machines["bell-1"])
+        await world.restart("bell-1")
+        await world.advance(30)
+        await world.call("bell-1", "remember", text="restored", namespace="bell")
+        assert (await authors(world, "bell-1")).keys() == {"saved", "restored"}
+
+    in_world(scenario, names=NAMES)

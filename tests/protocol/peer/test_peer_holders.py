@@ -183,3 +183,23 @@ def test_an_expelled_organisation_keeps_what_it_wrote(mesh, reason):
     assert mesh.acme.store.has(public)
     assert mesh.acme.store.has(secret)
     assert mesh.acme.store.has(mesh.write(BOARD))
+
+
+@pytest.mark.parametrize(("reason", "keeps_working"), [(RETIRED, True), (COMPROMISED, False)])
+def test_an_organisation_can_revoke_its_own_keys_on_its_own_nodes(mesh, reason, keeps_working):
+    secret = mesh.write(BOARD)
+    core = mesh.acme.peer.core
+    revocation = make_revocation(
+        federation=mesh.federation.id,
+        org=core.own.org,
+        signer_record=core.trust.chain_of(core.own.record).record_ids[1],
+        subject=core.own.org,
+        generation=0,
+        reason=reason,
+        at_ms=FOUNDED_MS + 5_000,
+    )
+    mesh.world.ask(mesh.acme, AdmitRecords((sign_record(revocation, key("acme-org")).to_bytes(),)))
+    mesh.world.run(1)
+    assert core.member_chain(core.own.record, core.now) is None
+    assert bool(core.live_chain(core.own.record, core.now)) == keeps_working
+    assert mesh.acme.store.has(secret) == keeps_working
