@@ -249,7 +249,10 @@ def test_an_organisation_leaves(world, monkeypatch):
     left = world.ask("corp", "org leave --yes")
     assert any("replace its voters" in each for each in left["warnings"])
     assert not on_disk("corp", "from bell in commons")
-    world.fails("corp", "recall words", 3, "has left the federation; `hive export")
+    recalled = world.type("corp", "recall words").stdout
+    assert "last words" in recalled
+    assert "revoked" not in recalled
+    world.fails("corp", "remember more -n commons", 3, "`hive init --move`")
     for home in ("acme", "bell"):
         eventually(lambda h=home: "(left)" in world.type(h, "org list").stdout, "it knows", 90)
         eventually(lambda h=home: "last words" in logged(world, h), "the write stays", 90)

@@ -126,7 +126,7 @@ def test_those_whom_their_own_organisation_revoked_stay_out(in_world):
 
 def test_a_private_policy_and_a_restore_need_no_voters_after_an_exit(in_world):
     async def scenario(world):
-        source = 'namespace = "bell"\n[audit]\nreads = true\n'
+        source = 'namespace = "bell"\naudit_reads = true\n'
         await world.call("bell-1", "policy_propose", source=source, approve=True)
         await world.advance(30)
         assert world.node("bell-1").access.policies.of("bell").audits_reads
