@@ -45,12 +45,12 @@ def share(space, *options):
 
 
 @pytest.mark.parametrize(("named", "below"), [("private", ""), ("shared", "/docs")])
-def test_the_record_follows_a_start_and_a_stop(space, private, named, below):
+def test_the_record_follows_a_start_a_stop_and_a_resumption(space, private, named, below):
     shared = f"commons/{space.name}"
     namespace = {"private": private, "shared": shared}[named] + below
     load(space, private + below, "Monday")
     space.client.forget_matching(prefix=private, contains="Anna")
-    steps = {"Tuesday": ["-n", shared], "Wednesday": ["--undo"]}
+    steps = {"Tuesday": ["-n", shared], "Wednesday": ["--undo"], "Thursday": ["-n", shared]}
     for day, options in steps.items():
         present = share(space, *options)
         assert run(space.home, "import", "notes.md", "-n", namespace)["imported"] == 0, day
@@ -73,3 +73,15 @@ def test_records_that_began_separately_are_both_used(space, private):
     space.client.forget_matching(prefix=shared, contains="tabs")
     load(space, shared, "Friday", heading="Rules")
     assert passages(space, shared) == ["Deploy on Friday", "Other"]
+
+
+def test_a_text_that_is_erased_after_sharing_stays_out_of_all_namespaces(space, private):
+    shared = f"commons/{space.name}"
+    load(space, private, "Monday")
+    share(space, "-n", shared)
+    memories = space.client.memories(prefix=shared)
+    space.client.forget([memory["id"] for memory in memories if "Anna" in memory["text"]])
+    for namespace in (private, shared):
+        assert load(space, namespace, "Monday", heading=namespace)["forgotten"] == 1
+    assert passages(space, shared) == ["Deploy on Monday", "Use tabs"]
+    assert passages(space, private) == []

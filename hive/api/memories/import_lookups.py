@@ -19,8 +19,8 @@ from hive.memory.deltas.bodies import SupersedeBody
 from hive.memory.deltas.delta import SALT_BYTES
 from hive.memory.deltas.log import Head, Held
 from hive.memory.namespaces import is_namespace
-from hive.memory.projects import Project
 from hive.memory.reissue import AUTHOR_PREFIX_BYTES, origins_of
+from hive.node.hosts.bindings import project_of
 from hive.store.lmdb.row_search import entries_at, rows_of, rows_with, without_body
 from hive.trust.capability import covers_namespace
 from hive.wire.ids import DIGEST_BYTES, DeltaId, RecordId
@@ -62,18 +62,19 @@ async def versions_gone(call: Call, namespace: str, versions: VersionIds) -> Gon
 def project_counterparts(call: Call, namespace: str) -> dict[str, bool]:
     """The names that a namespace has had in its project, and whether the project has left each.
 
-    The present one is first. The result is empty outside a project.
+    The present one is first. A paused one counts as left. The result is empty outside a project.
     """
     personal = call.node.settings.namespace
     found: dict[str, bool] = {}
-    for entry in call.node.projects.entries:
-        project = Project(personal, entry.name, entry.bound, entry.other_names, entry.left)
+    for entry in call.node.projects.current:
+        project = project_of(call.node, entry, personal)
         roots = (*project.namespaces, *project.left)
         covering = [root for root in roots if covers_namespace(root, namespace)]
         if covering and not covers_namespace(nearest := max(covering, key=len), personal):
             names = (root + namespace.removeprefix(nearest) for root in roots)
             for name in filter(is_namespace, names):
-                found[name] = found.get(name, True) and project.has_left(name)
+                is_paused = bool(project.paused) and covers_namespace(project.paused, name)
+                found[name] = found.get(name, True) and (is_paused or project.has_left(name))
     return found
 
 
