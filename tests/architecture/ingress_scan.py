@@ -24,7 +24,10 @@ BYPASS_PHRASES = (
 )
 SWITCHES = {"verify", "check", "checks", "validate", "strict", "enforce", "verification"}
 DEFINERS = ("hive/protocol/ingress/checks.py", "hive/trust/verification/chain.py")
-ENVIRONMENT_READERS = re.compile(r"cli/|hive/node/config|hive/testbed/|simulations/benchmarks/")
+# git.py takes no value from the environment: it only filters it for a child process.
+ENVIRONMENT_READERS = re.compile(
+    r"cli/|hive/node/config|hive/node/hosts/git\.py|hive/testbed/|simulations/benchmarks/"
+)
 
 
 @cache
