@@ -1,5 +1,6 @@
 """`hive mcp share` and `hive mcp off` among real nodes."""
 
+import json
 import time
 
 import pytest
@@ -118,10 +119,9 @@ def test_nothing_is_shared_unasked_and_a_repository_can_be_turned_off(person):
     assert (ann.hook("shop"), list(ann.hook("blog"))) == ({}, [REDIS])
     assert "turned off" in ann.tool("shop", "recall", query=SHIP)
     transcript = ann.home.parent / "talk.jsonl"
-    transcript.write_text(
-        '{"type":"user","sessionId":"a","message":{"role":"user","content":"Hi"}}'
-    )
     for name, count in (("shop", 0), ("blog", 1)):
+        message = {"role": "user", "content": f"Hi from {name}"}
+        transcript.write_text(json.dumps({"type": "user", "sessionId": name, "message": message}))
         ann.mcp(name, "hook", "--project=.", f"--transcript={transcript}")
         assert len(ann.call("list", prefix="home/conversations")["memories"]) == count
     ann.mcp("shop", "off", "--undo")

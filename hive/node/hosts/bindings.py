@@ -13,7 +13,6 @@ from hive.memory.projects import Project
 from hive.node.facades.all import Facades
 from hive.node.hosts.project_table import Decision, Entry
 from hive.node.hosts.projects import Projects
-from hive.node.listener import NetworkServices
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.capability import covers_namespace
 
@@ -25,7 +24,6 @@ class Binding(Protocol):
     """The parts of a node that decide a binding."""
 
     facades: Facades
-    networking: NetworkServices
     projects: Projects
     store: LmdbStore
 
@@ -94,7 +92,7 @@ def _doubt(node: Binding, entry: Entry, project: Project) -> str:
     if _was_shared(entry, is_own(node, project.personal, namespace)):
         if predates_restore:
             return f"this home was restored, and sharing may have been stopped since. {remedy}"
-        if not entry.is_decided_here and node.networking.first_catch_up.is_pending():
+        if not entry.is_decided_here and node.projects.is_catching_up():
             return "this machine has yet to hear from your others whether it is still shared"
     elif is_exposed:
         return f"others receive {namespace}, and you have not confirmed that here. {remedy}"

@@ -39,7 +39,7 @@ from hive.node.hosts.project_table import (
 )
 from hive.node.hosts.repositories import Repository
 from hive.node.identity.agents import Agents
-from hive.node.identity.records import REVOCATIONS_KEPT
+from hive.node.identity.records import PROJECTS_RESTORED, REVOCATIONS_KEPT
 from hive.node.presentation import views
 from hive.node.reporting.logs import Log
 from hive.protocol.core import OwnNode
@@ -50,7 +50,6 @@ from hive.trust.verification.state import TrustState
 from hive.wire.ids import FederationId, Inception, RecordId
 
 META: Final = "projects"
-RESTORED_META: Final = "projects-restored"
 ENTRY_COUNT_MAX: Final = 4_096
 AUTOMATIC_COUNT_MAX: Final = ENTRY_COUNT_MAX // 2
 """Above it, new repositories get no entry, which leaves room for the operator's changes."""
@@ -69,22 +68,19 @@ class _Node(Protocol):
     trust: TrustState
 
 
-def restored_mark(now_ms: int) -> PutMeta:
-    """The write which records that the table may lack changes from before this time."""
-    return PutMeta(RESTORED_META, now_ms.to_bytes(8))
-
-
 class Projects:
     """Finds and changes the entries of the project table."""
 
-    def __init__(self, node: _Node) -> None:
+    def __init__(self, node: _Node, is_catching_up: Callable[[], bool]) -> None:
         self._node = node
+        self.is_catching_up = is_catching_up
+        """Whether the node is new, and may still lack announcements."""
         self._entries: list[Entry] | None = None
         self._lock = trio.Lock()
         self._announced: list[Entry] = []
         self._announced_heads: list[bytes] = []
         self._current: list[Entry] | None = None
-        self.restored_ms = int.from_bytes(node.store.meta(RESTORED_META) or b"")
+        self.restored_ms = int.from_bytes(node.store.meta(PROJECTS_RESTORED) or b"")
         """Decisions before this time may have been changed without this node's knowledge."""
         if node.is_copy and not (node.store.is_read_only or node.store.meta(REVOCATIONS_KEPT)):
             self.restored_ms = clocks.read().wall_us // 1_000  # the mark comes with its identity

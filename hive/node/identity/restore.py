@@ -19,8 +19,8 @@ from hive.federation.file import holds_root
 from hive.node import clocks
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.home import NODE, Home
-from hive.node.hosts.projects import restored_mark
 from hive.node.identity.records import (
+    PROJECTS_RESTORED,
     REVOCATIONS_KEPT,
     FreshKeys,
     clear_copy_mark,
@@ -95,7 +95,7 @@ def _doubt_marks(node: Copy) -> list[PutMeta]:
     service, writes = node.identity.issuer_service, [PutMeta(REVOCATIONS_KEPT, b"")]
     signs = service.is_open or service.closed or holds_root(node.trust, node.keyring)
     if is_copied(node.home, node.store) and not node.store.meta(REVOCATIONS_KEPT):
-        writes.append(restored_mark(signing.now_ms()))
+        writes.append(PutMeta(PROJECTS_RESTORED, signing.now_ms().to_bytes(8)))
         if signs:
             writes.append(unconfirmed_mark(signing.now_ms()))
     return writes

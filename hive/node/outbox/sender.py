@@ -7,7 +7,7 @@ approval loses no text.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final, Protocol
 
@@ -37,7 +37,6 @@ from hive.node.hosts.capture_history import is_captured
 from hive.node.hosts.privacy import require_private
 from hive.node.memories.admission import Admitting, require_admissible
 from hive.node.outbox.queue import FORGOTTEN_CONFLICT, Outbox
-from hive.node.relocation.relocator import Relocator
 from hive.protocol import refusals
 from hive.protocol.commands import Author, Declined
 from hive.protocol.durability.commands import CheckWrite
@@ -74,7 +73,6 @@ class Sending(Reviewing, Admitting, Protocol):
 
     network: Network
     outbox: Outbox
-    relocator: Relocator
     is_copy: bool
 
 
@@ -83,8 +81,11 @@ class _Conflict(Exception):
 
 
 class OutboxSender:
-    def __init__(self, node: Sending) -> None:
-        self._node, self._outbox = node, node.outbox
+    def __init__(self, node: Sending, holds_back: Callable[[Queued], bool]) -> None:
+        """`holds_back` is true for a write whose project is no longer shared."""
+        self._node = node
+        self._outbox = node.outbox
+        self._holds_back = holds_back
         self.waiting_for: dict[tuple[Inception, str], str] = {}
         """Why each log's writes could not be sent at the last attempt."""
 
@@ -174,7 +175,7 @@ class OutboxSender:
     async def _send(self, batch: Sequence[Queued]) -> str:
         """Returns what the log's later writes must wait for; empty if nothing."""
         outbox = self._outbox
-        if any(map(self._node.relocator.holds_back, batch)):
+        if any(map(self._holds_back, batch)):
             return SHARING_STOPPED
         await outbox.remove_sent(batch)
         if doubtful := [x for x in batch if x.base and not await self._is_unforgotten(x.base)]:

@@ -8,14 +8,14 @@ from typing import Final, NamedTuple
 
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.trust.capability import NAMESPACE_BYTES_MAX
-from hive.wire.codec import Array, Fields, Integer, Octets, Text, decode_untrusted, encode
+from hive.wire.codec import Array, Fields, Integer, Octets, Shape, Text, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES
 
 META: Final = "relocations"
 _ROW_COUNT_MAX: Final = 2**24
 _ID: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)
 _NAME: Final = Text(NAMESPACE_BYTES_MAX)
-_TABLES: Final = {
+_TABLES: Final[dict[str, tuple[Shape, Shape]]] = {
     "hidden": (_ID, Fields((_NAME, _NAME, Integer()))),
     "due_ms": (_ID, Integer()),
     "approved": (_ID, Fields((_NAME, Integer()))),
