@@ -346,8 +346,22 @@ class ReconciledNews:
     sent: int
 
 
+@dataclass(frozen=True, slots=True)
+class ReceiptNews:
+    """This node is signing another node's storage receipt for these rows of its store."""
+
+    rows: tuple[int, ...]
+
+
 News: TypeAlias = (
-    Admitted | RefusedNews | MemberNews | ForkNews | ForkHealed | TrustNews | ReconciledNews
+    Admitted
+    | RefusedNews
+    | MemberNews
+    | ForkNews
+    | ForkHealed
+    | TrustNews
+    | ReconciledNews
+    | ReceiptNews
 )
 
 Effect: TypeAlias = (

@@ -233,10 +233,10 @@ def test_an_expiry_beyond_a_policys_cut_erases_no_earlier_version_elsewhere(in_w
 def test_keys_work_while_the_graphs_file_cannot_be_written(in_world, monkeypatch):
     add = GraphIndex.add
 
-    def add_on_a_full_disk(index, *arguments):
+    def add_on_a_full_disk(index, *arguments, **options):
         if index._path:
             raise sqlite3.OperationalError("database or disk is full")
-        add(index, *arguments)
+        add(index, *arguments, **options)
 
     @in_world
     async def _(world):

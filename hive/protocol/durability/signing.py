@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import field
 from typing import Annotated, Final
 
@@ -16,7 +16,7 @@ from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.durability.commands import BackendCommitted
 from hive.protocol.durability.placement import Placement
-from hive.protocol.events import Reply, RequestId
+from hive.protocol.events import ReceiptNews, Reply, RequestId
 from hive.protocol.limits.bounded import BoundedMap, SharedMap
 from hive.protocol.machine import Sign, Token
 from hive.trust.capability import NAME_BYTES_MAX
@@ -82,8 +82,6 @@ class ReceiptSigner(Component):
     ) -> None:
         super().__init__(core)
         self._placement, self._wants, self._deliver_own = placement, wants, deliver_own
-        self.on_confirmed: Callable[[Sequence[int]], None] = lambda rows: None
-        """Gets the rows of each receipt before it is signed."""
         self.backends: dict[str, BackendCommitted] = {}
         self._watches: SharedMap[tuple[PeerId, WantReceipt], _Watch] = SharedMap(WATCH_COUNT_MAX, 1)
         self._signing: BoundedMap[Token, tuple[PeerId, StorageReceipt]]
@@ -162,7 +160,8 @@ class ReceiptSigner(Component):
         for backend in (LMDB, *synced):
             if backend not in watch.signed_for:
                 watch.signed_for.append(backend)
-                self.on_confirmed(watch.rows)
+                if asker != core.own.peer:
+                    effects.append(ReceiptNews(tuple(watch.rows)))
                 zone, at_ms = self._zone(backend), now.wall_us // MILLISECOND_US
                 receipt = StorageReceipt(core.own.record, backend, zone, name, wanted.ids, at_ms)
                 token = core.tokens.fresh()
