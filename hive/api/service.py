@@ -156,10 +156,10 @@ class Api:
         patience: turns.Patience,
     ) -> turns.Turn:
         is_sheddable = (found.is_read or found.is_write) and not arguments.get("wait_s")
-        patience = turns.Patience(
-            patience.wait_s_max if is_sheddable else math.inf,
-            patience.is_gone if found.read_only else None,
-        )
+        if not is_sheddable:
+            patience = turns.Patience(math.inf, patience.is_gone)
+        if not found.read_only:  # a write is carried out even if its client has gone
+            patience = turns.Patience(patience.wait_s_max)
         agent = caller.agent or self._named_agent(arguments)
         if found.is_read and not found.is_feed:
             lane = turns.LaneKey(agent, "read")
@@ -185,8 +185,10 @@ class Api:
         self.node.metrics.calls[found.name].add(duration_s, error)
         if error is not None and found.is_read:
             self.node.metrics.note_read_error(found.name, error)
+        if duration_s < SLOW_CALL_S:
+            return
         wait_s = arguments.get("wait_s")
-        if duration_s - SLOW_CALL_S < (max(wait_s, 0) if isinstance(wait_s, int | float) else 0):
+        if isinstance(wait_s, int | float) and duration_s - SLOW_CALL_S < wait_s:
             return
         if caller.agent:
             agent = agent_name(self.node, caller.agent)

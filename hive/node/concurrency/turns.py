@@ -26,6 +26,7 @@ from collections import deque
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from functools import cached_property
 from typing import Final, Literal, NamedTuple
 
 import trio
@@ -122,7 +123,11 @@ class Turn:
         self.used_s = 0.0
         self.is_refusable = False
         self.refusal: Overloaded | None = None
-        self.decided = trio.Event()
+
+    @cached_property
+    def decided(self) -> trio.Event:
+        """Set when a queued call starts or is refused."""
+        return trio.Event()
 
 
 _CURRENT: Final = ContextVar[Turn | None]("turn", default=None)
@@ -181,7 +186,7 @@ class CallQueue:
         self._lanes.put(key, lane)
         if not lane.queued:
             lane.used_s = max(lane.used_s, self._virtual_s)
-            if key.kind == "read":
+            if key.kind == "read" and (self._running or self._backlogged):
                 self._note_reader(lane)
         turn = Turn(self, lane, operation, patience)
         try:
