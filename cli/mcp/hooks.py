@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+import math
 import re
 import zlib
 from typing import Any, BinaryIO, Final
 
 from hive.errors import ConfigError
 from hive.node.layout import CONFIG_FILE
+from hive.server.mcp.excerpts import BYTES_PER_TOKEN
 
 from ..common.session import Session
 from . import briefing
@@ -64,7 +66,9 @@ def memories_for(
         if len(query) > 2 * PROMPT_END_LENGTH:
             query = f"{query[:PROMPT_END_LENGTH]}\n{query[-PROMPT_END_LENGTH:]}"
         asked["prompt"] = query = query.encode(errors="replace").decode()
-    found = briefing.fetch(session, agent, url, budget_tokens, **asked)
+    found, notice = briefing.fetch(session, agent, url, budget_tokens, **asked)
+    notice = briefing.notice_line(notice) if event.prompt is None else ""
+    budget_tokens -= math.ceil(len(notice) / BYTES_PER_TOKEN)
     if event.prompt is None:  # first, or each resumed session would get the next best memories
         found = briefing.fitting(found, query, budget_tokens, title)
     if not (url or (session.home / CONFIG_FILE).exists()):
@@ -73,7 +77,8 @@ def memories_for(
         found = [each for each in found if _key_of(each) not in given]
         found = briefing.fitting(found, query, budget_tokens, title)
         given += map(_key_of, found)
-    if len(text := briefing.text_of(found, query, title)) > OUTPUT_LENGTH_MAX:
+    text = "\n".join(filter(None, (notice, briefing.text_of(found, query, title))))
+    if len(text) > OUTPUT_LENGTH_MAX:
         session.say(f"warning: some hosts show a model at most {OUTPUT_LENGTH_MAX:,} characters")
     return text
 
