@@ -75,7 +75,7 @@ class Dispatcher(Component):
         self._review_at_us = now.monotonic_us + SECOND_US
         reconciler = self.replication.reconciler
         effects: Effects = []
-        for peer in self.ingress.held_back.release(self.core.reader.has):
+        for peer in self.ingress.held_back.release(self.core.reader.has, now.monotonic_us):
             reconciler.reconsider_all()
             effects += self.replication.reconcile(ReconcileRequested(peer), now)
         for peer, header, first, last in self.ingress.held_back.due_scans(now.monotonic_us):

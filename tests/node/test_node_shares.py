@@ -83,6 +83,7 @@ def test_a_partner_cannot_fill_the_disk_and_resumes_when_it_grows(in_world):
         assert not has_text(world, ids[-1])
         await resize_volume(world, ACME, 64)
         await until(world, lambda: has_text(world, ids[-1]))
+        await world.advance(2)
         assert "org_held_back" not in await findings(world)
 
 
@@ -117,8 +118,9 @@ def test_a_partner_cannot_fill_the_index_and_each_remedy_works(in_world, remedy)
         await restart_with(world, ACME, search_memory_mib_max=1)
         await world.settle()
         ids = await flood(world, "documents", 1_200)
-        await world.advance(10)
-        assert await held_back(world) == [("bell", "index")]
+        for _ in range(20):  # also between the attempts with which bell approaches the limit
+            await world.advance(0.5)
+            assert await held_back(world) == [("bell", "index")]
         assert 0 < world.node(ACME).indexer.size_bytes < MIB
         await use_private_memory(world)
         found = await findings(world)
@@ -134,6 +136,35 @@ def test_a_partner_cannot_fill_the_index_and_each_remedy_works(in_world, remedy)
         assert listed["memories"][0]["id"] == ids[-1]
         await world.advance(2)
         assert await held_back(world) == []
+
+
+def test_private_recall_works_when_the_store_has_more_than_the_index_may_hold(in_world):
+    """Release 0.6 left such homes behind, and so does a lower limit."""
+
+    @in_world
+    async def _(world):
+        await flood(world, "documents", 1_500)
+        await restart_with(world, ACME, search_memory_mib_max=1)
+        await use_private_memory(world)
+
+        await world.stop(ACME)
+        shutil.rmtree(world.machines[ACME].home.recall)
+        stopped = world.machines[ACME]
+        note = await stopped.call_stopped("remember", None, {"text": "Gate", "namespace": PRIVATE})
+        recalled = await stopped.call_stopped("recall", None, {"text": "gate", "prefix": "acme"})
+        assert [hit["id"] for hit in recalled["hits"]] == [note["id"]]
+        await world.settle()
+        await use_private_memory(world)
+        assert world.node(ACME).indexer.size_bytes < 1.1 * MIB
+        with pytest.raises(StoreError, match="memory limit"):
+            await world.call(ACME, "recall", text="pump1", prefix=FLOODED, exact=True)
+        found = await findings(world)
+        assert "bell" in found["org_held_back"]["detail"]
+        assert "search_memory_mib_max" in found["search_failing"]["remedy"]
+
+        await restart_with(world, ACME, search_memory_mib_max=8)
+        assert (await world.call(ACME, "recall", text="pump1", prefix=FLOODED, exact=True))["hits"]
+        assert not {"org_held_back", "search_failing"} & (await findings(world)).keys()
 
 
 @pytest.mark.release

@@ -33,6 +33,10 @@ SCAN_COUNT_MAX: Final = 16
 """Requests per organisation in one call of `due_scans`."""
 SCAN_PAUSE_US: Final = 5 * SECOND_US
 """A scan waits this long for deltas that may still be in transit."""
+FETCH_INTERVAL_US: Final = 5 * SECOND_US
+"""A fetch that was under way at a release still ends in a backoff, so the request is repeated."""
+REPORT_US: Final = 60 * SECOND_US
+"""The longest time for which an organisation is still reported after its release."""
 
 
 class Scan(NamedTuple):
@@ -63,22 +67,39 @@ class _Log:
 class _Org(NamedTuple):
     """The latest refusal of an organisation's deltas, and its blocked logs."""
 
-    resource: Resource
     delta: DeltaId
     kinds: tuple[int, ...]
     size: int
-    sender: PeerId
     logs: BoundedMap[Digest, _Log]
+
+
+@dataclass(slots=True)
+class _Report:
+    """Near a limit, an organisation is released and refused again as the estimates settle. It is
+    reported throughout, until its newest known delta is stored or the refusals have ended."""
+
+    resource: Resource
+    sender: PeerId
+    newest_stamp: int
+    newest_delta: DeltaId
+    until_us: int = 0
+    fetch_at_us: int = 0
+
+    def note(self, run: Run) -> None:
+        if run.last_stamp > self.newest_stamp:
+            self.newest_stamp = run.last_stamp
+            self.newest_delta = run.ids[-1]
 
 
 class HeldBack:
     def __init__(self, quotas: StorageQuotas) -> None:
         self._quotas = quotas
         self._orgs: dict[Inception, _Org] = {}
+        self._reports: dict[Inception, _Report] = {}
 
     def resources(self) -> dict[Inception, Resource]:
         """The resource that is short, for each organisation that is held back. Thread-safe."""
-        return {org: held.resource for org, held in self._orgs.copy().items()}
+        return {org: report.resource for org, report in self._reports.copy().items()}
 
     def refused(self, org: Inception, run: Run, sender: PeerId, now_us: int) -> None:
         """Records a refusal by the quota check, if a share was the cause."""
@@ -86,8 +107,14 @@ class HeldBack:
         resource = self._quotas.short_resource(org, run.kinds, size)
         if resource is None:
             return
+        report = self._reports.setdefault(
+            org, _Report(resource, sender, run.last_stamp, run.ids[-1])
+        )
+        report.resource = resource
+        report.sender = sender
+        report.note(run)
         logs = self._orgs[org].logs if org in self._orgs else BoundedMap(LOG_COUNT_MAX)
-        self._orgs[org] = _Org(resource, run.ids[0], run.kinds, size, sender, logs)
+        self._orgs[org] = _Org(run.ids[0], run.kinds, size, logs)
         log = logs.get(run.chain) or _Log(run.first, run.last_sequence, now_us + SCAN_PAUSE_US)
         log.refused = run.first
         log.scanned_sequence = max(log.scanned_sequence, run.last_sequence)
@@ -101,6 +128,7 @@ class HeldBack:
 
     def scanned(self, org: Inception, run: Run, sender: PeerId, now_us: int) -> None:
         """Records a verified run of a blocked log."""
+        self._reports[org].note(run)
         log = self._orgs[org].logs.get(run.chain)
         if log is None or run.last_sequence <= log.scanned_sequence:
             return
@@ -130,12 +158,25 @@ class HeldBack:
                 scans.append(Scan(log.sources.pop(), log.refused, first, log.requested_sequence))
         return scans
 
-    def release(self, is_stored: Callable[[DeltaId], bool]) -> list[PeerId]:
-        """Releases the organisations that have room again. Returns peers that have their deltas."""
+    def release(self, is_stored: Callable[[DeltaId], bool], now_us: int) -> list[PeerId]:
+        """Releases the organisations that have room again. Returns the peers to fetch from."""
         released = [
             org
             for org, held in self._orgs.items()
             if is_stored(held.delta)
             or self._quotas.short_resource(org, held.kinds, held.size) is None
         ]
-        return [self._orgs.pop(org).sender for org in released]
+        for org in released:
+            del self._orgs[org]
+            self._reports[org].until_us = now_us + REPORT_US
+            self._reports[org].fetch_at_us = now_us
+        senders = []
+        for org, report in list(self._reports.items()):
+            if org in self._orgs:
+                continue
+            if now_us >= report.fetch_at_us:
+                report.fetch_at_us = now_us + FETCH_INTERVAL_US
+                senders.append(report.sender)
+            if now_us >= report.until_us or is_stored(report.newest_delta):
+                del self._reports[org]
+        return senders
