@@ -84,6 +84,7 @@ async def open_entry(call: Call, repository: RepositoryId) -> Entry:
         raise ConfigError("the repository's origin is invalid", hint="give a digest in hex")
     entry = await call.node.projects.open(given, call.namespace(None))
     await call.node.relocator.follow_bindings()
+    await call.node.relocator.follow_arrivals()
     return entry
 
 

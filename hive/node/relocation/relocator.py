@@ -171,6 +171,15 @@ class Relocator:
         if is_unreviewed or self._current_layouts() != self.layouts:
             await self.try_catch_up()
 
+    async def follow_arrivals(self) -> None:
+        """Lets a host's next read see the effect of a few replicated deltas, without waiting for
+        `run`. Until its review, a copy from a peer is listed beside its original."""
+        is_busy = self._lock.locked() or self._node.editing.locked()
+        if self.layouts and not is_busy:
+            row_count = self._node.store.last_row() - self._reviewed_row
+            if 0 < row_count <= PAGE_COUNT:
+                await self.try_catch_up()
+
     async def catch_up(self, *, retries_now: bool = False) -> None:
         """Reviews all that has changed or is due."""
         if not (self._state.conditions or self._current_layouts()):
