@@ -21,6 +21,9 @@ FEATURES: Final = (
     *("policy", "approve", "reach", "outbox", "coordinate", "claim", "export", "backup"),
     *("retire", "quota", "refusal", "audit", *FAULTS, "move-org"),
 )
+SHARING: Final = "sharing"
+"""It has scripts and a model of its own, and so no row in the table of pairs."""
+OPTIONAL_FEATURES: Final = (*(name for name in FEATURES if name != "reach"), SHARING)
 COMPLETE_ROWS: Final = ("outbox", "coordinate")
 """In a long sweep, these features must meet all others."""
 LONG_SWEEP_RUN_COUNT: Final = 200
@@ -84,9 +87,8 @@ class ClientSettings:
             raise ConfigError("captures can be combined only with length")
         if self.floods and (any(others) or self.without or self.captures):
             raise ConfigError("floods can be combined only with length")
-        drawn = [each for each in FEATURES if each != "reach"]
-        if unknown := [each for each in self.without if each not in drawn]:
-            hint = f"one of: {', '.join(drawn)}"
+        if unknown := [name for name in self.without if name not in OPTIONAL_FEATURES]:
+            hint = f"one of: {', '.join(OPTIONAL_FEATURES)}"
             raise ConfigError(f"without: cannot leave out {unknown[0]}", hint=hint)
 
     @property

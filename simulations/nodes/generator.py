@@ -11,8 +11,10 @@ from typing import Final, TypeVar
 
 from hive.wire.randomness import Stream
 
-from .features import FAULTS, FEATURES, ClientSettings
+from .features import FAULTS, FEATURES, SHARING, ClientSettings
+from .rare_pairs import draw_ending
 from .script import BACKED_UP, CHOICES, COMMON, DAY_S, FOUNDER, GRANTED, NODES, VERBS, Step
+from .sharing.generator import draw_sharing_script
 
 T = TypeVar("T")
 
@@ -116,6 +118,7 @@ AFTER: Final = {
 """Verbs that are drawn only after a step with another verb or option."""
 SETTLING_VERBS: Final = ("settle", "skew", "jump", "away", "coordinate", "replace")
 MOVE_PERCENT: Final = 40
+SHARING_PERCENT: Final = 33
 KEY_VERBS: Final = ("put", "forget-key", "forget", "claim", "coordinate")
 SHARED_KEY: Final = (COMMON, "door")
 NUMBERS: Final = {
@@ -155,8 +158,13 @@ def _draw_unattended(stream: Stream, settings: ClientSettings) -> tuple[Step, ..
 def draw_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:
     if settings.unattended_days:
         return _draw_unattended(Stream(seed, "script"), settings)
+    if SHARING not in settings.without and Stream(seed, "kind").below(100) < SHARING_PERCENT:
+        return draw_sharing_script(seed, settings.length, settings.without)
     generator = _Generator(Stream(seed, "script"), settings.without)
     steps = [generator.step(number) for number in range(1, settings.length + 1)]
+    if set(settings.without) <= {SHARING}:
+        ending = draw_ending(Stream(seed, "ending"), steps)
+        steps[len(steps) - len(ending) :] = ending
     if "move-org" not in settings.without:
         _add_move(Stream(seed, "move"), steps)
     return tuple(steps)

@@ -40,6 +40,14 @@ async def back_up(machine: Machine) -> None:
     shutil.copy(machine.home.config_file, folder)
 
 
+async def restore_in_place(machine: Machine) -> None:
+    """`hive down` and `hive restore`. The previous store is deleted, since no forget reaches it."""
+    await machine.stop()
+    stage_backup(machine.home.path, _backup_folder(machine) / "data", lambda message: None)
+    if previous := swap_in_staged(machine.home.path):
+        shutil.rmtree(previous)
+
+
 async def lose_disk(machine: Machine) -> None:
     """Destroys the home, then runs `hive keys recover` and `hive restore`. The node stays down."""
     await machine.crash()

@@ -79,9 +79,11 @@ class Network(LoopbackNetwork):
         self._resume()
 
     def put_beside(self, host: str, other: str) -> None:
-        """Puts a new host on another one's side of the partitions."""
+        """Puts a host on another one's side of the partitions."""
         if other in self._sides:
             self._sides[host] = self._sides[other]
+        else:
+            self._sides.pop(host, None)
 
     def cut(self, one: str, other: str) -> None:
         """Removes only the route between two hosts."""

@@ -1,7 +1,7 @@
 """The operations that the `life-cycle` scenario does not call, each with the reason.
 
-`tests/simulations/test_simulation_operations.py` runs a fixed script, and fails for any
-other operation of the registry that the script did not call. So a new operation needs a step, or
+`tests/simulations/test_simulation_operations.py` runs fixed scripts, and fails for any
+other operation of the registry that they did not call. So a new operation needs a step, or
 an entry here.
 """
 
@@ -18,11 +18,9 @@ TOPICS_WITHOUT_MEMORIES: Final[Mapping[str, str]] = {
     "admin.monitoring": "counters and health",
     "admin.dashboard_health": "counters and health",
     "admin.orgs": "membership",
-    "admin.sharing": "where hosts write; the scenario `captures` shares projects and stops",
     "admin.tokens": "tokens",
     "admin.trust": "identities; the step `revoke` covers the effect of a revocation on memories",
     "credentials.workloads": "sign-in rules",
-    "hosts.projects": "the names of projects; the scenario `captures` covers them",
     "policy.upgrade": "formats; every run starts after the upgrade",
 }
 """Modules below `hive.api`. An entry does not cover an operation that needs a right to memories."""
@@ -31,7 +29,6 @@ _ENTITIES: Final = "an entity is a name without versions, a key or an expiry, an
 _POLICIES: Final = "it shows or checks policies, not memories"
 _CLIENT_KEYS: Final = "the agents of the scenario have their keys on their nodes"
 _POSTGRES: Final = "a database server cannot run in virtual time"
-_EXITS: Final = "the scenario has fixed members; `departures` has exits"
 
 LEFT_OUT: Final[Mapping[str, str]] = {
     "aggregate": "its counts are noisy by design, and it returns no memory",
@@ -39,7 +36,6 @@ LEFT_OUT: Final[Mapping[str, str]] = {
     "audit_access": "it lists rights, not memories",
     "audit_export": "it exports the entries that `audit_log` lists, which have no text",
     "capabilities": "it shows rights, not memories",
-    "capture": "it writes through `remember_many`; the scenario `captures` checks the rest",
     "confirm": "it writes the same kind of link as `dispute`, through the same handler",
     "confirm_clock": "a `skew` step corrects the clock, so there is no jump to confirm",
     "resume_writes": "no client writes during a `skew` step",
@@ -47,16 +43,14 @@ LEFT_OUT: Final[Mapping[str, str]] = {
     "dashboard_close": "it closes a real socket",
     "dashboard_namespaces": "it has only counts",
     "dashboard_summary": "it has only counts",
-    "destination": "it names a namespace, and reads nothing in it",
+    "org_forget": "in the scenario, the partners keep what a former member has shared",
     "repair": "the scenario damages no disk; `operations` does",
     "subject_decline": "it writes only an answer to a request",
     "policy_withdraw": "it ends a pending action as `policy_reject` does",
-    "versions_gone": "it returns ids for an import, not memories",
     "wait_durable": "it returns receipts, not memories",
     **dict.fromkeys(("entity_register", "entity_register_many", "entity_merge"), _ENTITIES),
     **dict.fromkeys(("entity_split", "entity_get_by_alias"), _ENTITIES),
     **dict.fromkeys(("policy_diff", "policy_explain", "policy_from_settings"), _POLICIES),
     **dict.fromkeys(("signing_prepare", "signing_commit", "signing_renew"), _CLIENT_KEYS),
     **dict.fromkeys(("postgres_detach", "postgres_restore", "postgres_sync"), _POSTGRES),
-    **dict.fromkeys(("org_expel", "org_forget", "org_leave"), _EXITS),
 }

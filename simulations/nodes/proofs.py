@@ -22,12 +22,17 @@ def markers_in(value: object) -> set[bytes]:
     return set(_MARKER.findall(json.dumps(value).encode()))
 
 
+def markers_on_disk(session: Session, node: str) -> dict[bytes, str]:
+    """Those words in a node's files, free pages included, each with a file that has it."""
+    files = session.world.machines[node].home.image()
+    return {word: name for name, data in files.items() for word in _MARKER.findall(data or b"")}
+
+
 def _unexpected(session: Session, node: str) -> dict[bytes, str]:
     """The texts in a node's files, free pages included, that the model does not keep there."""
     unwritten = session.undecided - {each.text for each in session.observer.writes.values()}
     kept = markers_in([*session.observer.model(node).kept_texts(), *unwritten])
-    files = session.world.machines[node].home.image()
-    found = {x: name for name, content in files.items() for x in _MARKER.findall(content or b"")}
+    found = markers_on_disk(session, node)
     return {marker: name for marker, name in found.items() if marker not in kept}
 
 

@@ -81,14 +81,17 @@ async def check_unchanged(session: Session, step: Step, before: Reads) -> None:
             session.expect("L1", step.node, check, after.answers[name], before.answers[name])
 
 
-class _WorldLink:
-    """Lets the synchronous client, in a worker thread, call a simulated node."""
+class WorldLink:
+    """Lets the synchronous client, in a worker thread, call a simulated node as its operator."""
 
     def __init__(self, session: Session, node: str) -> None:
-        self._call = partial(session.call, node)
+        self._report = session.report
+        self._machine = session.world.machines[node]
 
     def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
-        return trio.from_thread.run(partial(self._call, verb, **arguments))
+        self._report.call_count += 1
+        self._report.operations.add(verb)
+        return trio.from_thread.run(self._machine.call, verb, None, arguments)
 
     def close(self) -> None:
         pass
@@ -105,7 +108,7 @@ async def check_agreement(session: Session, node: str) -> None:
         listed = [each for each in page["memories"] if not each["namespace"].endswith(REQUESTS)]
         writes = session.observer.writes
         session.touch(filter(None, (writes.get(each["id"]) for each in listed)), "export")
-        export = await trio.to_thread.run_sync(export_lines, Client(_WorldLink(session, node)))
+        export = await trio.to_thread.run_sync(export_lines, Client(WorldLink(session, node)))
         exported = (x for x in map(json.loads, export.lines) if x["id"] in writes)
         found = sorted((each["id"], each["text"]) for each in exported)
         expected = sorted((x["id"], x["text"]) for x in listed)

@@ -53,6 +53,9 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "role": ("holders", "readers", "owner"),
     "load": ("lines", "documents", "metadata", "links", "namespaces"),
     "confirm": ("peer", "operator"),
+    "to": ("acme", "bell", "cora"),
+    "id": ("first", "middle", "last"),
+    "proof": ("yes",),
 }
 """The values of each option. The others (`of`, `ttl`, `seconds`, `days`) are numbers.
 
@@ -63,7 +66,33 @@ namespaces. `secret` puts a credential into the text or the reason, which every 
 
 _CALL: Final = "by as secret queue"
 
+SHARING_VERBS: Final[Mapping[str, tuple[str, str]]] = {
+    "host-store": ("", "project key ttl about"),
+    "host-update": ("of", "id"),
+    "host-dispute": ("of", "id"),
+    "host-forget": ("of", "id proof"),
+    "host-import": ("project", "about"),
+    "host-capture": ("project", ""),
+    "project-offer": ("project to", ""),
+    "project-accept": ("project", ""),
+    "project-publish": ("project", ""),
+    "project-resume": ("project", ""),
+    "project-undo": ("project", ""),
+    "project-off": ("project", ""),
+    "project-on": ("project", ""),
+    "new-disk": ("", ""),
+    "new-machine": ("", "cut"),
+    "person-leaves": ("", ""),
+    "person-expelled": ("", ""),
+}
+"""A script with one of these is a sharing script. Its other verbs must be `GENERAL_VERBS`."""
+GENERAL_VERBS: Final = (
+    *("erase-subject", "read", "wait", "settle", "crash", "partition", "offline"),
+    *("backup", "restore-backup"),
+)
+
 VERBS: Final[Mapping[str, tuple[str, str]]] = {
+    **SHARING_VERBS,
     "remember": ("in", f"scope about tag ttl via size {_CALL}"),
     "put": ("in key", f"scope about tag ttl if via size {_CALL}"),
     "update": ("of", f"about ttl {_CALL}"),
@@ -175,7 +204,10 @@ class Step:
     @property
     def text(self) -> str:
         """What the step writes. Its second word is in no other step's text."""
-        return f"note zq{self.number:04}qz {self.options.get('about', 'nobody')}"
+        return self.text_about(self.options.get("about", "nobody"))
+
+    def text_about(self, subject: str) -> str:
+        return f"note zq{self.number:04}qz {subject}"
 
     @property
     def agent(self) -> str:
@@ -186,6 +218,10 @@ class Step:
     @property
     def optional(self) -> list[str]:
         return [name for name in self.options if name in VERBS[self.verb][1].split()]
+
+
+def is_sharing(script: Sequence[Step]) -> bool:
+    return any(step.verb in SHARING_VERBS for step in script)
 
 
 def without(script: Sequence[Step], removed: Sequence[Step]) -> tuple[Step, ...]:
@@ -229,6 +265,10 @@ def parse_script(
     steps = tuple(map(parse_step, lines))
     if len({step.number for step in steps}) < len(steps):
         raise ConfigError("two steps have the same number", hint="give each its own")
+    for step in steps if is_sharing(steps) else ():
+        if step.verb not in (*SHARING_VERBS, *GENERAL_VERBS):
+            hint = f"use {', '.join((*SHARING_VERBS, *GENERAL_VERBS))}"
+            raise ConfigError(f"step {step.number}: a sharing script has no {step.verb}", hint=hint)
     for step in steps:
         if (step.verb in REVOCATION_VERBS) != has_revocations:
             hint = f"{', '.join(REVOCATION_VERBS)} are the verbs of a scenario with revocations"

@@ -243,7 +243,7 @@ class World:
         self._jumped_s += days * 86_400
         await trio.sleep(WATCH_INTERVAL_S)
 
-    async def settle(self) -> None:
+    async def settle(self, *, full_mesh_wait_s: float = FULL_MESH_WAIT_S) -> None:
         """Ends all partitions and outages, and waits until the `members` can write and have equal
         replicas. Raises `NotSettled`."""
         self.heal()
@@ -254,7 +254,7 @@ class World:
             waited_s = trio.current_time() - began_s
             await trio.sleep(0.02 + waited_s / 4 if waited_s < 4 else 1)
             nodes = [self.node(name) for name in self.members]
-            links = missing_links(nodes, all_pairs=waited_s < FULL_MESH_WAIT_S)
+            links = missing_links(nodes, all_pairs=waited_s < full_mesh_wait_s)
             found = itertools.chain(links, disagreements(nodes))
             if (first := next(found, None)) is None:
                 self.last_settle_us = round((trio.current_time() - began_s) * SECOND_US)

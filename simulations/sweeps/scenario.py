@@ -21,7 +21,7 @@ from ..engine.randomness import MILLION
 from ..engine.topology import REGIONS, matrix_of_clusters
 from ..fleet.settings import is_modelled
 from ..nodes.features import FAULTS, OTHER_FAULTS, ClientSettings
-from ..nodes.script import EXITS, NODES, REVOCATION_VERBS
+from ..nodes.script import EXITS, NODES, REVOCATION_VERBS, SHARING_VERBS
 from ..peers.faults.byzantine import LIES
 from ..peers.faults.planned import EVENT_FAULTS, PlannedEvent
 from ..peers.faults.swarm import DRAWS
@@ -74,6 +74,7 @@ OCCURRENCES: Final = (
     *YEAR_SITUATIONS,
     *(name for name in (*FAULTS, *EXITS, *OTHER_FAULTS) if name not in SITUATIONS),
     *REVOCATION_VERBS,
+    *SHARING_VERBS,
     *(name for name in EVENT_FAULTS if name not in SITUATIONS),
 )
 """The names that `occurs` accepts."""

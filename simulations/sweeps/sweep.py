@@ -23,6 +23,7 @@ from ..engine.runs.provenance import build, origin
 from ..engine.runs.rows import drop_torn_line
 from ..engine.runs.statistics import percentile
 from ..nodes.features import LONG_SWEEP_RUN_COUNT, missing_pairs
+from ..nodes.script import SHARING_VERBS
 from ..peers.invariants.guarantees import PROMISES
 from .by_setting import SettingSummary
 from .capacity import require_room
@@ -193,13 +194,15 @@ class Summary:
         """What the sweep should have reached and did not.
 
         These are the entries of the scenario's `exercises` and `occurs` that no run reached. A long
-        sweep also lists the required pairs of features that never occurred together.
+        sweep also lists the required pairs of features and the steps of sharing that never ran.
         """
         missed = [promise for promise in scenario.exercises if not self.checked[promise]]
+        wanted = list(scenario.occurs)
         if self.row_count >= LONG_SWEEP_RUN_COUNT and scenario.clients.has_every_feature:
             missed += missing_pairs(self.sometimes)
+            wanted += [verb for verb in SHARING_VERBS if verb not in scenario.occurs]
         seen = {**self.faults, **self.sometimes}
-        return missed + [situation for situation in scenario.occurs if not seen.get(situation)]
+        return missed + [situation for situation in wanted if not seen.get(situation)]
 
     def to_plain(self) -> dict[str, Any]:
         """For JSON."""

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from dataclasses import asdict
 from typing import Any, Final
 
-from ..nodes.features import FEATURES, STEP_COUNT_MAX
+from ..nodes.features import OPTIONAL_FEATURES, STEP_COUNT_MAX
 from ..peers.faults.byzantine import ASKED_FOR, LIES
 from ..peers.faults.planned import EVENT_FAULTS, PlannedEvent
 from ..peers.faults.swarm import DRAWS
@@ -173,8 +173,7 @@ COMMENTS: Final[dict[str, str]] = {
     "coordinated namespace.",
     "clients.revocations": "If true, length is the number of restores, moves, expulsions and "
     "changes of the root after which a revoked identity could return.",
-    "clients.without": "Features that no seed draws. Any of: "
-    f"{_listed(name for name in FEATURES if name != 'reach')}.",
+    "clients.without": f"Features that no seed draws. Any of: {_listed(OPTIONAL_FEATURES)}.",
 }
 """By key, table or `table.key`."""
 

@@ -43,7 +43,7 @@ from ..nodes.floods.generator import draw_flood_script
 from ..nodes.generator import draw_script
 from ..nodes.link_faults import draw_link_script
 from ..nodes.revocations.script import draw_revocation_script
-from ..nodes.script import Step, parse_script
+from ..nodes.script import Step, is_sharing, parse_script
 from ..peers.faults import catalogue as fault_data
 from ..peers.faults.byzantine import ASKED_FOR, LIES, wrap
 from ..peers.faults.catalogue import Absent, Fault, start_again
@@ -702,6 +702,7 @@ def _run_whole_nodes(case: Case, on_progress: Progress) -> Outcome:
     from ..nodes.floods.runner import run_floods
     from ..nodes.revocations.runner import run_revocations
     from ..nodes.runner import run_script  # late, because it loads the API and the indexes
+    from ..nodes.sharing.runner import run_sharing
     from ..nodes.slow_links import run_links
 
     began = time.process_time()
@@ -717,6 +718,8 @@ def _run_whole_nodes(case: Case, on_progress: Progress) -> Outcome:
         report = run_floods(case.seed, script)
     elif case.scenario.clients.slow_links:
         report = run_links(case.seed, script)
+    elif is_sharing(case.script):
+        report = run_sharing(case.seed, script)
     else:
         report = run_script(case.seed, script, is_unattended=is_unattended)
     return Outcome(

@@ -1,7 +1,9 @@
 """The whole-node check: its scripts, its model, planted defects, and faults that it has found."""
 
 import json
+from collections import Counter
 from dataclasses import replace
+from itertools import chain
 
 import pytest
 from click.testing import CliRunner
@@ -11,6 +13,7 @@ from hive.errors import ConfigError
 from hive.memory.life_cycle import Life
 from hive.memory.reissue import reissue_draft
 from hive.protocol.state.confirmed_clock import ConfirmedClock
+from simulations.nodes import rare_pairs
 from simulations.nodes.features import (
     CANNOT_MEET,
     FEATURES,
@@ -34,7 +37,7 @@ def scripted(text):
 
 
 def test_drawn_scripts_use_every_verb_and_survive_a_case_file():
-    cases = [case_of(SCENARIO, seed) for seed in range(60)]
+    cases = [case_of(SCENARIO, seed) for seed in range(120)]
     others = {*EXITS, *REVOCATION_VERBS, "line", "bulk", "capture", "share"}
     others |= {"project-store", "project-share", "project-stop"}
     others |= {"limit-volume", "limit-index", "flood", "forget-flood"}
@@ -65,6 +68,7 @@ def test_a_setting_that_whole_nodes_cannot_honour_is_refused(setting):
         ["1 nobody read"],
         ["1 acme-1 fly"],
         ["1 acme-1 leave"],
+        ["1 acme-1 host-store", "2 acme-1 rotate"],
         ["1 acme-1 forget"],
         ["1 acme-1 forget of=-1"],
         ["1 acme-1 remember in=elsewhere"],
@@ -94,6 +98,19 @@ def test_a_long_sweep_must_meet_every_possible_pair_of_the_outbox_and_coordinati
     for row_count, missed in ((8, []), (LONG_SWEEP_RUN_COUNT, ["ttl + outbox"])):
         summary = Summary(row_count=row_count, sometimes=met)
         assert [each for each in summary.unexercised(SCENARIO) if " + " in each] == missed
+        assert ("new-disk" in summary.unexercised(SCENARIO)) == bool(missed)
+
+
+def test_in_a_long_sweep_each_rare_verb_follows_a_queued_put_that_becomes_coordinated():
+    verbs = Counter()
+    for seed in range(LONG_SWEEP_RUN_COUNT):
+        steps = case_of(SCENARIO, seed).script
+        script = " ".join(step.verb for step in steps if step.verb != "move-org")
+        before, _, after = script.partition("offline put settle coordinate")
+        if "coordinate" not in before:
+            verbs.update(set(after.split()))
+    lines = (*rare_pairs.CALLS, *rare_pairs.ERASURES, *chain(*rare_pairs.FAULTS))
+    assert [line for line in lines if verbs[line.split()[0]] < 3] == []
 
 
 def write(number, kind="version", **fields):

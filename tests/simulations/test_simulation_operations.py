@@ -6,6 +6,7 @@ from hive.api.registry import TOPICS, operations
 from simulations.nodes.operations import LEFT_OUT, TOPICS_WITHOUT_MEMORIES
 from simulations.nodes.runner import run_script
 from simulations.nodes.script import parse_script
+from simulations.nodes.sharing.runner import run_sharing
 
 pytestmark = pytest.mark.integration
 
@@ -41,14 +42,28 @@ SCRIPT = """
     acme-2 restore
     acme-2 drop
     acme-1 move-org"""
+SHARING_SCRIPT = """
+    bell-1 host-import project=shop
+    bell-1 host-import project=shop
+    acme-1 project-offer project=shop to=bell
+    bell-1 project-accept project=shop
+    bell-1 project-undo project=shop
+    bell-1 project-off project=shop
+    bell-1 host-capture project=shop
+    cora-1 person-leaves
+    bell-1 person-expelled"""
+
+
+def operations_of(run, script):
+    lines = [f"{number} {line}" for number, line in enumerate(script.strip().splitlines(), 1)]
+    report = run(0, parse_script(lines))
+    assert report.violations == []
+    return report.operations
 
 
 @pytest.fixture(scope="module")
 def called():
-    lines = [f"{number} {line}" for number, line in enumerate(SCRIPT.strip().splitlines(), 1)]
-    report = run_script(0, parse_script(lines))
-    assert report.violations == []
-    return report.operations
+    return operations_of(run_script, SCRIPT) | operations_of(run_sharing, SHARING_SCRIPT)
 
 
 def is_left_out(operation):

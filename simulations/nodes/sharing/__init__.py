@@ -1,0 +1,1 @@
+"""The scripts of `life-cycle` in which three people share projects."""

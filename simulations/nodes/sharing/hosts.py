@@ -1,0 +1,108 @@
+"""Calls a node as an installed host does, and as the commands in a repository do."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import trio
+
+from hive.client.client import Client
+from hive.importers.files import read_all
+from hive.importers.marks import Marks, marks_file
+from hive.importers.unchanged import unchanged_files
+from hive.importers.writing import Importer
+from hive.node.hosts.repositories import digest_of
+
+from ..properties import WorldLink
+from ..reads import PAGE_COUNT
+from ..script import agent_name
+from ..session import Session
+from ..world import World
+from .model import PERSONAL
+
+SETTINGS: Final = "outbox = true\n"
+"""As in a home that `hive mcp install` has made."""
+
+
+def _agent_of(world: World, node: str) -> str:
+    return agent_name("host", world.node(node).own.name)
+
+
+async def install_host(world: World, node: str) -> None:
+    """The settings apply from the node's next start."""
+    grants = (await world.call(node, "capabilities", agent=""))["grants"]
+    await world.call(node, "agent_issue", name=_agent_of(world, node), capabilities=grants)
+    file = world.machines[node].home.config_file
+    file.write_text(SETTINGS + file.read_text())
+
+
+class Host:
+    """A host on a running machine, in a clone of `project` or outside any repository."""
+
+    def __init__(self, session: Session, node: str, project: str) -> None:
+        self.node = node
+        self.project = project
+        self.agent = _agent_of(session.world, node)
+        self._session = session
+        self._repository = {
+            "name": project,
+            "folder": project,
+            "path": digest_of(f"{node}/{project}"),
+            "origin": digest_of(project),
+        }
+
+    async def call(self, operation: str, **arguments: Any) -> dict[str, Any]:
+        return await self._session.call(self.node, operation, agent=self.agent, **arguments)
+
+    async def command(self, operation: str, **arguments: Any) -> dict[str, Any]:
+        """Calls an operation on the repository, as the operator."""
+        arguments["repository"] = self._repository
+        return await self._session.call(self.node, operation, **arguments)
+
+    async def find_project(self) -> dict[str, Any]:
+        repository = None if self.project == PERSONAL else self._repository
+        return await self.call("project", repository=repository)
+
+    async def namespace(self) -> str:
+        """Where it writes now."""
+        return str((await self.find_project())["namespace"])
+
+    async def read(self, operation: str) -> list[dict[str, Any]]:
+        """The memories that `list`, `recall` or `context` shows, without captured messages.
+
+        The read is repeated if a delta arrived during it, because it may then mix two states.
+        """
+        store = self._session.world.node(self.node).store
+        while True:
+            last_row = store.last_row()
+            rows = await self._read_once(operation)
+            if store.last_row() == last_row:
+                return rows
+
+    async def _read_once(self, operation: str) -> list[dict[str, Any]]:
+        project = await self.find_project()
+        scope = {"prefix": project["personal"], "project": project["name"]}
+        if operation == "recall":
+            result = await self.call(operation, text="note", fold=False, count=PAGE_COUNT, **scope)
+        else:
+            result = await self.call(operation, count=500, **scope)
+        rows = result["hits" if operation == "recall" else "memories"]
+        return [row for row in rows if row["kind"] != "message"]
+
+    async def import_notes(self, paragraphs: list[str]) -> None:
+        """`hive import` of the clone's file of notes, which now has these paragraphs."""
+        home = self._session.world.machines[self.node].home.path
+        file = home.with_name(f"{self.node}-{self.project}.md")
+        file.write_text("\n\n".join(paragraphs))
+        names = {file: file.name}
+        client = Client(WorldLink(self._session, self.node))
+        place: dict[str, Any] = {"namespace": await self.namespace(), "agent": self.agent}
+
+        def run() -> None:
+            with Marks(marks_file(home)) as marks:
+                if not unchanged_files(client, marks, names, None, **place):
+                    importer = Importer(client, marks, read_all(names)[0], **place)
+                    importer.run()
+                    marks.record_outcomes(importer.outcomes())
+
+        await trio.to_thread.run_sync(run)

@@ -1,0 +1,195 @@
+"""What happens to people's machines and memberships, and the recovery from it.
+
+The methods that take a step return whether it ran.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from hive.node.concurrency.waiting import until
+
+from .. import homes
+from ..operators import enrol_node
+from ..script import BACKED_UP, FOUNDER, Step
+from ..session import Session
+from ..settling import SWEEP_S
+from ..world import NotSettled
+from .hosts import install_host
+from .model import SharingModel
+
+POLL_S: Final = 0.1
+WAIT_S_MAX: Final = 120
+
+
+async def _wait_until(condition: Callable[[], bool], what: str) -> None:
+    if not await until(condition, POLL_S, WAIT_S_MAX):
+        raise NotSettled(f"waited {WAIT_S_MAX} s until {what}")
+
+
+class Machines:
+    def __init__(self, session: Session, model: SharingModel) -> None:
+        self._session = session
+        self._world = session.world
+        self._model = model
+        self._former_identities: dict[str, str] = {}
+        """By restored or replaced machine, the identity that is still to be retired."""
+
+    def is_recovering(self, node: str) -> bool:
+        return node in self._former_identities
+
+    async def converge(self) -> None:
+        """Waits until the members have sent their outboxes and have equal replicas."""
+        world = self._world
+        await world.settle(full_mesh_wait_s=0)
+        for _ in range(WAIT_S_MAX):
+            if not any(self._session.observer.holdings(node).queued for node in world.members):
+                break
+            await world.advance(0.5)
+            await world.settle(full_mesh_wait_s=0)
+        for node in world.members:
+            if world.node(node).outbox.entries:
+                entries = (await self._session.call(node, "outbox_list"))["entries"]
+                unsent = [(entry["id"], entry["state"], entry["reason"]) for entry in entries]
+                self._session.expect("P9", node, "writes that are never sent", unsent, [])
+        if not self._former_identities:
+            self._model.replicate()
+
+    async def settle(self) -> None:
+        """Ends all faults, and does what `hive doctor` advises after a restore."""
+        if self._session.is_calm:
+            return
+        world = self._world
+        world.heal()
+        for node in world.names:
+            await world.restart(node)
+        for node, identity in sorted(self._former_identities.items()):
+            await self._retire(node, identity)
+        self._former_identities.clear()
+        await self.converge()
+        await world.advance(SWEEP_S)
+        await self.converge()
+        self._session.is_calm = True
+
+    async def _retire(self, node: str, identity: str) -> None:
+        world = self._world
+        call = self._session.call
+        if node == FOUNDER:  # it was the only voter
+            draft = await call(node, "governance_draft", action="reset")
+            await call(node, "governance_apply", charter=draft["charter"])
+        await self.converge()
+        if not world.node(world.issuer_of(node)).trust.named(identity, world.now_ms):
+            return  # it enrolled after the backup, and no partner has returned its record
+        retire = partial(
+            call, world.issuer_of(node), "revoke", name=identity, reason="retired", wait_s=1
+        )
+        is_issuer = node == world.issuer_of(node)  # it always keeps itself
+        await retire(keep=[] if is_issuer else (await retire(dry_run=True))["copies"])
+
+    async def run_erasure_passes(self) -> None:
+        for node in self._world.running:
+            await self._session.call(node, "compact")
+
+    async def approve_request(self, name: str, fingerprint: str) -> None:
+        for _ in range(WAIT_S_MAX):
+            if fingerprint in str(await self._session.call(FOUNDER, "org_requests")):
+                break
+            await self._world.advance(0.5)
+        await self._session.call(FOUNDER, "org_approve", name=name, fingerprint=fingerprint)
+
+    async def await_ownership(self, person: str, namespace: str) -> None:
+        org = self._world.node(f"{person}-1").own.org
+        nodes = [self._world.node(name) for name in self._world.members]
+        await _wait_until(
+            lambda: all(org in node.access.holders.owners(namespace) for node in nodes),
+            f"{person} owns {namespace}",
+        )
+
+    async def interrupt(self, step: Step) -> bool:
+        """A crashed machine starts again for its next step. An offline one queues shared writes."""
+        self._note_fault(step)
+        if step.verb != "crash":
+            self._world.partition(step.node)
+        if step.verb != "partition":
+            await self._world.crash(step.node)
+        return True
+
+    def _note_fault(self, step: Step) -> None:
+        self._session.is_calm = False
+        self._session.note_fault(step.verb)
+
+    async def back_up(self, step: Step) -> bool:
+        await homes.back_up(self._world.machines[step.node])
+        replica = self._model.replicas[step.node]
+        replica.backup = dict(replica.memories)
+        return True
+
+    async def restore(self, step: Step) -> bool:
+        """Restores in place, or onto a new disk. A first machine stays behind its partition."""
+        world = self._world
+        replica = self._model.replicas[step.node]
+        if replica.backup is None or step.org in self._model.former_members:
+            return False
+        await self._end_identity(step)
+        is_in_place = step.verb == "restore-backup"
+        restore = homes.restore_in_place if is_in_place else homes.lose_disk
+        await restore(world.machines[step.node])
+        await world.restart(step.node)
+        self._model.restore(replica, keeps_forgets=is_in_place)
+        return True
+
+    async def replace(self, step: Step) -> bool:
+        """The second machine is lost, and a new one joins. `cut` disconnects it at once."""
+        world = self._world
+        if step.node != BACKED_UP:
+            return False
+        await self._end_identity(step)
+        machine = world.machines[step.node]
+        shutil.rmtree(machine.home.path)
+        with machine.command():
+            await enrol_node(world.machines[FOUNDER], machine, f"{step.org}-n{step.number}")
+        if "cut" in step.options:
+            world.partition(step.node)
+        await install_host(world, step.node)
+        await world.stop(step.node)
+        await world.restart(step.node)
+        replica = self._model.replicas[step.node]
+        replica.backup = None
+        self._model.restore(replica, keeps_forgets=False)
+        return True
+
+    async def _end_identity(self, step: Step) -> None:
+        """Kills the node. No machine could obey a decision that is lost with it, so none is."""
+        world = self._world
+        if self._former_identities or self._model.has_unsent_decisions(step.org):
+            await self.settle()
+        if not self._session.is_calm:
+            self._model.lose_unsent(step.org)
+        self._note_fault(step)
+        self._former_identities[step.node] = world.node(step.node).own.inception.hex()
+        await world.crash(step.node)
+        if (issuer := world.issuer_of(step.node)) != step.node:
+            await world.restart(issuer)
+            world.put_beside(step.node, issuer)
+
+    async def end_membership(self, step: Step) -> bool:
+        """The machine's person leaves, or the founder expels them."""
+        world = self._world
+        if step.org in (world.org_of(FOUNDER), *self._model.former_members):
+            return False
+        await self.settle()
+        if step.verb == "person-leaves":
+            await self.run_erasure_passes()
+            await self._session.call(step.node, "org_leave")
+        else:
+            await self._session.call(FOUNDER, "org_expel", name=step.org, wait_s=1)
+            await world.stop(step.node)  # a running node takes much longer to find out
+            await world.restart(step.node)
+        departure = world.node(step.node).identity.departure
+        await _wait_until(lambda: departure.is_erased, f"{step.node} has erased the others' data")
+        self._session.note_fault(step.verb)
+        self._model.end_membership(step.org)
+        return True

@@ -1,0 +1,103 @@
+"""The forms of `hive mcp share` and `hive mcp off`. Each step returns whether it ran."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from hive.memory.namespaces import COMMONS
+
+from ..script import Step
+from ..session import Session
+from .hosts import Host
+from .machines import Machines
+from .model import PRIVATE, SharingModel
+
+
+class ProjectSteps:
+    def __init__(self, session: Session, model: SharingModel, machines: Machines) -> None:
+        self._session = session
+        self._model = model
+        self._machines = machines
+        self._offers: dict[tuple[str, str], str] = {}
+        """By invitee and project, the namespace of the latest offer."""
+
+    async def offer(self, step: Step, host: Host) -> bool:
+        """`hive mcp share NAME`, and the founder's approval."""
+        invitee = step.options["to"]
+        is_issuer = step.node == self._session.world.issuer_of(step.node)
+        if invitee == step.org or {invitee, step.org} & self._model.former_members or not is_issuer:
+            return False
+        await self._machines.settle()
+        plan = await host.command("project_invite", name=invitee, dry_run=True)
+        namespace = plan["namespace"]
+        await self._consent(host, plan)
+        invite = await host.command("project_invite", name=invitee)
+        if fingerprint := invite.get("fingerprint"):
+            await self._machines.approve_request(invitee, fingerprint)
+        self._model.audiences[namespace] |= {step.org, invitee}
+        self._offers[invitee, host.project] = namespace
+        await self._machines.await_ownership(invitee, namespace)
+        return True
+
+    async def accept(self, step: Step, host: Host) -> bool:
+        """`hive mcp share INVITE`."""
+        namespace = self._offers.get((step.org, host.project))
+        return namespace is not None and await self._bind(step, host, namespace)
+
+    async def publish(self, step: Step, host: Host) -> bool:
+        """`hive mcp share --namespace commons/PROJECT`."""
+        namespace = f"{COMMONS}/{host.project}"
+        self._model.audiences[namespace] = set(
+            map(self._session.world.org_of, self._model.replicas)
+        )
+        return await self._bind(step, host, namespace)
+
+    async def resume(self, step: Step, host: Host) -> bool:
+        """Shares in the last namespace again, after a stop, a restore or on a new machine."""
+        shared = [name for name in self._model.decisions[step.org, host.project] if name != PRIVATE]
+        return bool(shared) and await self._bind(step, host, shared[-1])
+
+    async def _bind(self, step: Step, host: Host, namespace: str) -> bool:
+        model = self._model
+        first, *others = model.machines_of(step.org)
+        replica = model.replicas[step.node]
+        is_foreign = namespace.partition("/")[0] not in (step.org, COMMONS)
+        if step.org in model.former_members or (is_foreign and replica is not first):
+            return False
+        needs_peers = self._machines.is_recovering(step.node) or (is_foreign and others)
+        if needs_peers or model.has_unsent_decisions(step.org):
+            await self._machines.settle()
+        plan = await host.command("project_bind", namespace=namespace, dry_run=True)
+        await self._consent(host, plan)
+        await host.command("project_bind", namespace=namespace)
+        await host.command("project_copied")
+        for other in others if is_foreign else ():
+            other.without_rights.add(host.project)
+        return True
+
+    async def _consent(self, host: Host, plan: dict[str, Any]) -> None:
+        """The person agrees to a dry run's plan. A first one must count all that will move."""
+        namespace = plan["namespace"]
+        is_in_place = namespace == (await host.command("project_status"))["namespace"]
+        replica = self._model.replicas[host.node]
+        if namespace not in self._model.decisions[replica.person, host.project]:
+            own = (row for row in await host.read("list") if not row["foreign"])
+            moving = [row for row in own if row["namespace"] not in (namespace, replica.person)]
+            announced = sum(plan["preview"]["relocated"].values())
+            self._session.expect("P15", host.node, "memories in a preview", announced, len(moving))
+        self._model.share(replica, host.project, namespace, with_history=is_in_place)
+
+    async def undo(self, step: Step, host: Host) -> bool:
+        """`hive mcp share --undo`."""
+        if self._model.has_unsent_decisions(step.org):
+            await self._machines.settle()
+        await host.command("project_unshare")
+        self._model.decide(self._model.replicas[step.node], host.project, PRIVATE)
+        return True
+
+    async def switch(self, step: Step, host: Host) -> bool:
+        """`hive mcp off`, and its `--undo`."""
+        is_off = step.verb == "project-off"
+        await host.command("project_switch", is_off=is_off)
+        self._model.replicas[step.node].is_off[host.project] = is_off
+        return True

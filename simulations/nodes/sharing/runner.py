@@ -1,0 +1,170 @@
+"""Runs a script in which people share projects, until a check fails.
+
+While there is no fault, the nodes converge after each step. During a fault a step may be refused as
+unavailable. The faults then end and the person repeats it, which must succeed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable
+
+from hive.errors import Refused
+
+from .. import homes
+from ..clients import UNAVAILABLE
+from ..moves import check_inventory
+from ..runner import STEP_S, run_checked
+from ..script import CHOICES, NODES, Step
+from ..session import Report, Session
+from ..settling import SWEEP_S
+from ..world import World
+from .checks import Checks
+from .hosts import Host, install_host
+from .machines import Machines
+from .memory_steps import MemorySteps
+from .model import SharingModel
+from .project_steps import ProjectSteps
+
+
+def run_sharing(seed: int, script: Iterable[Step]) -> Report:
+    return run_checked(seed, lambda session: _Runner(session).run(script), _set_up)
+
+
+async def _set_up(world: World) -> None:
+    for node in NODES:
+        await install_host(world, node)
+
+
+class _Runner:
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        self._world = session.world
+        self._model = SharingModel({node: World.org_of(node) for node in NODES}, CHOICES["project"])
+        self._checks = Checks(session, self._model)
+        self._machines = Machines(session, self._model)
+        self._memories = MemorySteps(session, self._model, self._checks, self._machines)
+        projects = ProjectSteps(session, self._model, self._machines)
+        self._host_steps: dict[str, Callable[[Step, Host], Awaitable[bool]]] = {
+            "host-store": self._memories.store,
+            "host-update": self._memories.update,
+            "host-dispute": self._memories.dispute,
+            "host-forget": self._memories.forget,
+            "host-import": self._memories.import_notes,
+            "host-capture": self._memories.capture,
+            "erase-subject": self._memories.erase_subject,
+            "project-offer": projects.offer,
+            "project-accept": projects.accept,
+            "project-publish": projects.publish,
+            "project-resume": projects.resume,
+            "project-undo": projects.undo,
+            "project-off": projects.switch,
+            "project-on": projects.switch,
+        }
+
+    async def run(self, script: Iterable[Step]) -> None:
+        counts = self._session.report.counts
+        for step in script:
+            counts["steps"] += 1
+            await self._world.restart(step.node)
+            if not await self._step(step):
+                counts["steps skipped"] += 1
+                continue
+            counts["steps done"] += 1
+            if self._session.is_calm:
+                await self._machines.converge()
+            else:
+                await self._world.advance(STEP_S)
+            if step.node in self._world.running:
+                for host in self._checks.hosts_on(step.node):
+                    await self._checks.check_read(host)
+                    await self._checks.check_destination(host)
+        await self._conclude()
+
+    async def _step(self, step: Step) -> bool:
+        """Returns whether it ran."""
+        match step.verb:
+            case "settle":
+                await self._check_settled()
+            case "wait":
+                await self._world.advance(int(step.options["seconds"]))
+            case "read":
+                await self._check_all_reads(step.node)
+            case "crash" | "partition" | "offline":
+                return await self._machines.interrupt(step)
+            case "backup":
+                return await self._machines.back_up(step)
+            case "restore-backup" | "new-disk":
+                return await self._machines.restore(step)
+            case "new-machine":
+                return await self._machines.replace(step)
+            case "person-leaves" | "person-expelled":
+                return await self._machines.end_membership(step)
+            case _:
+                return await self._host_step(step)
+        return True
+
+    async def _host_step(self, step: Step) -> bool:
+        project = self._memories.project_of(step)
+        if project is None or project in self._model.replicas[step.node].without_rights:
+            return False
+        counts = self._session.report.counts
+        host = Host(self._session, step.node, project)
+        try:
+            has_run = await self._host_steps[step.verb](step, host)
+        except Refused as error:
+            if self._session.is_calm or error.reason not in UNAVAILABLE:
+                raise
+            counts["steps repeated"] += 1
+            await self._machines.settle()
+            has_run = await self._host_steps[step.verb](step, host)
+        counts[step.verb] += has_run
+        return has_run
+
+    async def _check_all_reads(self, node: str) -> None:
+        for host in self._checks.hosts_on(node):
+            for operation in ("list", "recall", "context"):
+                await self._checks.check_read(host, operation)
+            await self._checks.check_ids(host)
+
+    async def _check_settled(self) -> None:
+        await self._machines.settle()
+        for node in NODES:
+            self._checks.check_disclosure(node)
+            for host in self._checks.hosts_on(node):
+                await self._checks.check_destination(host)
+                await self._checks.check_read(host)
+                await self._checks.check_partners_memories(host)
+
+    async def _conclude(self) -> None:
+        await self._check_settled()
+        settled_ms = self._world.now_ms
+        await self._world.advance(SWEEP_S)
+        for node in NODES:
+            self._checks.check_disclosure(node)
+        await self._machines.run_erasure_passes()
+        for node in NODES:
+            self._checks.check_erasure(node, settled_ms)
+            check_inventory(self._session, node)
+            await self._check_all_reads(node)
+        for node, replica in self._model.replicas.items():
+            if replica.person not in self._model.former_members and not replica.without_rights:
+                await self._check_certificates(node)
+        for person in sorted(self._model.former_members):
+            await self._become_independent(f"{person}-1")
+
+    async def _check_certificates(self, node: str) -> None:
+        replica = self._model.replicas[node]
+        for memory, known in replica.memories.items():
+            for id in replica.ids_of(memory) if known.is_forgotten else ():
+                await self._checks.check_certificate(node, memory, id)
+
+    async def _become_independent(self, node: str) -> None:
+        """After `hive init --move`, the same hosts read the same memories."""
+        for other in NODES:
+            await self._world.stop(other)
+        machine = self._world.machines[node]
+        machine.home.watchers.clear()
+        await homes.found_and_move(machine)
+        await self._world.advance(SWEEP_S)
+        for host in self._checks.hosts_on(node):
+            await self._checks.check_read(host)

@@ -1,0 +1,117 @@
+"""The sharing scripts of `life-cycle`: their model, planted defects, and faults that they found."""
+
+import pytest
+
+from simulations.nodes.script import is_sharing, parse_script
+from simulations.nodes.sharing.model import PRIVATE, Memory, SharingModel
+from simulations.nodes.sharing.runner import run_sharing
+from simulations.sweeps.scenario import load, with_settings
+from simulations.sweeps.trial import case_of
+
+
+def run(script):
+    lines = [f"{number} {line}" for number, line in enumerate(script.strip().splitlines(), 1)]
+    return run_sharing(0, parse_script(lines))
+
+
+def test_sharing_can_be_left_out():
+    scenario = load("life-cycle")
+    assert any(is_sharing(case_of(scenario, seed).script) for seed in range(20))
+    scenario = with_settings(scenario, {"clients.without": '["sharing"]'})
+    assert not any(is_sharing(case_of(scenario, seed).script) for seed in range(20))
+
+
+@pytest.fixture
+def model():
+    return SharingModel({"laptop": "ann", "desktop": "ann"}, ["shop"])
+
+
+@pytest.fixture
+def memory():
+    return Memory(person="ann", project="shop", subject="nobody")
+
+
+def test_in_the_model_a_partner_may_hold_only_the_values_from_a_start_to_a_stop(model, memory):
+    laptop, desktop = model.replicas.values()
+    model.audiences["bob/shop"] = {"ann", "bob"}
+    model.write(laptop, memory, "replaced")
+    model.write(laptop, memory, "current")
+    model.share(laptop, "shop", "bob/shop", with_history=False)
+    model.decide(laptop, "shop", PRIVATE)
+    model.write(laptop, memory, "stopped")
+    model.write(desktop, memory, "unaware")
+    model.replicate()
+    model.write(desktop, memory, "aware")
+    assert [text for text in memory.values if model.may_hold("bob", text)] == ["current", "unaware"]
+
+
+@pytest.mark.parametrize(("keeps_forgets", "possible"), [(True, []), (False, ["saved", "later"])])
+def test_in_the_model_only_a_lost_disk_loses_a_forget(model, memory, keeps_forgets, possible):
+    laptop = model.replicas["laptop"]
+    model.write(laptop, memory, "replaced")
+    model.write(laptop, memory, "saved")
+    laptop.backup = dict(laptop.memories)
+    model.write(laptop, memory, "later")
+    model.forget(laptop, memory)
+    model.restore(laptop, keeps_forgets=keeps_forgets)
+    assert laptop.possible_values(memory) == possible
+
+
+SHARED = """
+    bell-1 host-store project=shop
+    acme-1 project-offer project=shop to=bell
+    bell-1 project-accept project=shop"""
+STOPPED_AND_RESTORED = f"""{SHARED}
+    bell-1 backup
+    bell-1 project-undo project=shop
+    bell-1 partition
+    bell-1 new-disk
+    bell-1 host-store project=shop"""
+MUTANTS = {
+    "newest value once in list": (
+        "hive.node.relocation.relocator.Relocator.hidden_in",
+        lambda *_, **__: frozenset(),
+        SHARED,
+    ),
+    "where a project is shared": (
+        "hive.node.hosts.bindings._doubt",
+        lambda *_: "",
+        STOPPED_AND_RESTORED,
+    ),
+    "captured messages": (
+        "hive.node.hosts.project_table.Entry.was_off",
+        lambda *_: True,
+        "bell-1 host-capture project=shop",
+    ),
+}
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("check", MUTANTS)
+def test_a_defect_in_sharing_fails_the_check(monkeypatch, check):
+    target, mutant, script = MUTANTS[check]
+    monkeypatch.setattr(target, mutant)
+    (found,) = run(script).violations
+    assert found.text.startswith(f"{check}: ")
+
+
+FOUND = {
+    "a shared memory is forgotten by its first id": f"""{SHARED}
+        bell-1 host-forget of=1 id=first proof=yes""",
+    "a backup is restored before a partner has the shared memories": """
+        bell-1 host-store project=shop
+        bell-1 backup
+        acme-1 project-offer project=shop to=bell
+        bell-1 partition
+        bell-1 project-accept project=shop
+        bell-1 restore-backup""",
+    "a stop is lost with the disk": STOPPED_AND_RESTORED,
+}
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("name", FOUND)
+def test_hosts_agree_with_the_model_when(name):
+    report = run(FOUND[name])
+    assert report.violations == []
+    assert "steps skipped" not in report.counts
