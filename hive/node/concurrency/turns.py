@@ -104,6 +104,8 @@ class _Lane:
         self.shortest_s = math.inf
         """The shortest of its recent calls, which no other call has slowed down."""
         self.newest_first_until = -math.inf
+        self.saturated_until = -math.inf
+        """Its calls have lately queued behind each other, so no lane rests for it."""
         self.reader: _Lane | None = None
         """The other agent's lane for which it rests, until `reader_until`."""
         self.reader_until = -math.inf
@@ -184,7 +186,9 @@ class CallQueue:
         """Waits for a turn in the lane `key`, which this task must `end`. Raises `Overloaded`."""
         lane = self._lanes.pop(key) or _Lane(key)  # the least recently used is evicted
         self._lanes.put(key, lane)
-        if not lane.queued:
+        if lane.queued:
+            lane.saturated_until = trio.current_time() + READER_S
+        else:
             lane.used_s = max(lane.used_s, self._virtual_s)
             if key.kind == "read" and (self._running or self._backlogged):
                 self._note_reader(lane)
@@ -252,7 +256,10 @@ class CallQueue:
                 lane.reader_until = trio.current_time() + READER_S
 
     def _rest(self, lane: _Lane, cost_s: float) -> None:
-        if lane.reader and (now := trio.current_time()) < lane.reader_until:
+        if (
+            lane.reader
+            and lane.reader.saturated_until <= (now := trio.current_time()) < lane.reader_until
+        ):
             excess_s = cost_s - max(SHORT_S, SHORT_MULTIPLE * lane.reader.shortest_s)
             lane.rests_until = max(lane.rests_until, now + REST_MULTIPLE * excess_s)
 

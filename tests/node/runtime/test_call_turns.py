@@ -78,6 +78,18 @@ async def test_clients_that_give_up_instead_of_being_refused_lose_only_the_exces
 
 
 @virtual
+async def test_agents_that_overload_the_node_with_uneven_calls_leave_it_no_idle_time():
+    service = Service()
+    busy_count = 0
+    async with trio.open_nursery() as nursery:
+        for number in range(300):
+            nursery.start_soon(service.call, number % 2, 0.2 if number % 3 else 0.005, HTTP)
+            await trio.sleep(0.067)
+            busy_count += service.cpu.locked()
+    assert busy_count >= 290
+
+
+@virtual
 async def test_a_single_burst_is_served_in_full():
     service = Service()
     async with trio.open_nursery() as nursery:
