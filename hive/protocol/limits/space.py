@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import Final, NamedTuple
 
 from hive.lazy_dataclass import dataclass
 
+_NO_LIMIT: Final = 2**63 - 1
 INDEX_BYTES_PER_BYTE: Final = 6
 """The estimated index memory for each stored byte that is not indexed yet. Prose needs under 2,
 and a text of single letters about 5."""
@@ -33,11 +33,11 @@ class IndexUsage(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Space:
-    disk_capacity_bytes: int = sys.maxsize
+    disk_capacity_bytes: int = _NO_LIMIT
     """The largest store for which the volume also has room for the indexes and an erasure pass."""
     index: IndexUsage | None = None
     """None if the node does not maintain an embedded index."""
-    graph_row: int = sys.maxsize
+    graph_row: int = _NO_LIMIT
     """The measured files of the graph have every row up to this one."""
 
 
