@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Annotated
 
 from hive.errors import MalformedFrame
@@ -9,6 +10,7 @@ from hive.federation.invites import ORG, PROJECT, OrgInvite, read_token, write_t
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import is_namespace
 from hive.trust.capability import NAME_BYTES_MAX, NAMESPACE_BYTES_MAX
+from hive.trust.identity.invite import SECRET_BYTES
 from hive.wire.codec import Array, Octets, Text
 from hive.wire.ids import DIGEST_BYTES
 from hive.wire.schema import Record, record
@@ -32,7 +34,36 @@ class ProjectInvite(Record):
     founder: _Name
     """The person whose organisation is called `home`; may be empty."""
     org_invite: Annotated[str, Text(2**17)]
-    """Empty if the invitee is a member already."""
+    """For a member, it only carries addresses; release 0.6 left it empty."""
+
+    @property
+    def _inner(self) -> OrgInvite:
+        return OrgInvite.from_body_untrusted(read_token(self.org_invite, (ORG,))[1])
+
+    @property
+    def addresses(self) -> tuple[str, ...]:
+        """Those of the inviter's node."""
+        return self._inner.addresses if self.org_invite else ()
+
+    @property
+    def is_for_member(self) -> bool:
+        return not (self.org_invite and self._inner.not_after_ms)
+
+    def for_member(self, addresses: tuple[str, ...]) -> ProjectInvite:
+        """With an inner invite that was never valid. Release 0.6 would refuse a new field."""
+        inner = OrgInvite(
+            federation=self.federation,
+            addresses=addresses,
+            name=self.invitee,
+            namespaces=(),
+            shared=(self.namespace,),
+            regions=(),
+            assertions=(),
+            node_quota=1,
+            secret=bytes(SECRET_BYTES),
+            not_after_ms=0,
+        )
+        return replace(self, org_invite=write_token(ORG, inner.to_body()))
 
     def to_token(self) -> str:
         return write_token(PROJECT, self.to_body())
@@ -48,7 +79,7 @@ class ProjectInvite(Record):
         names = found.namespace, found.repository, found.invitee, *found.partners
         is_valid = all(map(is_namespace, (*names, found.founder or found.invitee)))
         if found.org_invite:
-            inner = OrgInvite.from_body_untrusted(read_token(found.org_invite, (ORG,))[1])
+            inner = found._inner
             terms = inner.federation, inner.name, inner.shared
             is_valid &= terms == (found.federation, found.invitee, (found.namespace,))
         if not (is_valid and found.partners):

@@ -42,6 +42,8 @@ class Project(NamedTuple):
     """A shared namespace that it reads, but does not write."""
     notice: str = ""
     """For the person: why sharing is paused, and how to go on."""
+    stall: str = ""
+    """For the person: that writes have waited for days or the origin has changed."""
 
     @classmethod
     def from_result(cls, result: Mapping[str, Any]) -> Project:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import Final, Protocol
 
 import trio
@@ -86,6 +87,8 @@ class Listener:
         self.datagrams: FallbackDatagrams | None = None
         self._maintenance_due = trio.Event()
         self._presented: RecordId | None = None
+        self.greeted_at_s = -math.inf
+        """When the node greeted its known peers at the start, if it has any."""
 
     async def serve(self, *, task_status: trio.TaskStatus[None]) -> None:
         """Opens both ports and carries the peer's traffic until cancelled.
@@ -123,6 +126,8 @@ class Listener:
                 nursery.start_soon(self._watch_address, links)
                 await self._bootstrap()
                 seeds = node.networking.peer_cache
+                if seeds.greeted:
+                    self.greeted_at_s = trio.current_time()
                 nursery.start_soon(seeds.follow_names, self._reached_addresses, self._greet)
                 nursery.start_soon(node.workloads.run, bool(node.settings.http))
                 task_status.started()
@@ -268,6 +273,11 @@ class Listener:
                     links.close_all()
             except (HiveError, OSError) as error:  # such as an unreadable key; the loop retries
                 node.log.write("error", "address_not_followed", reason=str(error))
+
+    async def greet_inviter(self, addresses: list[Address]) -> None:
+        """Greets a member's new addresses now, and again while they are unreached."""
+        self._node.networking.peer_cache.inviter = addresses
+        await self._bootstrap()
 
     async def _bootstrap(self, *, is_alone: bool = True) -> None:
         cache = self._node.networking.peer_cache

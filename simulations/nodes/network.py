@@ -126,7 +126,9 @@ class Host:
         self.network, self.ip = network, ip
         self.is_killed = False
         self.streams: dict[_StreamEnd, None] = {}
-        self.sockets = Sockets(partial(_Datagrams, self), partial(_Streams, self))
+        self.sockets = Sockets(
+            partial(_Datagrams, self), partial(_Streams, self), lambda: [("eth0", ip)]
+        )
 
     def kill(self) -> None:
         self.is_killed = True

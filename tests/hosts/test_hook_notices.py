@@ -1,6 +1,7 @@
 """The line with which the opening hook reports a problem of the project."""
 
 import json
+import subprocess
 
 from cli.mcp.briefing import HEADING, NOTICE_PREFIX
 from hive.node.hosts import bindings
@@ -22,3 +23,22 @@ def test_the_opening_hook_reports_a_pause_with_or_without_memories(project, monk
     project.remember("Use tabs")
     assert hook_lines(project)[:2] == [notice, HEADING]
     assert hook_lines(project, prompt="What is the capital of Peru?") == []
+
+
+def test_the_opening_hook_reports_a_changed_origin_until_it_is_dismissed(project, monkeypatch):
+    monkeypatch.chdir(project.folder)
+    project.remember("Use tabs")
+
+    def lines_with(owner):
+        url = f"git@example.org:{owner}/transferred"
+        subprocess.run(["git", "config", "remote.origin.url", url], check=True)
+        return hook_lines(project)
+
+    assert lines_with("acme")[0] == HEADING
+    (notice,) = lines_with("newco")
+    assert f"--namespace {project.namespace}`" in notice
+    assert "origin has changed" in project.type("mcp", "share").stdout
+    assert lines_with("acme")[0] == HEADING
+    assert lines_with("newco") == [notice]
+    project.ask("mcp", "share", "--undo")
+    assert hook_lines(project) == []

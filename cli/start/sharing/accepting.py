@@ -15,6 +15,7 @@ from hive.node.home import Home
 from ...common.flags import warn_ignored
 from ..join import _enrol, _NewNode
 from ..moving import MoveOptions, move_home
+from .contact import reconnect
 from .reachability import ensure_running, listen_address
 from .steps import Sharing, Status, people
 
@@ -30,7 +31,7 @@ def accept(
 ) -> None:
     """Joins the inviter's federation if necessary, and binds the project. It can be repeated."""
     _require_same_repository(run, invite, namespace)
-    if Switch(run.session.home).is_committed and invite.org_invite:
+    if Switch(run.session.home).is_committed and not invite.is_for_member:
         _move(run, invite, "", "", no_wait=no_wait)  # only its last step remains
     ensure_running(run.session)
     status = run.status()
@@ -38,6 +39,7 @@ def accept(
         if status["org"] != invite.invitee:
             raise _for_another_person(status, invite)
         warn_ignored("because this home has already joined", "--listen", "--advertise")
+        reconnect(run, invite, status)
         run.bind(invite.namespace, status["founder"] or invite.founder)
         return
     _require_free_to_join(status, invite)
@@ -93,7 +95,7 @@ def _require_free_to_join(status: Status, invite: ProjectInvite) -> None:
             hint=f"invite them instead, with `hive mcp share {inviter}`. If they also share with "
             "others, one of you must first leave with `hive init --move`",
         )
-    if not invite.org_invite:
+    if invite.is_for_member:
         raise StateError(
             f"the invite is for their member {invite.invitee}, which this home is not",
             hint="use that member's home, or ask to be invited under a new name",

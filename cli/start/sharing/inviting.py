@@ -55,8 +55,11 @@ def _founder(status: Status, own_name: str, invitee: str) -> str:
 
 
 def _next_steps(made: Status, org: str, founder: str) -> str:
-    name, lines = people([made["name"]], founder), []
+    name = people([made["name"]], founder)
+    lines = []
     approvers = "you" if made["approvers"] == [org] else people(made["approvers"], founder)
+    if made["addresses"]:
+        lines.append(f"{name} must reach this machine at {' or '.join(made['addresses'])}.")
     if "fingerprint" in made:
         command = f"hive org approve {made['name']} --fingerprint {made['fingerprint']}"
         lines.append(f"First, {approvers} must run `{command}`.")

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from hive.memory.projects import UNNAMED_ORG
 from hive.node.hosts.repositories import Repository
+from hive.wire.clock import iso_time
 
 from ...common.session import Session
 from .reachability import restart_with
@@ -42,7 +43,7 @@ class Sharing:
 
     def status(self) -> dict[str, Any]:
         """Restarts a node of release 0.6, which would not take the memories along."""
-        if "pending_count" in (status := self.call("project_status")):
+        if "delivery" in (status := self.call("project_status")):
             return status
         self.session.say("Restarting the node, which runs an earlier release.")
         restart_with(self.session, {})
@@ -55,8 +56,8 @@ class Sharing:
         lines = [f"{name} is {state}, in {namespace}."]
         if status["invited"]:
             lines.append(f"Invited: {people(status['invited'], status['founder'])}.")
-        if status["notice"]:
-            lines.append(status["notice"])
+        lines += _delivery_lines(status["delivery"], status["founder"])
+        lines += filter(None, (status["notice"], status["stall"]))
         if status["pending_count"]:
             lines.append(f"Entries still on their way there: {status['pending_count']:,}.")
         elif status["is_shared"] and status["private_count"]:
@@ -129,6 +130,20 @@ class Sharing:
         for line in lines:
             self.session.say(line)
         self.report(after | {"kept_by": status["partners"]})
+
+
+def _delivery_lines(delivery: Status, founder: str) -> list[str]:
+    lines = []
+    for contact in delivery["contacts"]:
+        at_ms = contact["last_contact_ms"]
+        earlier = iso_time(at_ms) if at_ms else "none recorded"
+        name = people([contact["org"]], founder)
+        lines.append(f"Last contact with {name}: {'now' if contact['is_in_contact'] else earlier}.")
+    if lines:
+        since_ms = delivery["waiting_since_ms"]
+        since = f", waiting since {iso_time(since_ms)}" if since_ms else ""
+        lines.append(f"Writes that no partner has yet: {delivery['waiting_count']:,}{since}.")
+    return lines
 
 
 def people(orgs: Iterable[str], founder: str) -> str:

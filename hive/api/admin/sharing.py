@@ -21,6 +21,7 @@ from hive.api.calls.results import Warned
 from hive.api.hosts.offers import cancel_offers, has_unused_invite, invitees
 from hive.api.hosts.preview import Preview, can_share_in_place, preview_of, private_contents
 from hive.api.hosts.projects import RepositoryId, announce, has_other_nodes, open_entry
+from hive.api.hosts.stalls import Delivery, delivery_of, org_names, stall_notice
 from hive.api.memories.scoping import project_named, require_unambiguous_binding
 from hive.errors import ConfigError, NotPermitted
 from hive.federation.project_invites import ProjectInvite
@@ -81,6 +82,8 @@ class ProjectStatus(Binding, total=False):
     is_off: bool
     paused: Annotated[str, "A shared namespace that hosts read, but do not write."]
     notice: Annotated[str, "Why sharing is paused, and how to go on."]
+    stall: Annotated[str, "Reports old unsent writes or a changed origin, with the remedy."]
+    delivery: Delivery
     sources: list[Source]
     private_count: Annotated[int, "The memories in its other, private namespaces."]
     pending_count: Annotated[int, "The entries that the node has yet to relocate."]
@@ -121,7 +124,7 @@ async def project_invite(
     ledger = node.identity.org_requests.ledger
     entry = _with_founder(node, await open_entry(call, repository), founder)
     name = _checked_invitee(node, name)
-    is_member = name in _org_names(node).values()
+    is_member = name in org_names(node).values()
     namespace = await _namespace_to_offer(call, entry)
     grant = CoOwnership(namespace)
     org = member(ledger.founded, name).record if is_member else None
@@ -163,7 +166,9 @@ async def project_invite(
         founder=_founder(node),
         org_invite=invited.get("invite", ""),
     )
-    return {**found, "invite": invite.to_token(), "addresses": invited.get("addresses", [])}
+    if is_member:
+        invite = invite.for_member(node.networking.addresses.invite_addresses)
+    return {**found, "invite": invite.to_token(), "addresses": list(invite.addresses)}
 
 
 def _checked_invitee(node: Node, name: str) -> str:
@@ -175,7 +180,7 @@ def _checked_invitee(node: Node, name: str) -> str:
     if name == ledger.org_name:
         hint = "name the other person; for your own second machine, use `hive invite NAME --writer`"
         raise ConfigError(f"{name} is your own organisation", hint=hint)
-    if name not in _org_names(node).values():
+    if name not in org_names(node).values():
         require_available(ledger.founded, name, [name], (), ledger.org_name)
         if not node.identity.issuer_service.is_open:
             hint = "run this on your organisation's first machine"
@@ -272,7 +277,7 @@ def _with_founder(node: Node, entry: Entry, founder: str) -> Entry:
     if not founder:
         return entry
     require_record_name(founder)
-    if founder in _org_names(node).values():
+    if founder in org_names(node).values():
         raise ConfigError(f"{founder} is a member's name", hint="choose another with --as")
     return entry._replace(founder=founder)
 
@@ -364,6 +369,8 @@ async def _status(call: Call, name: str) -> ProjectStatus:
         "is_off": project.is_off,
         "paused": project.paused,
         "notice": project.notice,
+        "delivery": await delivery_of(node, chosen),
+        "stall": stall_notice(call, project),
         "sources": [
             Source(
                 namespace=namespace,
@@ -377,7 +384,7 @@ async def _status(call: Call, name: str) -> ProjectStatus:
         "founder": _founder(node),
         "federation": node.federation.hex(),
         "org": node.identity.org_requests.ledger.org_name,
-        "members": sorted(_org_names(node).values()),
+        "members": sorted(org_names(node).values()),
         "has_other_nodes": has_other_nodes(call),
     }
 
@@ -387,17 +394,10 @@ def _founder(node: Node) -> str:
     return max(named, key=lambda each: each.changed_ms).founder if named else ""
 
 
-def _org_names(node: Node) -> dict[bytes, str]:
-    """The organisations that have not left."""
-    orgs = node.identity.org_requests.ledger.founded.current_orgs
-    live = (each.record for each in orgs if not node.trust.is_signer_revoked(each.id))
-    return {each.inception: each.name for each in live}
-
-
 def _partners(node: Node, namespace: str) -> list[str]:
     """The other organisations that hold or may read a namespace."""
     others = set(node.access.receivers(namespace)) - {node.own.org}
-    return sorted(name for org, name in _org_names(node).items() if org in others)
+    return sorted(name for org, name in org_names(node).items() if org in others)
 
 
 async def _require_bindable(call: Call, project: Project, namespace: str) -> None:

@@ -1,18 +1,20 @@
-"""Operations that find a repository's project, and turn hive off for it."""
+"""Operations that find a repository's project, turn hive off for it, and reach its partners."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Annotated, Required, TypedDict
+from typing import Annotated, Final, Required, TypedDict
 
 from hive.api.calls.call import OPERATOR, Call
 from hive.api.calls.operation import operation
 from hive.api.calls.queueing import OutboxUse
 from hive.api.calls.schema import Range
+from hive.api.hosts.stalls import org_names, stall_notice
 from hive.api.memories.scoping import project_named
 from hive.api.memories.writing import remember_many
 from hive.errors import ConfigError, HiveError
 from hive.memory.namespaces import is_namespace
+from hive.node.concurrency.waiting import until
 from hive.node.hosts.project_table import Entry
 from hive.node.hosts.repositories import (
     DIGEST_LENGTH,
@@ -20,6 +22,11 @@ from hive.node.hosts.repositories import (
     NAME_LENGTH_MAX,
     Repository,
 )
+from hive.node.network.peer_cache import parsed
+from hive.node.network.start_up import POLL_S, START_UP_S, await_catch_up
+from hive.trust.identity.invite import ADDRESS_COUNT_MAX
+
+RECONNECT_S: Final = 15
 
 _Segment = Annotated[str, Range(0, NAME_LENGTH_MAX)]
 _Digest = Annotated[str, Range(0, DIGEST_LENGTH)]
@@ -52,11 +59,28 @@ class ProjectView(TypedDict):
     is_off: bool
     paused: Annotated[str, "A shared namespace that it reads, but does not write."]
     notice: Annotated[str, "Why sharing is paused, and how to go on."]
+    stall: Annotated[str, "Reports old unsent writes or a changed origin, with the remedy."]
+
+
+class Reconnection(TypedDict):
+    """Whether a node of the organisation has answered."""
+
+    reached: bool
 
 
 @operation(agents=True, read_only=True)
-async def project(call: Call, repository: RepositoryId | None = None) -> ProjectView:
+async def project(
+    call: Call,
+    repository: RepositoryId | None = None,
+    wait_s: Annotated[
+        float,
+        Range(0, START_UP_S),
+        "The longest wait for a node that has just started to catch up.",
+    ] = 0,
+) -> ProjectView:
     """Find the project of a git repository."""
+    if wait_s:
+        await await_catch_up(call.node.facades, call.node.networking.listener.greeted_at_s, wait_s)
     if repository is None:
         return project_view(call, "")
     entry = await open_entry(call, repository)
@@ -72,6 +96,20 @@ async def project_switch(call: Call, repository: RepositoryId, is_off: bool) -> 
     entry = entry.turned_off(clone, call.now_ms) if is_off else entry.turned_on(call.now_ms)
     await call.node.projects.put(entry)
     return project_view(call, entry.name)
+
+
+@operation()
+async def project_reconnect(
+    call: Call, org: str, addresses: Annotated[Sequence[str], Range(1, ADDRESS_COUNT_MAX)]
+) -> Reconnection:
+    """Contact a member at the numeric addresses of its invite, and wait for its answer."""
+    node = call.node
+    await node.networking.listener.greet_inviter(parsed(addresses))
+
+    def is_reached() -> bool:
+        return org in map(org_names(node).get, node.deliveries.reached_orgs())
+
+    return {"reached": await until(is_reached, 5 * POLL_S, RECONNECT_S)}
 
 
 async def open_entry(call: Call, repository: RepositoryId) -> Entry:
@@ -102,6 +140,7 @@ def project_view(call: Call, name: str) -> ProjectView:
         "is_off": found.is_off,
         "paused": found.paused,
         "notice": found.notice,
+        "stall": stall_notice(call, found),
     }
 
 

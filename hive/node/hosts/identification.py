@@ -41,7 +41,17 @@ class KnownProjects(NamedTuple):
                 entry = entry.with_switch_of(other)
             elif repository.clone in other.former_off_clones:
                 entry = entry.with_off_periods(other.off_periods)
+            if repository.clone in other.clones and other not in found:
+                entry = self._after_origin_change(entry, other)
         return entry.turned_off(repository.clone) if entry.is_off else entry, found
+
+    def _after_origin_change(self, entry: Entry, previous: Entry) -> Entry:
+        """Notes where the clone's memories are, unless it has only returned to its old origin."""
+        if entry.origin and previous.previous_origin == entry.origin:
+            return entry
+        is_used = self.is_used(previous.name) or not self.is_private(previous)
+        origin = previous.origin if is_used else previous.previous_origin
+        return entry._replace(previous_origin=origin or entry.previous_origin)
 
     def _without_claimed_origins(self, repository: Repository) -> Repository:
         claimed = {

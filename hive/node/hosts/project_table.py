@@ -75,6 +75,10 @@ class Entry(NamedTuple):
     """Other projects' private namespaces to which it was bound."""
     borrowed_ms: int = 0
     """When that first happened."""
+    clones: tuple[str, ...] = ()
+    """The clones on this machine that were last seen with its origin."""
+    previous_origin: str = ""
+    """The `origin` of the project that one of its clones had before."""
 
     @classmethod
     def from_untrusted(cls, row: Any) -> Entry:
@@ -91,7 +95,7 @@ class Entry(NamedTuple):
         entry = cls(**given)
         optional = filter(None, (entry.name, entry.bound, entry.founder, entry.stopped))
         listed = (*entry.other_names, *entry.left, *entry.uncopied, *entry.off_clones)
-        listed += (*entry.former, *entry.borrowed)
+        listed += (*entry.former, *entry.borrowed, *entry.clones)
         for each in (*optional, *listed, *entry.read_names, *entry.former_off_clones):
             if not (isinstance(each, str) and is_namespace(each)):
                 raise ValueError("a name is invalid")
@@ -104,6 +108,7 @@ class Entry(NamedTuple):
     def announced(self) -> Entry:
         """Without what concerns only this machine."""
         shown = self._without_folder()._without_switch()
+        shown = shown._replace(clones=(), previous_origin="")
         return shown._replace(uncopied=(), read_names=(), is_decided_here=False)
 
     def _without_switch(self) -> Entry:
@@ -128,6 +133,7 @@ class Entry(NamedTuple):
             return self._without_folder()._replace(
                 origin=self.origin if is_kept else repository.origin,
                 current_origin=self.current_origin or repository.origin,
+                clones=_newest_clones(self.clones, [repository.clone]),
             )
         return self._replace(
             path=repository.path, inode=repository.inode, history=repository.history, lost_folder=""
@@ -172,7 +178,10 @@ class Entry(NamedTuple):
         return any(start <= to_ms and from_ms < end for start, end in self.off_periods)
 
     def without_clone(self, clone: str) -> Entry:
-        return self._replace(off_clones=tuple(each for each in self.off_clones if each != clone))
+        return self._replace(
+            clones=tuple(other for other in self.clones if other != clone),
+            off_clones=tuple(other for other in self.off_clones if other != clone),
+        )
 
     def is_for(self, repository: Repository, is_private: Callable[[Entry], bool]) -> bool:
         """A copy has the same history, and a path can be reused, so neither is enough."""
@@ -243,6 +252,8 @@ def merged(entries: Sequence[Entry], is_private: Callable[[Entry], bool] = lambd
     names = {name for each in entries for name in (each.name, *each.other_names)}
     return best._replace(
         other_names=tuple(sorted(names - {"", best.name})),
+        clones=_newest_clones(*(entry.clones for entry in entries)),
+        previous_origin=max(entry.previous_origin for entry in entries),
         former_off_clones=_newest_clones(*(entry.former_off_clones for entry in entries)),
         off_clones=_newest_clones(*(entry.off_clones for entry in entries)),
     )

@@ -2,7 +2,8 @@
 
 A configured address is used as given. A node bound to all interfaces periodically asks the kernel
 for its source address towards the bootstrap peers or the default route, and keeps the old one while
-there is no route. Addresses are signed again after a key rotation.
+there is no route. Addresses are signed again after a key rotation. Its invites also list the other
+interfaces, because a VPN is rarely the default route.
 
 A node resolves its own DNS name and announces the result, so that no peer has to look up a name
 that another organisation chose. Only invites carry the name itself.
@@ -25,6 +26,7 @@ from hive.custody.signer import Signer
 from hive.lazy_dataclass import dataclass
 from hive.node.config import NodeConfig
 from hive.node.identity.records import peer_record
+from hive.node.network.local_addresses import usable_hosts
 from hive.node.network.peer_cache import RESOLVE_TIMEOUT_S
 from hive.node.network.sockets import SOCKETS, BoundCarrier
 from hive.node.reporting.logs import Log
@@ -159,9 +161,28 @@ class AdvertisedAddresses:
         """Every `host:port` for an invite: the DNS name, then TCP addresses, then UDP ones."""
         ports = [port for each in self.bound[:1] for port in (each.tls_port, each.udp_port)]
         named = [(self._name, self._port or port) for port in ports if self._name]
-        tls = [(each.host, each.tls_port) for each in self.announced]
-        udp = [(each.host, each.udp_port) for each in self.announced]
+        addresses = [*self.announced, *self._of_all_interfaces()]
+        # A joiner derives its own address from its route to the first one.
+        addresses.sort(key=lambda address: ip_address(address.host).is_loopback)
+        tls = [(address.host, address.tls_port) for address in addresses]
+        udp = [(address.host, address.udp_port) for address in addresses]
         return tuple(dict.fromkeys(map(format_address, (*named, *tls, *udp))))[:ADDRESS_COUNT_MAX]
+
+    def _of_all_interfaces(self) -> list[Address]:
+        """Empty if the operator has chosen the addresses."""
+        wildcards = [bound for bound in self.bound if bound.host in ANYWHERE]
+        if self._settings.advertise or not wildcards:
+            return []
+        try:
+            interfaces = SOCKETS.get().interfaces()
+        except OSError as error:  # a sandbox may forbid netlink sockets
+            self._log.write("warning", "interfaces_not_listed", reason=str(error))
+            return []
+        return [
+            Address(host, bound.udp_port, bound.tls_port)
+            for bound in wildcards
+            for host in usable_hosts(interfaces, bound.host)
+        ]
 
     async def announce_changes(self, ask: Callable[[Command], Awaitable[Answer]]) -> bool:
         """Announces the addresses if they or the key changed. True if the addresses changed."""

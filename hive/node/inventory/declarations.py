@@ -232,6 +232,14 @@ INVENTORY: Final = (
         ),
     ),
     Item(
+        "Partners' last contact, and the writes that they have confirmed",
+        Backup.COPIED,
+        Restore.REBUILT,
+        Move.REBUILT,
+        Erasure.NO_TEXT,
+        meta=("deliveries",),
+    ),
+    Item(
         "Cached addresses and identity providers' keys",
         Backup.COPIED,
         Restore.REBUILT,

@@ -282,15 +282,29 @@ def _node_request(
 async def ask_inviter(
     addresses: Sequence[str], message: Record, proxy: Proxy | None = None
 ) -> EnrolmentReply:
-    """Sends a message to the first of an invite's addresses that answers."""
+    """Sends a message to the first of an invite's addresses whose node knows the invite.
+
+    On the joiner's network, a private address may belong to another node, even to its own.
+    """
     failures = []
+    refusal = None
     for address in addresses:
         try:
             untrusted = await exchange(address, message.to_body(), proxy=proxy)
-            return EnrolmentReply.from_body_untrusted(untrusted)
+            reply = EnrolmentReply.from_body_untrusted(untrusted)
         except (TransportError, MalformedFrame) as error:
             failures.append(error)
-    hint = "check that the inviting node is running (`hive up`) and reachable from this machine"
+            continue
+        if reply.sealed:
+            return reply
+        refusal = reply
+    if refusal:
+        return refusal
+    hint = (
+        "check that the inviting node is running (`hive up`) and reachable from this machine, as "
+        "on one network or VPN; if it has another address, its owner sets that with --advertise "
+        "and invites you again"
+    )
     if proxy is None:
         hint += "; if this network requires a proxy, pass --proxy"
     reasons = "; ".join(dict.fromkeys(map(str, failures)))

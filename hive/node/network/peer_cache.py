@@ -48,6 +48,8 @@ class PeerCache:
         self._latest: dict[Address, tuple[Address, ...]] = {}
         """Each name's last answer, which may be newer than the one in `seeds`."""
         self._asked_at = 0.0
+        self.inviter: Sequence[Address] = ()
+        """The addresses in the last invite that this member accepted since it started."""
 
     @property
     def seeds(self) -> tuple[Address, ...]:
@@ -68,7 +70,7 @@ class PeerCache:
     async def gather(self) -> tuple[Address, ...]:
         """Resolves the seeds again, and returns them followed by the peers of the last run."""
         self._resolved |= await self._answers()
-        return tuple(dict.fromkeys((*self.seeds, *self.remembered())))
+        return tuple(dict.fromkeys((*self.seeds, *self.remembered(), *self.inviter)))
 
     async def gather_anew(self) -> tuple[Address, ...]:
         """Like `gather`, but returns nothing unless a periodic resolution finds a new address. It

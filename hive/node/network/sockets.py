@@ -6,6 +6,7 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Final, NamedTuple, Protocol
 
+from hive.node.network.local_addresses import system_interfaces
 from hive.transport.addresses import Address
 from hive.transport.datagrams.udp import UdpCarrier
 from hive.transport.ports import DatagramCarrier
@@ -23,8 +24,10 @@ class Sockets(NamedTuple):
 
     datagrams: Callable[[Address], BoundCarrier]
     streams: Callable[..., TlsStreams]
+    interfaces: Callable[[], list[tuple[str, str]]]
+    """Lists the name and address of the machine's interfaces."""
 
 
-_SYSTEM: Final = Sockets(UdpCarrier, TlsStreams)
+_SYSTEM: Final = Sockets(UdpCarrier, TlsStreams, system_interfaces)
 SOCKETS: Final = ContextVar("sockets", default=_SYSTEM)
 """The simulator sets this in the task that runs a node, and the node's other tasks inherit it."""

@@ -1,0 +1,68 @@
+"""An invite lists every usable address, and the joiner tries them all."""
+
+from contextvars import copy_context
+from types import SimpleNamespace
+
+import pytest
+import trio
+
+from hive.errors import TransportError
+from hive.node.home import first_settings
+from hive.node.identity.addresses import AdvertisedAddresses
+from hive.node.issuer import enrolment
+from hive.node.issuer.messages import EnrolmentLetter, EnrolmentReply
+from hive.node.network.local_addresses import system_interfaces
+from hive.node.network.sockets import SOCKETS
+from hive.protocol.discovery.contact import Address
+
+INTERFACES = [
+    ("lo", "127.0.0.1"),
+    ("tailscale0", "100.64.0.11"),
+    ("tailscale0", "fd7a::11"),
+    ("wlan0", "192.168.1.20"),
+    ("wlan0", "fe80::1%wlan0"),
+    ("eth0", "169.254.3.4"),
+    ("docker0", "172.17.0.1"),
+]
+
+
+@pytest.mark.parametrize(
+    ("listen", "advertise", "others"),
+    [
+        ("0.0.0.0:7440", "", ["100.64.0.11:7440"]),
+        ("[::]:7440", "", ["[fd7a::11]:7440"]),
+        ("0.0.0.0:7440", "192.168.1.20", []),
+        ("192.168.1.20:7440", "", []),
+    ],
+)
+def test_an_invite_lists_other_interfaces_unless_an_address_was_chosen(listen, advertise, others):
+    settings = first_settings("laptop", "me", listen, advertise, ())
+    addresses = AdvertisedAddresses(settings, SimpleNamespace(boot=1), None, list, None)
+    addresses.serve([(settings.listen, 7440)], [7440])
+    addresses.announced = (Address("192.168.1.20", 7440, 7440),)
+    context = copy_context()
+    context.run(SOCKETS.set, SOCKETS.get()._replace(interfaces=lambda: INTERFACES))
+    assert context.run(lambda: addresses.invite_addresses) == ("192.168.1.20:7440", *others)
+
+
+def test_the_system_lists_its_interfaces():
+    assert "127.0.0.1" in [host for _, host in system_interfaces()]
+
+
+def test_a_joiner_passes_over_silent_addresses_and_other_nodes(monkeypatch):
+    replies = {"stranger": EnrolmentReply(b"", b""), "inviter": EnrolmentReply(b"sealed", b"")}
+
+    async def exchange(address, payload, proxy):
+        if address not in replies:
+            raise TransportError(f"{address}: timed out")
+        return replies[address].to_body()
+
+    def ask(*addresses):
+        return trio.run(enrolment.ask_inviter, addresses, EnrolmentLetter(bytes(200)))
+
+    monkeypatch.setattr(enrolment, "exchange", exchange)
+    assert ask("home", "stranger", "inviter") == replies["inviter"]
+    assert ask("stranger", "vpn") == replies["stranger"]
+    with pytest.raises(TransportError, match="home: timed out; vpn: timed out") as failure:
+        ask("home", "vpn")
+    assert "--advertise" in failure.value.hint
