@@ -13,6 +13,7 @@ from hive.importers.unchanged import unchanged_files
 from hive.importers.writing import Importer
 from hive.node.hosts.repositories import digest_of
 
+from ..observer import REQUESTS
 from ..properties import WorldLink
 from ..reads import PAGE_COUNT
 from ..script import agent_name
@@ -68,7 +69,7 @@ class Host:
         return str((await self.find_project())["namespace"])
 
     async def read(self, operation: str) -> list[dict[str, Any]]:
-        """The memories that `list`, `recall` or `context` shows, without captured messages.
+        """The memories that `list`, `recall` or `context` shows, without messages and requests.
 
         The read is repeated if a delta arrived during it, because it may then mix two states.
         """
@@ -87,7 +88,8 @@ class Host:
         else:
             result = await self.call(operation, count=500, **scope)
         rows = result["hits" if operation == "recall" else "memories"]
-        return [row for row in rows if row["kind"] != "message"]
+        notes = (row for row in rows if not row["namespace"].endswith(REQUESTS))
+        return [row for row in notes if row["kind"] != "message"]
 
     async def import_notes(self, paragraphs: list[str]) -> None:
         """`hive import` of the clone's file of notes, which now has these paragraphs."""

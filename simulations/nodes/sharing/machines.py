@@ -158,6 +158,7 @@ class Machines:
         await world.restart(step.node)
         replica = self._model.replicas[step.node]
         replica.backup = None
+        replica.is_new = True
         self._model.restore(replica, keeps_forgets=False)
         return True
 

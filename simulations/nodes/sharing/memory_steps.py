@@ -120,9 +120,10 @@ class MemorySteps:
         memory, id = self._target(step)
         if not id:
             return False
-        await host.call("forget", ids=[id])
+        result = await host.call("forget", ids=[id])
         self._model.forget(self._model.replicas[step.node], memory)
-        if "proof" in step.options and step.org not in self._model.former_members:
+        is_queued = any(part.get("queued") for part in (result, *result.get("forgets", ())))
+        if "proof" in step.options and not (is_queued or step.org in self._model.former_members):
             await self._machines.run_erasure_passes()
             await self._checks.check_certificate(step.node, memory, id)
         return True

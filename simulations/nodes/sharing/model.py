@@ -78,6 +78,8 @@ class Replica:
     """By project, the latest decision that it must obey. A restore does not lower it."""
     unconfirmed: set[str] = field(default_factory=set)
     """The projects in which it may write privately until the person shares them again."""
+    is_new: bool = False
+    """It joined during the run, so it may wait for its first catch-up to follow another's start."""
     without_rights: set[str] = field(default_factory=set)
     """The projects that the person accepted after this second machine had joined."""
     is_off: dict[str, bool] = field(default_factory=dict)
@@ -184,6 +186,9 @@ class SharingModel:
         decisions = self.decisions[replica.person, project]
         decisions.append(decision)
         replica.decision_index[project] = len(decisions) - 1
+        for machine in self.machines_of(replica.person):
+            if machine.is_new:
+                machine.unconfirmed.add(project)
         replica.unconfirmed.discard(project)
 
     def share(self, replica: Replica, project: str, namespace: str, *, with_history: bool) -> None:
