@@ -11,17 +11,20 @@ import os
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final, NamedTuple
+
+import trio
 
 from hive.errors import HiveError
 from hive.node.config import MIB
 from hive.node.home import Home
+from hive.node.reporting.logs import Log
+from hive.node.runtime.followers.graph_indexer import GraphIndexer
+from hive.node.runtime.followers.indexer import Indexer
 from hive.protocol.limits.space import IndexUsage, Space
+from hive.search.shares import IndexShares
 from hive.store.lmdb.erasure.rewrite import spare_bytes
 from hive.store.lmdb.store import LmdbStore
-
-if TYPE_CHECKING:
-    from hive.node.node import Node
 
 GRAPH_DIVISOR: Final = 16
 """The graph is normally built on first use. A store above this fraction of its capacity builds it
@@ -32,16 +35,27 @@ FILES_PER_MEASUREMENT: Final = 64
 """A search index with more files is listed less often, to keep this average."""
 
 
+class OnlineNode(NamedTuple):
+    """The parts of an online node that the meter needs."""
+
+    indexer: Indexer
+    index_shares: IndexShares
+    search_memory_mib_max: int
+    graph: GraphIndexer
+    nursery: trio.Nursery
+    log: Log
+
+
 class SpaceMeter:
     def __init__(self, home: Home, store: LmdbStore) -> None:
         self._home = home
         self._store = store
         self._search_file_bytes = 0
         self._measurements_until_listing = 0
-        self._node: Node | None = None
+        self._node: OnlineNode | None = None
         self._has_opened_graph = False
 
-    def start(self, node: Node) -> None:
+    def start(self, node: OnlineNode) -> None:
         """Includes the progress of the indexes, which only an online node keeps up to date."""
         self._node = node
 
@@ -69,8 +83,8 @@ class SpaceMeter:
         if node is None or not node.indexer.is_local:
             return None
         row = node.indexer.followed_row or 0  # first, so that the sizes include this row
-        bytes_max = node.settings.search_memory_mib_max * MIB
-        return IndexUsage(bytes_max, node.storage.index_shares.org_bytes, row)
+        bytes_max = node.search_memory_mib_max * MIB
+        return IndexUsage(bytes_max, node.index_shares.org_bytes, row)
 
     def _measure_search_files(self) -> int:
         self._measurements_until_listing -= 1
@@ -81,7 +95,7 @@ class SpaceMeter:
         return self._search_file_bytes
 
 
-async def _open_graph(node: Node) -> None:
+async def _open_graph(node: OnlineNode) -> None:
     try:
         await node.graph.read(lambda index: None)
     except HiveError as error:
