@@ -6,7 +6,10 @@ from types import SimpleNamespace
 import pytest
 import trio
 
+from cli.start.sharing.contact import reconnect
+from cli.start.sharing.steps import Sharing
 from hive.errors import TransportError
+from hive.federation.project_invites import ProjectInvite
 from hive.node.home import first_settings
 from hive.node.identity.addresses import AdvertisedAddresses
 from hive.node.issuer import enrolment
@@ -66,3 +69,28 @@ def test_a_joiner_passes_over_silent_addresses_and_other_nodes(monkeypatch):
     with pytest.raises(TransportError, match="home: timed out; vpn: timed out") as failure:
         ask("home", "vpn")
     assert "--advertise" in failure.value.hint
+
+
+def test_a_failed_repair_names_the_addresses_and_does_not_block_a_new_project():
+    said = []
+    session = SimpleNamespace(call=lambda *_, **__: {"reached": False}, say=said.append)
+    run = Sharing(session, None, is_dry_run=False, is_confirmed=True)
+    released = ProjectInvite(
+        federation=bytes(32),
+        namespace="home/shop",
+        repository="shop",
+        origin="",
+        invitee="bob",
+        partners=("home",),
+        founder="ann",
+        org_invite="",
+    )
+    bound = {"founder": "ann", "namespace": "home/shop"}
+    reconnect(run, released, bound)
+    assert not said
+    invite = released.for_member(("lan:7440", "vpn:7440"))
+    problem = "ann's node did not answer at lan:7440, vpn:7440"
+    with pytest.raises(TransportError, match=problem):
+        reconnect(run, invite, bound)
+    reconnect(run, invite, bound | {"namespace": "bob/home/shop"})
+    assert problem in said[0]
