@@ -207,9 +207,13 @@ def federation(build, folder, orgs=("acme", "bell")):
 
 
 @contextmanager
-def running(home, commit, recording):
-    """Runs the current node on an unpacked home, at the time when the release stopped."""
-    command = [sys.executable, "-m", __name__, commit, recording, "up", "--home", home]
+def running(home, commit, recording, clock_offset_s=""):
+    """Runs the current node on an unpacked home, at the time when the release stopped.
+
+    Nodes that talk to each other need the same `clock_offset_s`, however long each takes to start.
+    """
+    command = [sys.executable, "-m", __name__, commit, recording, str(clock_offset_s)]
+    command += ["up", "--home", home]
     with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as node:
         try:
             assert "is up" in node.stdout.readline()
@@ -229,6 +233,6 @@ def eventually(condition, seconds=90):
 
 if __name__ == "__main__":  # the process of `running`
     made = recorded(*sys.argv[1:3])
-    shift_clock(setattr, made["made_at"] + 1)
+    shift_clock(setattr, time.time() + float(sys.argv[3]) if sys.argv[3] else made["made_at"] + 1)
     keep_places(setattr, made)
-    import_module("hive.cli.main").main(sys.argv[3:])
+    import_module("hive.cli.main").main(sys.argv[4:])

@@ -3,6 +3,7 @@
 `project_states.py` made the files.
 """
 
+import time
 from contextlib import ExitStack
 
 import pytest
@@ -47,8 +48,9 @@ def folder(tmp_path_factory):
     with ExitStack() as stack:
         patch = stack.enter_context(pytest.MonkeyPatch.context())
         shift_clock(patch.setattr, MADE["made_at"] + 1)
+        offset_s = time.time_ns() / 1e9 - time.time()
         for person in PEOPLE:
-            stack.enter_context(running(folder / person, PROTOCOL_10, "projects"))
+            stack.enter_context(running(folder / person, PROTOCOL_10, "projects", offset_s))
         with connect(folder / "bob") as bob:
             eventually(lambda: bob.status()["peers"]["connected"])
         yield folder
