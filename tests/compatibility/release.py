@@ -101,6 +101,10 @@ def unpack(commit, archive, folder):
             (git / name).mkdir(exist_ok=True)
 
 
+def real_time_s():
+    return _REAL_TIME_NS() / 1e9
+
+
 def shift_clock(patch, unix_s):
     """Lets this process's wall clock run from that time. `patch` works like `setattr`."""
     offset = int(unix_s * 1e9) - _REAL_TIME_NS()
@@ -233,6 +237,6 @@ def eventually(condition, seconds=90):
 
 if __name__ == "__main__":  # the process of `running`
     made = recorded(*sys.argv[1:3])
-    shift_clock(setattr, time.time() + float(sys.argv[3]) if sys.argv[3] else made["made_at"] + 1)
+    shift_clock(setattr, real_time_s() + float(sys.argv[3]) if sys.argv[3] else made["made_at"] + 1)
     keep_places(setattr, made)
     import_module("hive.cli.main").main(sys.argv[4:])

@@ -3,7 +3,6 @@
 `project_states.py` made the files.
 """
 
-import time
 from contextlib import ExitStack
 
 import pytest
@@ -17,6 +16,7 @@ from tests.compatibility.project_states import ERASED, NOTES, PEOPLE, STEPS, in_
 from tests.compatibility.release import (
     PROTOCOL_10,
     eventually,
+    real_time_s,
     recorded,
     running,
     shift_clock,
@@ -48,7 +48,7 @@ def folder(tmp_path_factory):
     with ExitStack() as stack:
         patch = stack.enter_context(pytest.MonkeyPatch.context())
         shift_clock(patch.setattr, MADE["made_at"] + 1)
-        offset_s = time.time_ns() / 1e9 - time.time()
+        offset_s = MADE["made_at"] + 1 - real_time_s()
         for person in PEOPLE:
             stack.enter_context(running(folder / person, PROTOCOL_10, "projects", offset_s))
         with connect(folder / "bob") as bob:
