@@ -13,6 +13,7 @@ from hive.api.calls.pacing import paced_map
 from hive.errors import NotFound, NotPermitted
 from hive.memory.deltas.log import Held
 from hive.node.relocation.copies import Copies
+from hive.node.relocation.layouts import Layout
 from hive.trust.capability import covers_namespace
 from hive.wire.ids import DeltaId
 
@@ -123,9 +124,7 @@ async def to_change(call: Call, held: Held) -> Held:
     namespace = held.delta.header.namespace
     await relocator.follow_bindings()
     for layout in relocator.layouts:
-        is_closed = layout.root_of(namespace) in layout.closed and not layout.is_joint(namespace)
-        is_named = call.scope.confines_ids and not covers_namespace(call.scope.name, layout.home)
-        if is_closed and layout.is_private and not is_named and call.may_read(layout.home):
+        if _writes_privately(call, layout, namespace):
             if not await relocator.make_private(held, layout):
                 return held
             if (private := await follow(call, held)) is held:
@@ -136,6 +135,21 @@ async def to_change(call: Call, held: Held) -> Held:
                 )
             return private
     return held
+
+
+def unless_paused(call: Call, namespace: str) -> str:
+    """Where a statement about an entry goes by default: beside it, unless sharing is paused."""
+    for layout in call.node.relocator.layouts:
+        root = layout.root_of(namespace)
+        if root not in layout.entry.left and _writes_privately(call, layout, namespace):
+            return layout.in_home(namespace)
+    return namespace
+
+
+def _writes_privately(call: Call, layout: Layout, namespace: str) -> bool:
+    is_closed = layout.root_of(namespace) in layout.closed and not layout.is_joint(namespace)
+    is_named = call.scope.confines_ids and not covers_namespace(call.scope.name, layout.home)
+    return is_closed and layout.is_private and not is_named and call.may_read(layout.home)
 
 
 async def all_copies(call: Call, entries: Sequence[Held]) -> list[Copies]:

@@ -11,6 +11,7 @@ import trio
 from hive.api.calls.call import Call
 from hive.api.coordination.listings import displaced_ids
 from hive.api.erasure.requests import is_message
+from hive.api.relocated import all_copies
 from hive.errors import DAMAGED_HINT, StoreDamaged
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import PERMANENT_KINDS, Kind
@@ -18,6 +19,7 @@ from hive.memory.deltas.expiry import has_expired
 from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import with_provisional
 from hive.memory.namespaces import prefixes_of
+from hive.memory.reissue import is_relocated
 from hive.node.coordination.outcomes import is_removed
 from hive.node.coordination.requests import is_coordinated
 from hive.node.coordination.table import key_of
@@ -59,7 +61,7 @@ class OwnEntries:
     """The stored and queued ones that do not move, even if they still have their bodies."""
     forgotten: set[DeltaId] = field(default_factory=set)
     to_be_forgotten: set[DeltaId] = field(default_factory=set)
-    """The targets of queued forgets."""
+    """The targets of queued forgets, and the remaining copies of forgotten memories."""
     ended: set[DeltaId] = field(default_factory=set)
     """Ended everywhere, by a later version's expiry, a policy's retention or a key's removal."""
     without_effect: set[DeltaId] = field(default_factory=set)
@@ -82,6 +84,7 @@ async def read_own_entries(call: Call, missed: Missed = NOTHING_MISSED) -> OwnEn
     for each in (each for each in entries.queued if not each.write.refusal):
         entries.to_be_forgotten.update(map(node.outbox.real_id, getattr(each.body, "targets", ())))
     entries.erased |= entries.to_be_forgotten
+    relocated: list[Held] = []
     for count, held in enumerate(_own_deltas(node, entries)):
         if not count % 128:
             await trio.lowlevel.checkpoint()
@@ -89,6 +92,8 @@ async def read_own_entries(call: Call, missed: Missed = NOTHING_MISSED) -> OwnEn
         entries.stored[id] = Summary(header.hlc, header.namespace, header.kind)
         if header.kind in PERMANENT_KINDS:  # forgets and read logs stay among the originals
             continue
+        if is_relocated(header) or node.relocator.covers(header.namespace):
+            relocated.append(held)
         if _note_erasure(node, entries, held):
             entries.erased.add(id)
         elif views.body_of(held.delta) is None:
@@ -100,6 +105,7 @@ async def read_own_entries(call: Call, missed: Missed = NOTHING_MISSED) -> OwnEn
     void = [id for id in entries.stored if id in node.graph.uncommitted]
     for namespace, names in keys.items():
         void += await displaced_ids(call, namespace, list(names))
+    await _leave_ended_copies(call, entries, relocated)
     await _apply_life_cycle(node, entries, void)
     await _review_queued(call, entries)
     return entries
@@ -140,6 +146,15 @@ def _note_erasure(node: Node, entries: OwnEntries, held: Held) -> bool:
     is_retired = any(each in missed.retired or each in policies.retired for each in prefixes)
     is_erased = id in entries.erased or id in missed.ended or is_dropped(node.store, held)
     return has_ended or is_retired or is_erased or is_message(held.delta)
+
+
+async def _leave_ended_copies(call: Call, entries: OwnEntries, relocated: list[Held]) -> None:
+    """A home that has left its federation cannot erase a memory's copies in shared namespaces."""
+    for copies in await all_copies(call, relocated):
+        ids = {version.id for _, version in copies.memory.to_erase()}
+        entries.erased |= ids
+        if not copies.memory.has_expired:
+            entries.to_be_forgotten |= ids
 
 
 async def _apply_life_cycle(node: Node, entries: OwnEntries, void: Iterable[DeltaId]) -> None:

@@ -28,6 +28,7 @@ async def with_copies(call: Call, targets: Sequence[Held]) -> list[Held]:
     node = call.node
     found = {held.delta.id: held for held in targets}
     unreached: set[str] = set()
+    has_survivor = False
     for copies in await all_copies(call, targets):
         for held in copies.deltas.values():
             namespace = held.delta.header.namespace
@@ -36,6 +37,15 @@ async def with_copies(call: Call, targets: Sequence[Held]) -> list[Held]:
                 unreached.add(namespace)
             elif held.delta.body and call.may_read(namespace) and _may_forget(call, held):
                 found.setdefault(held.delta.id, held)
+        if copies.current and copies.memory.namespace in unreached:
+            has_survivor |= not any(
+                copies.memory.is_current(id) for id in copies.deltas if id in found
+            )
+    if has_survivor:
+        call.warnings.append(
+            "a newer version is only in a shared namespace, and your hosts still read it: "
+            "run `hive init --move`, and forget it again"
+        )
     call.warnings += [
         f"a copy stays in {namespace}, because your organisation is no longer in that federation"
         for namespace in sorted(unreached)

@@ -14,7 +14,7 @@ from hive.api.graph.arguments import scope_of
 from hive.api.lookup import current_in, life_of
 from hive.api.reach.evidence import RemoteEvidence
 from hive.api.reach.gathering import TIMEOUT_S, Gathering, Reach, Timeout
-from hive.api.relocated import find_relocated, to_change
+from hive.api.relocated import find_relocated, to_change, unless_paused
 from hive.errors import ConfigError, NotFound, NotPermitted, StateError
 from hive.graph.evidence import EvidenceReader
 from hive.graph.evidence_lookups import ERASED, SOURCE
@@ -116,7 +116,8 @@ async def _write(
     if is_gone or not call.node.retention.as_of_now(target).delta.body:
         raise StateError(f"the content of {id[:12]} is gone", hint=f"see `hive show {id[:12]}`")
     home, node = header.namespace, call.node
-    where = call.namespace(namespace or (home if call.allows(LINK, home) else None))
+    default = unless_paused(call, home)
+    where = call.namespace(namespace or (default if call.allows(LINK, default) else None))
     if not node.access.may_cite(where, home):
         hint = f"give a namespace that only holders of {home} hold, such as {home}"
         if not node.access.is_holder(home):

@@ -21,8 +21,6 @@ from typing import Final
 import trio
 
 from hive.errors import HiveError
-from hive.memory.deltas.bodies import ForgetBody
-from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import VERSION_KINDS, without_displaced
 from hive.memory.queries.filters import RecallFilter
@@ -31,13 +29,14 @@ from hive.node.concurrency.committing import commit_in_order
 from hive.node.concurrency.pacing import paced_map
 from hive.node.hosts.bindings import has_paused
 from hive.node.hosts.project_table import Entry
-from hive.node.presentation import views
 from hive.node.relocation import planning
 from hive.node.relocation.copies import Copies, CopyFinder
 from hive.node.relocation.layouts import Layout, layout_of
 from hive.node.relocation.state import Hidden, RelocationState, connect
+from hive.node.relocation.unbound import concerned_ids, possibly_ended
 from hive.node.relocation.writer import Relocating, RelocationWriter
 from hive.protocol.policy.queued_writes import Queued
+from hive.protocol.ports import Row
 from hive.trust.capability import covers_namespace
 from hive.wire.ids import digest
 
@@ -56,6 +55,7 @@ class Relocator:
         self._saved = self._state.to_write()
         self._hidden = self._state.hidden_groups()
         self._reviewed_row = -1
+        self._unbound_row: Row | None = None
         self._retry_at_ms = 0
         self.layouts: list[Layout] = []
         """The projects that have several namespaces."""
@@ -182,11 +182,12 @@ class Relocator:
 
     async def catch_up(self, *, retries_now: bool = False) -> None:
         """Reviews all that has changed or is due."""
-        if not (self._state.conditions or self._current_layouts()):
+        if not (self._state.conditions or self._current_layouts() or self._may_lack_bindings()):
             return
         async with self._lock:
             self.layouts = self._current_layouts()
             has_changed = await self._review_changes()
+            has_changed |= await self._review_unbound()
             has_changed |= await self._review_due(retries_now)
             await self._take_back_queued()
             if has_changed:
@@ -228,13 +229,25 @@ class Relocator:
                 state.reviewed.get(head.chain, 0) + 1, head.sequence + 1, PAGE_COUNT
             ):
                 page = node.store.chain_slice(head.chain, first, PAGE_COUNT)
-                ids += [id for held in page for id in _concerned_ids(held)]
+                ids += [id for held in page for id in concerned_ids(held)]
                 await trio.lowlevel.checkpoint()
         await self._review(ids)
         state.conditions = conditions
         state.reviewed = lengths
         self._reviewed_row = row
         return is_whole or bool(ids)
+
+    def _may_lack_bindings(self) -> bool:
+        return bool(self._node.projects.restored_ms and self._node.store.restored_pairs(1))
+
+    async def _review_unbound(self) -> bool:
+        if not self._may_lack_bindings():
+            return False
+        row = self._node.store.last_row()
+        ids = await possibly_ended(self._node.store, self._unbound_row)
+        await self._review(ids)
+        self._unbound_row = row
+        return bool(ids)
 
     def _conditions(self, layout: Layout) -> bytes:
         """A digest of what, besides new writes, can change the result of a review."""
@@ -271,8 +284,9 @@ class Relocator:
         wanted = list(dict.fromkeys(ids))
         found = await paced_map(self.finder().get, wanted)
         entries: list[Held] = []
+        may_lack_bindings = self._may_lack_bindings()
         for id, held in zip(wanted, found, strict=True):
-            if held and self.covers(held.delta.header.namespace):
+            if held and (may_lack_bindings or self.covers(held.delta.header.namespace)):
                 entries.append(held)
             else:
                 self._drop(id)
@@ -321,10 +335,13 @@ class Relocator:
         queued = [held.delta.id for held in erased if held.delta.id in node.outbox.entries]
         if queued:
             await node.outbox.discard(queued)
+        if node.facades.departure.is_out:  # shared copies stay hidden until a move drops them
+            is_private = node.facades.access.is_private
+            erased = [held for held in erased if is_private(held.delta.header.namespace)]
         stored = (held for held in erased if held.delta.id not in queued)
         for _, targets in groupby(stored, lambda held: held.delta.header.namespace):
             await writer.forget(list(targets), ERASED_WITH_COPY)
-        is_due = bool(erased)
+        is_due = bool(erased or queued)
         for layout in self.layouts:
             for version in memory.missing_from(layout.in_home(memory.namespace)):
                 held = copies.deltas[version.id]
@@ -362,9 +379,16 @@ class Relocator:
             self._drop(id, keeps_approval=has_failed)
         if has_failed:
             state.due_ms[next(iter(copies.deltas))] = 0
-        if not (copies.is_spread and (layout := copies.layout)):
+        if not copies.is_spread:
             return
         left_behind = memory.left_behind()
+        ends = [end_ms for id, end_ms in copies.ends_ms.items() if memory.is_current(id)]
+        if memory.has_expired and left_behind:
+            ends = [_now_ms() + RETRY_MS]
+        if ends:
+            state.due_ms.setdefault(next(iter(copies.deltas)), min(ends))
+        if (layout := copies.layout) is None:
+            return
         is_at_home = layout.root_of(memory.namespace) == layout.home
         for namespace, version in left_behind:
             if not layout.entry.decision and layout.root_of(namespace) in layout.entry.left:
@@ -373,17 +397,12 @@ class Relocator:
                 namespace
             )
             is_obsolete = is_vacated and is_at_home and self._is_readable(layout.home)
-            beside = namespace if is_obsolete or memory.has_expired else memory.namespace
+            beside = namespace if is_obsolete or not memory.heads else memory.namespace
             kind = int(copies.deltas[version.id].delta.header.kind)
             state.hidden[version.id] = Hidden(namespace, beside, kind)
             if version.key_digest and memory.heads and not memory.is_current(version.id):
                 first = memory.lives[memory.namespace].versions[0]
                 connect(state.same_key, (version.id, first.id))
-        ends = [end_ms for id, end_ms in copies.ends_ms.items() if memory.is_current(id)]
-        if memory.has_expired and left_behind:
-            ends = [_now_ms() + RETRY_MS]
-        if ends:
-            state.due_ms.setdefault(next(iter(copies.deltas)), min(ends))
 
     def _drop(self, id: bytes, *, keeps_approval: bool = False) -> None:
         self._state.hidden.pop(id, None)
@@ -443,11 +462,6 @@ class Relocator:
 def _approval(layout: Layout) -> tuple[str, int]:
     """An approval holds for one binding, so a later stop or pause cancels it."""
     return layout.home, layout.entry.changed_ms
-
-
-def _concerned_ids(held: Held) -> Sequence[bytes]:
-    body = views.body_of(held.delta) if held.delta.header.kind == Kind.FORGET else None
-    return body.targets if isinstance(body, ForgetBody) else [held.delta.id]
 
 
 def _now_ms() -> int:

@@ -1,0 +1,61 @@
+"""Erasure and privacy of relocated memories hold after a lost disk and after an expulsion."""
+
+import pytest
+
+from hive.api.admin.own_entries import read_own_entries
+from hive.api.calls.call import OPERATOR, Call, SharedState
+from tests.hosts.team import come_to_rest
+
+pytestmark = pytest.mark.integration
+
+
+def test_a_backup_from_before_sharing_revives_no_erased_memory(team):
+    @team
+    async def scenario(world, ann, bob):
+        forgotten = await bob.store("zqerased by a forget")
+        expiring = await bob.store("zqerased by an expiry")
+        await bob.store("kept")
+        await bob.back_up()
+        await ann.share_with(bob)
+        await bob.call("forget", ids=[forgotten])
+        await bob.call("update", id=expiring, ttl_s=3_600)
+        await world.settle()
+        await bob.restore(lost_disk=True)
+        await come_to_rest(world)
+        await world.jump(days=1)
+        await come_to_rest(world)
+        assert await bob.seen() == ["kept"]
+        assert not await bob.has_on_disk("zqerased")
+
+
+def test_a_forget_after_an_expulsion_holds_for_hosts_and_for_a_move(team):
+    @team
+    async def scenario(world, ann, bob):
+        code = await bob.store("the code")
+        note = await bob.store("a note")
+        await ann.share_with(bob)
+        await bob.call("update", id=note, text="a newer note")
+        await ann.call("org_expel", name="bell", wait_s=1)
+        await world.advance(40)
+        assert "still read" not in str((await bob.call("forget", ids=[code]))["warnings"])
+        assert "still read" in str((await bob.call("forget", ids=[note]))["warnings"])
+        await world.advance(3)
+        assert await bob.seen() == ["a newer note"]
+        node = world.node(bob.node)
+        assert node.relocator.failure is None
+        entries = await read_own_entries(Call(node, SharedState(node), OPERATOR, None, True))
+        assert len(entries.moving()) == 1
+
+
+def test_a_paused_project_disputes_a_partners_memory_privately(team):
+    @team
+    async def scenario(world, ann, bob):
+        theirs = await ann.store("Use tabs")
+        await ann.share_with(bob)
+        await bob.back_up()
+        await bob.restore(lost_disk=True)
+        await come_to_rest(world)
+        assert (await bob.call("dispute", id=theirs, because="zqdoubt"))["warnings"]
+        await world.settle()
+        assert not world.files_containing(ann.node, "zqdoubt")
+        assert (await bob.read("get", id=theirs))["disputed_by"]
