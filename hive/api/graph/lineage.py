@@ -17,7 +17,7 @@ from hive.api.calls.pacing import from_base64, paced_map, to_base64
 from hive.api.calls.results import Stance
 from hive.api.calls.schema import Range
 from hive.api.graph.arguments import scope_of
-from hive.api.graph.evidence import stance, with_revocation
+from hive.api.graph.evidence import are_private, evidence_need, stance, with_revocation
 from hive.api.graph.stances import find_anywhere
 from hive.api.reach.evidence import RemoteEvidence
 from hive.api.reach.gathering import TIMEOUT_S, Gathering, Reach, Timeout
@@ -32,6 +32,7 @@ from hive.memory.proofs.bundle import DELTA_COUNT_MAX, PART_BYTES_MAX
 from hive.memory.proofs.lineage import write_lineage
 from hive.node.presentation import views
 from hive.node.runtime.followers.backlog import Need
+from hive.node.runtime.followers.graph_indexer import IN_ORDER_COUNT_MAX
 from hive.protocol.ports import StoreReader, all_cut_offs
 from hive.trust.capability import RECALL
 from hive.wire.ids import DeltaId, Inception
@@ -192,11 +193,32 @@ async def _read(
     scope = scope_of(call, namespaces)
     now_ms = call.now_ms
     if reach == "local" or start is None:
-        read = call.node.graph.read
+        need = await _need(call, start, frozenset(namespaces))
+        read = partial(call.node.graph.read, need=need)
         return *await read(lambda index: walk(EvidenceReader(index, scope, now_ms))), {}
     everywhere = RemoteEvidence(call, Gathering(call, "", timeout_s), scope, now_ms)
     found, is_truncated = await everywhere.read(walk, [start.delta])
     return found, is_truncated, {"evidence_incomplete": everywhere.gap} if everywhere.gap else {}
+
+
+async def _need(call: Call, start: Held | None, readable: frozenset[str]) -> Need:
+    """Leaves out other organisations' rows if everything connected to `start` is private."""
+    graph = call.node.graph
+    is_current = graph.is_open and graph.backlog_count <= IN_ORDER_COUNT_MAX
+    if start is None or is_current or not are_private(call, [start]):
+        return Need(readable)
+    scope = scope_of(call, sorted(readable))
+
+    def relatives(index: GraphIndex) -> tuple[list[Relative], bool]:
+        reader = EvidenceReader(index, scope, call.now_ms)
+        down = reader.lineage.walk_from(_earlier_versions(reader, start), "down")
+        return _take(chain(reader.lineage.walk(start, "up"), down), COUNT_MAX, COUNT_MAX)
+
+    own_rows = evidence_need(call, [start], None)
+    found, is_truncated = await graph.read(relatives, need=own_rows)
+    stored = [relative.held for relative in found if relative.held]
+    is_whole = not is_truncated and len(stored) == len(found)
+    return own_rows if is_whole and are_private(call, stored) else Need(readable)
 
 
 def _traced_item(call: Call, traced: Traced) -> LineageItem:

@@ -30,7 +30,10 @@ class Lives:
             return Life((), 0)
         count = ALL if whole else 0
         await self._order.settle([namespace := held.delta.header.namespace])
-        return await self.read(namespace, lambda x: x.of(held, count), is_quick=not whole)
+        org = bytes.fromhex(self._graph.deltas.org(held.delta))
+        return await self.read(
+            namespace, lambda reader: reader.of(held, count), org=org, is_quick=not whole
+        )
 
     async def keyed(
         self, namespace: str, org: bytes, keys: Sequence[str], *, whole: bool = False
@@ -41,7 +44,7 @@ class Lives:
             digests = (key_digest(namespace, org.hex(), key) for key in keys)
             return [reader.of_key(namespace, each, ALL if whole else 0) for each in digests]
 
-        return await self.read(namespace, look_up, is_quick=len(keys) == 1 and not whole)
+        return await self.read(namespace, look_up, org=org, is_quick=len(keys) == 1 and not whole)
 
     async def outliving(self, id: bytes, at_ms: int) -> list[tuple[int, DeltaId]]:
         """A memory's versions that do not expire by a time: groups of one author, with one id."""
@@ -57,12 +60,20 @@ class Lives:
         return await self._graph.read_always(look_up, need=need)
 
     async def read(
-        self, namespace: str, function: Callable[[LifeReader], T], *, is_quick: bool = False
+        self,
+        namespace: str,
+        function: Callable[[LifeReader], T],
+        *,
+        org: bytes = b"",
+        is_quick: bool = False,
     ) -> T:
-        """Runs a function about one namespace. See `GraphIndexer.read`."""
+        """Runs a function about one namespace, or only `org`'s part. See `GraphIndexer.read`."""
         expired_ms = self._retention.expired_up_to_ms(namespace)
 
         def run(index: GraphIndex) -> T:
             return function(LifeReader(index, clocks.read().wall_us // 1_000, lambda _: expired_ms))
 
-        return await self._graph.read_always(run, is_quick=is_quick, need=Need([namespace]))
+        need = Need([namespace])
+        if org and not self._order.orders_any([namespace]):  # coordinated keys span organisations
+            need = Need.of_org(namespace, org)
+        return await self._graph.read_always(run, is_quick=is_quick, need=need)

@@ -9,6 +9,9 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final, NamedTuple
 
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held
+from hive.memory.reissue import origins_of
 from hive.trust.capability import covers_namespace
 
 WAIT_S: Final = 0.12
@@ -30,6 +33,12 @@ class WaitBudget:
     def has_skipped(self, row: int) -> bool:
         return any(bisect_left(rows, row) < bisect_right(rows, row) for rows in self.skipped)
 
+    def is_unchecked_edit(self, held: Held) -> bool:
+        """An edit or restored copy may repeat a forgotten text, which only the graph can tell."""
+        header = held.delta.header
+        is_derived = header.kind == Kind.SUPERSEDE or bool(origins_of(header))
+        return is_derived and self.has_skipped(held.row)
+
 
 WAIT_BUDGET: Final = ContextVar[WaitBudget | None]("wait_budget", default=None)
 """The budget of the current call. It applies only to the reads that put it in their `Need`."""
@@ -37,8 +46,8 @@ WAIT_BUDGET: Final = ContextVar[WaitBudget | None]("wait_budget", default=None)
 
 @contextmanager
 def limited_wait() -> Iterator[WaitBudget]:
-    """Sets `WAIT_BUDGET`. The caller must tell its client if rows were skipped."""
-    budget = WaitBudget()
+    """Sets `WAIT_BUDGET`, which nested blocks share. The caller must report skipped rows."""
+    budget = WAIT_BUDGET.get() or WaitBudget()
     token = WAIT_BUDGET.set(budget)
     try:
         yield budget
@@ -66,6 +75,11 @@ class Need(NamedTuple):
     @classmethod
     def under(cls, prefix: str) -> Need:
         return cls(accepts=lambda lane: covers_namespace(prefix, lane.namespace))
+
+    @classmethod
+    def of_org(cls, namespace: str, org: bytes) -> Need:
+        """The rows that decide an organisation's memories: its own, and anybody's forgets."""
+        return cls([namespace], lambda lane: lane.org == org or lane.is_required)
 
 
 EVERYTHING: Final = Need()

@@ -205,3 +205,43 @@ def test_too_many_confirmed_rows_become_a_watermark(monkeypatch):
     assert pending.select(need, 6) == ([2, 4], [1, 3, 5, 6])
     pending.confirm([3])
     assert pending.select(need, 6) == ([1, 2, 3, 4], [5, 6])
+
+
+def partners_deltas(world, steps, ids):
+    node = world.node("acme-1")
+    batches = (batch for follower, batch in steps if follower in (node.indexer, node.graph))
+    return {delta.id.hex() for batch in batches for delta in batch}.intersection(ids)
+
+
+def test_lineage_waits_for_partners_only_once_it_leaves_private_namespaces(run, steps):
+    async def scenario(world, acme, bell):
+        source = (await acme("remember", text="A source", namespace="acme"))["id"]
+        await acme("remember", text="A private note", parents=[source], namespace="acme")
+        ids = await share(world)
+        assert len((await acme("lineage", id=source))["descendants"]) == 1
+        assert len((await acme("dependents", id=source))["dependents"]) == 1
+        assert not partners_deltas(world, steps, ids)
+
+        shared = await acme("remember", text="A result", parents=[source], namespace="commons")
+        await world.settle()
+        await bell("remember", text="A decision", parents=[shared["id"]], namespace="commons")
+        await world.settle()
+        assert len((await acme("dependents", id=source))["dependents"]) == 3
+
+    run(scenario)
+
+
+def test_own_edits_and_hooks_do_not_wait_for_a_backlog_of_their_namespace(run, steps, monkeypatch):
+    """An edit holds the node's editing lock, so its wait would also delay private writes."""
+    monkeypatch.setattr(backlog, "WAIT_S", 0)
+
+    async def scenario(world, acme, bell):
+        ids = await share(world)
+        first = await acme("remember", text="Port 1", key="port", namespace="commons")
+        await acme("update", id=first["id"], text="Port 2")
+        found = await acme("context", prefix="commons")
+        assert [memory["text"] for memory in found["memories"]] == ["Port 2"]
+        assert "may be incomplete" in found["warnings"][0]
+        assert not partners_deltas(world, steps, ids)
+
+    run(scenario)
