@@ -63,4 +63,5 @@ def _has_arrived(call: Call, id: str) -> bool:
         held = call.find(id, or_own=True)
     except NotFound:
         return False
+    call.node.driver.followers.confirm([held.row])  # a plain recall must not skip it
     return bool(held.delta.body) or call.node.render.log_entry(held)["state"] != "missing"

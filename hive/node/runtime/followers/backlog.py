@@ -116,8 +116,11 @@ class Backlog:
         """Makes these rows required in whichever lane they are."""
         self._confirmed.update(row for row in rows if row > self._row)
         if len(self._confirmed) > CONFIRMED_COUNT_MAX:
-            self._confirmed_row = max(self._confirmed_row, *self._confirmed)
+            self.confirm_up_to(max(self._confirmed))
             self._confirmed.clear()
+
+    def confirm_up_to(self, row: int) -> None:
+        self._confirmed_row = max(self._confirmed_row, row)
 
     def indexed_ahead(self, rows: Iterable[int]) -> None:
         self._ahead.update(rows)

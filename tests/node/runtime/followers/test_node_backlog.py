@@ -152,6 +152,15 @@ def test_own_and_confirmed_writes_are_found_behind_a_backlog_of_their_namespace(
         await acme("wait_durable", ids=[id])
         assert await finds("badger")
 
+        id = (await bell("remember", text="stoat", namespace="commons"))["id"]
+        assert "stoat" in texts(await acme("recall", text="stoat", must_see=[id]))
+
+        await bell("remember", text="marten", namespace="commons", durability="quorum:2")
+        await share(world)
+        await world.crash("acme-1")
+        await world.settle()
+        assert await finds("marten")
+
     run(scenario)
 
 
