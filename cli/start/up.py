@@ -84,7 +84,11 @@ def up(
         session.warn(started)
         session.emit(*_shown(started))
         return
-    run(session, bootstrap, ready_fd, http, for_mcp, passphrase)
+    from hive.node.starting import announce_node
+
+    # Before the slow imports in `run`, during which a client would open the store itself.
+    with announce_node(session.home):
+        run(session, bootstrap, ready_fd, http, for_mcp, passphrase)
 
 
 def run(

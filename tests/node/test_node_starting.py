@@ -5,11 +5,14 @@ from contextlib import ExitStack
 from types import SimpleNamespace
 
 import pytest
+from click.testing import CliRunner
 
 from cli.common.session import Session
+from cli.main import main
 from hive import TransportError, connect
 from hive.node import starting
 from hive.node.layout import CONFIG_FILE, control_socket
+from hive.node.starting import is_starting
 from hive.store.lock import StoreLock
 
 
@@ -66,3 +69,11 @@ def test_a_process_does_not_wait_for_a_node_that_waits_for_its_store(tmp_path, p
     assert starting.is_starting(tmp_path)
     process.callback(StoreLock(tmp_path / "store").release)
     assert not starting.is_starting(tmp_path)
+
+
+def test_a_node_counts_as_starting_before_it_has_imported_its_modules(tmp_path, monkeypatch):
+    seen = []
+    (tmp_path / "store").mkdir()
+    monkeypatch.setattr("cli.start.up.run", lambda *arguments: seen.append(is_starting(tmp_path)))
+    CliRunner().invoke(main, ["up", "--home", str(tmp_path)], catch_exceptions=False)
+    assert seen == [True]
