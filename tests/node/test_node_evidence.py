@@ -372,7 +372,7 @@ async def a_watch_hears_only_what_is_relevant(acme, bell, corp):
 
 
 async def reads_outlast_the_graph_index(acme, bell, corp):
-    async def broken(function):
+    async def broken(function, **options):
         raise StoreError("the graph index failed: disk full")
 
     id = await corp.say("The siren works")
