@@ -44,6 +44,7 @@ LEFT_OUT: Final[Mapping[str, str]] = {
     "dashboard_namespaces": "it has only counts",
     "dashboard_summary": "it has only counts",
     "org_forget": "in the scenario, the partners keep what a former member has shared",
+    "project_reconnect": "it only contacts a member, and no address changes in the scenario",
     "repair": "the scenario damages no disk; `operations` does",
     "subject_decline": "it writes only an answer to a request",
     "policy_withdraw": "it ends a pending action as `policy_reject` does",

@@ -79,9 +79,13 @@ MUTANTS = {
         STOPPED_AND_RESTORED,
     ),
     "captured messages": (
-        "hive.node.hosts.project_table.Entry.was_off",
-        lambda *_: True,
-        "bell-1 host-capture project=shop",
+        "hive.api.hosts.capture.said_while_off",
+        lambda entry, times_ms, now_ms: [False] * len(times_ms),
+        """
+        bell-1 project-off project=shop
+        bell-1 host-capture project=shop
+        bell-1 project-on project=shop
+        bell-1 host-capture project=shop""",
     ),
 }
 
@@ -105,6 +109,9 @@ FOUND = {
         bell-1 partition
         bell-1 project-accept project=shop
         bell-1 restore-backup""",
+    "a shared memory is forgotten after an exit": f"""{SHARED}
+        bell-1 person-leaves
+        bell-1 host-forget of=1""",
     "a stop is lost with the disk": STOPPED_AND_RESTORED,
 }
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 from hive.api.erasure.certificates import verify_certificate
@@ -14,7 +14,7 @@ from ..session import Session
 from .hosts import Host
 from .model import PERSONAL, PRIVATE, Memory, SharingModel
 
-Row = Mapping[str, Any]
+Row = dict[str, Any]
 
 
 class Checks:
@@ -136,18 +136,13 @@ class Checks:
         captured = self._on_disk(node, model.said_while_off)
         self._expect("P15", node, "captured while hive was off", captured, [])
 
-    def _is_reached_by_forget(self, node: str, memory: Memory) -> bool:
-        """A former member's forgets stay on its own machine."""
-        is_own = memory.person == self._model.replicas[node].person
-        return is_own or memory.person not in self._model.former_members
-
     def check_erasure(self, node: str, settled_ms: int) -> None:
         """Call it after an erasure pass. What expired after `settled_ms` may remain."""
         erased = []
         for memory in self._model.memories:
             machines = self._model.machines_of(memory.person)
             is_forgotten = any(replica.knowledge(memory).is_forgotten for replica in machines)
-            is_forgotten &= self._is_reached_by_forget(node, memory)
+            is_forgotten &= not memory.keeps_shared_copy
             if is_forgotten or memory.has_expired(settled_ms):
                 erased += memory.values
         self._expect("P11", node, "erased text in the files", self._on_disk(node, erased), [])

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import Any
 
+from hive.errors import Refused
+
 from ..script import Step
 from ..session import Session
 from .checks import Checks
@@ -120,8 +122,17 @@ class MemorySteps:
         memory, id = self._target(step)
         if not id:
             return False
-        result = await host.call("forget", ids=[id])
+        try:
+            result = await host.call("forget", ids=[id])
+        except Refused as error:
+            is_out = error.reason == "revoked" and step.org in self._model.former_members
+            if is_out and self._model.audiences[(await host.call("get", id=id))["namespace"]]:
+                return False  # a former member cannot forget in a shared namespace
+            raise
         self._model.forget(self._model.replicas[step.node], memory)
+        if step.org in self._model.former_members:
+            warnings = result.get("warnings", ())
+            memory.keeps_shared_copy = any("a copy stays" in warning for warning in warnings)
         is_queued = any(part.get("queued") for part in (result, *result.get("forgets", ())))
         if "proof" in step.options and not (is_queued or step.org in self._model.former_members):
             await self._machines.run_erasure_passes()

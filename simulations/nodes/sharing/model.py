@@ -41,6 +41,8 @@ class Memory:
     """By shared namespace, the value that partners must have there."""
     may_be_forgotten: bool = False
     """A forget was made. `Knowledge.is_forgotten` says which machines must have it."""
+    keeps_shared_copy: bool = False
+    """It was forgotten after an exit, with a warning that its shared copy stays."""
 
     def may_be_gone(self, now_ms: int) -> bool:
         return self.may_be_forgotten or 0 < self.expires_at_ms <= now_ms + EXPIRY_MARGIN_MS
