@@ -45,6 +45,8 @@ class Copies(NamedTuple):
     """Its project, if this node knows it."""
     ends_ms: dict[bytes, int]
     """When each version that has an end takes its copies along."""
+    has_queued_forget: bool
+    """That hides every copy at once, but it can still be refused or discarded."""
 
     @property
     def current(self) -> Held | None:
@@ -176,10 +178,14 @@ class CopyFinder:
                 (id, other) for id in deltas for other in self._state.same_content.get(id, ())
             ],
         )
-        return Copies(memory, deltas, layout, ends_ms)
+        has_queued_forget = any(id in self.reader.forgets for id in deltas)
+        return Copies(memory, deltas, layout, ends_ms, has_queued_forget)
 
     def _is_forgotten_everywhere(self, held: Held) -> bool:
         reasons = forget_reasons(self._node.store, held)
+        queued = self.reader.forgets.get(held.delta.id)
+        if queued and isinstance(queued.body, ForgetBody):
+            reasons.append(queued.body.reason)
         return any(not reason.startswith((WITHDRAWN, MOVED_WITHOUT_LINK)) for reason in reasons)
 
     def _end_ms(self, header: Header, layout: Layout | None) -> int:

@@ -330,7 +330,8 @@ class Relocator:
         node = self._node
         memory = copies.memory
         erased = [copies.deltas[version.id] for _, version in memory.to_erase()]
-        if not copies.is_spread or (memory.has_expired and not self._is_past_end(copies)):
+        is_early = memory.has_expired and not self._is_past_end(copies)
+        if is_early or copies.has_queued_forget or not copies.is_spread:
             erased = []
         queued = [held.delta.id for held in erased if held.delta.id in node.outbox.entries]
         if queued:
@@ -383,7 +384,7 @@ class Relocator:
             return
         left_behind = memory.left_behind()
         ends = [end_ms for id, end_ms in copies.ends_ms.items() if memory.is_current(id)]
-        if memory.has_expired and left_behind:
+        if (memory.has_expired or copies.has_queued_forget) and left_behind:
             ends = [_now_ms() + RETRY_MS]
         if ends:
             state.due_ms.setdefault(next(iter(copies.deltas)), min(ends))
