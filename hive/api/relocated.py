@@ -97,10 +97,18 @@ async def follow_key(call: Call, namespace: str, key: str, current: Held | None)
     if (start := current or next(filter(None, elsewhere), None)) is None:
         return None
     copies = await finder.of(start)
-    if not copies.is_spread:
+    if not (copies.is_spread or _is_paused(copies.layout, start.delta.header.namespace)):
         return current
     newest = copies.current
     return newest and (call.get(newest.delta.id) or current)
+
+
+def _is_paused(layout: Layout | None, namespace: str) -> bool:
+    """Whether hosts read the person's memories there, which have no private copies yet."""
+    if layout is None:
+        return False
+    root = layout.root_of(namespace)
+    return root in layout.closed and root not in layout.entry.left
 
 
 async def has_current_value(call: Call, memory: Held, id: str) -> bool | None:

@@ -4,6 +4,7 @@ import pytest
 
 from hive.api.admin.own_entries import read_own_entries
 from hive.api.calls.call import OPERATOR, Call, SharedState
+from hive.errors import Conflict
 from tests.hosts.team import come_to_rest
 
 pytestmark = pytest.mark.integration
@@ -35,12 +36,15 @@ def test_a_forget_after_an_expulsion_holds_for_hosts_and_for_a_move(team):
         note = await bob.store("a note")
         await ann.share_with(bob)
         await bob.call("update", id=note, text="a newer note")
+        late = await bob.store("only in the shared namespace")
+        await bob.store("kept")
         await ann.call("org_expel", name="bell", wait_s=1)
         await world.advance(40)
-        assert "still read" not in str((await bob.call("forget", ids=[code]))["warnings"])
-        assert "still read" in str((await bob.call("forget", ids=[note]))["warnings"])
-        await world.advance(3)
-        assert await bob.seen() == ["a newer note"]
+        for id in (code, note, late):
+            assert "a copy stays" in str((await bob.call("forget", ids=[id]))["warnings"])
+        assert await bob.seen() == ["kept"]
+        await world.advance(5)
+        assert await bob.seen() == ["kept"]
         node = world.node(bob.node)
         assert node.relocator.failure is None
         entries = await read_own_entries(Call(node, SharedState(node), OPERATOR, None, True))
@@ -59,3 +63,33 @@ def test_a_paused_project_disputes_a_partners_memory_privately(team):
         await world.settle()
         assert not world.files_containing(ann.node, "zqdoubt")
         assert (await bob.read("get", id=theirs))["disputed_by"]
+
+
+def test_conditions_on_a_key_see_its_value_in_a_paused_namespace(team):
+    @team
+    async def scenario(world, ann, bob):
+        await bob.call("project_bind", namespace="commons/shop")
+        style = await bob.store("tabs", key="style")
+        port = await bob.store("8080", key="port")
+        await bob.back_up()
+        await bob.restore(lost_disk=True)
+        await come_to_rest(world)
+        with pytest.raises(Conflict):
+            await bob.store("a default", key="style", if_absent=True)
+        await bob.store("spaces", key="style", if_version=style)
+        await bob.call("forget", key="port", namespace=await bob.namespace(), if_version=port)
+        assert await bob.seen() == ["spaces"]
+
+
+def test_a_private_update_after_an_expulsion_replaces_a_queued_write(team):
+    @team
+    async def scenario(world, ann, bob):
+        await bob.call("project_bind", namespace="commons/shop")
+        world.partition(bob.node)
+        await world.advance(45)
+        queued = await bob.store("old", queue=True)
+        await ann.call("org_expel", name="bell", wait_s=1)
+        world.heal()
+        await world.advance(60)
+        await bob.call("update", id=queued, text="new", queue=True)
+        assert await bob.seen() == ["new"]

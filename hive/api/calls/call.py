@@ -388,7 +388,15 @@ class Call:
         if not (self._outbox.is_visible and self.node.outbox.entries):
             return None
         may_read = cache(self.may_read)
-        return OutboxReader(self.node, lambda x: is_wanted(x) and may_read(x.write.namespace))
+
+        def is_visible(queued: Queued) -> bool:
+            return is_wanted(queued) and may_read(queued.write.namespace)
+
+        def is_left_behind(id: bytes, prefix: str) -> bool:
+            beside = self.node.relocator.hidden_beside(id)
+            return bool(beside) and covers_namespace(prefix, beside) and may_read(beside)
+
+        return OutboxReader(self.node, is_visible, is_left_behind)
 
     def read_as_agent(self) -> None:
         """Hides other agents' queued writes, also from the operator."""

@@ -9,9 +9,11 @@ from hive.api.calls.call import Call
 from hive.api.calls.drafts import require_forgettable
 from hive.api.relocated import all_copies
 from hive.errors import NotPermitted
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.log import Held
 from hive.memory.reissue import is_relocated
-from hive.memory.relocation import MOVED_WITHOUT_LINK
+from hive.memory.relocation import MOVED_WITHOUT_LINK, WITHDRAWN
 from hive.node.relocation.copies import forget_reasons
 from hive.wire.ids import DeltaId
 
@@ -25,32 +27,43 @@ async def with_copies(call: Call, targets: Sequence[Held]) -> list[Held]:
     The node erases the remaining copies by itself. Raises `NotPermitted` for a version that is no
     copy, because that would survive.
     """
-    node = call.node
     found = {held.delta.id: held for held in targets}
     unreached: set[str] = set()
-    has_survivor = False
     for copies in await all_copies(call, targets):
         for held in copies.deltas.values():
             namespace = held.delta.header.namespace
-            if node.facades.departure.is_out and not node.access.is_private(namespace):
-                found.pop(held.delta.id, None)
+            if call.node.access.exit_refusal(namespace):
                 unreached.add(namespace)
-            elif held.delta.body and call.may_read(namespace) and _may_forget(call, held):
+                if not call.node.relocator.covers(namespace):
+                    found.pop(held.delta.id, None)
+                    continue
+            if held.delta.body and call.may_read(namespace) and _may_forget(call, held):
                 found.setdefault(held.delta.id, held)
-        if copies.current and copies.memory.namespace in unreached:
-            has_survivor |= not any(
-                copies.memory.is_current(id) for id in copies.deltas if id in found
-            )
-    if has_survivor:
-        call.warnings.append(
-            "a newer version is only in a shared namespace, and your hosts still read it: "
-            "run `hive init --move`, and forget it again"
-        )
+    namespaces = {held.delta.header.namespace for held in targets}
+    unreached.update(filter(call.node.access.exit_refusal, namespaces))
     call.warnings += [
-        f"a copy stays in {namespace}, because your organisation is no longer in that federation"
+        f"a copy stays in {namespace}, because your organisation is no longer in that federation; "
+        "`hive init --move` leaves it out of your new home"
         for namespace in sorted(unreached)
     ]
     return list(found.values())
+
+
+async def write_forget(call: Call, namespace: str, draft: Draft) -> Sequence[DeltaId]:
+    """`Call.write`, but after an exit a forget in a project's shared namespace is queued.
+
+    No log accepts it, but reads and a move honour the outbox. A withdrawal is still refused,
+    because its purpose is to reach the partners.
+    """
+    node = call.node
+    assert isinstance(draft.body, ForgetBody)
+    waits_for_move = node.access.exit_refusal(namespace) and node.relocator.covers(namespace)
+    if not waits_for_move or draft.body.reason.startswith(WITHDRAWN):
+        return await call.write(namespace, (draft,))
+    call.require_key_on_node("sign this write")
+    (queued,) = await node.outbox.add(call.chain, namespace, await call.check(namespace, (draft,)))
+    call.queued[queued.id] = queued
+    return (queued.id,)
 
 
 def _may_forget(call: Call, held: Held) -> bool:

@@ -40,7 +40,7 @@ from hive.api.cut_off.lookup import (
     find_to_forget,
     with_cut_off_relatives,
 )
-from hive.api.erasure.copies import left_behind, was_copied_without_link, with_copies
+from hive.api.erasure.copies import left_behind, was_copied_without_link, with_copies, write_forget
 from hive.api.erasure.filtering import (
     MEMORY_KINDS,
     ForgetFilter,
@@ -55,7 +55,7 @@ from hive.api.erasure.selection import match_of
 from hive.api.lookup import current_in, lives_by_key, require_value
 from hive.api.memories.log import entry
 from hive.api.memories.versions import live_memory
-from hive.api.relocated import find_relocated
+from hive.api.relocated import find_relocated, follow_key
 from hive.errors import ConfigError, NotFound, NotPermitted, Refused
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.authoring import Draft, OnConflict
@@ -155,7 +155,8 @@ async def _forget_key(
         (life,) = await lives_by_key(call, namespace, [key], whole=True)
         current = ordered.current(key) if ordered else current_in(call, life)
         if if_version is not None:
-            await require_value(call, key, current, if_version)
+            newest = current if ordered else await follow_key(call, namespace, key, current)
+            await require_value(call, key, newest, if_version)
         memory = live_memory(call, current)
         versions = list(filter(None, await paced_map(call.get, life.stored_ids)))
         versions += await cut_off_with_key(call, namespace, key)
@@ -404,7 +405,7 @@ async def _write(
         drafts = [drafts[at] for at in sorted(range(len(drafts)), key=writable.__getitem__)]
     for namespace, draft in drafts:
         try:
-            ids = await call.write(namespace, (replace(draft, on_conflict=on_conflict),))
+            ids = await write_forget(call, namespace, replace(draft, on_conflict=on_conflict))
             made += map(call.written, ids)
         except Refused as error:
             if error.reason != APPROVAL_REQUIRED.code:

@@ -28,6 +28,7 @@ from hive.api.coordination.ordered_keys import OrderedKeys, ordered_write
 from hive.api.lookup import current_in, life_of, lives_by_key, require_value
 from hive.api.memories.part_expiry import expire_parts
 from hive.api.memories.succession import is_unchanged, next_ordered_version, next_version, successor
+from hive.api.relocated import follow_key
 from hive.errors import ConfigError, Conflict, HiveError, NotPermitted
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.authoring import Draft, OnConflict
@@ -204,7 +205,9 @@ class Batch:
         ordered, own, content = self._ordered, current_in(self._call, life), put.content
         current = ordered.current(key) if ordered else own
         if (version := put.item.get("if_version")) is not None:
-            await require_value(self._call, key, current, version)
+            await require_value(self._call, key, await self._newest(key, current), version)
+        if put.item.get("if_absent"):
+            current = await self._newest(key, current)
         if current is None:
             return
         put.id, put.draft = current.delta.id, None
@@ -221,6 +224,12 @@ class Batch:
                 f"the key {key[:ECHO_MAX]!r} already has a memory, {current.delta.id.hex()[:12]}",
                 hint="get it, or leave `if_absent` out to replace it",
             )
+
+    async def _newest(self, key: str, current: Held | None) -> Held | None:
+        """The value that a condition tests: the one that `get` returns, anywhere in a project."""
+        if self._ordered:
+            return current
+        return await follow_key(self._call, self._namespace, key, current)
 
     async def _drop_repeats(self, puts: Sequence[Put], stored: dict[Statement, Held]) -> None:
         """A stored memory counts only while it is the current version."""

@@ -41,8 +41,15 @@ class Queueing(Reading, Protocol):
 class OutboxReader(MemoryReader):
     """A snapshot of the outbox for one caller. A queued forget applies to every caller."""
 
-    def __init__(self, node: Queueing, is_visible: Callable[[Queued], bool]) -> None:
+    def __init__(
+        self,
+        node: Queueing,
+        is_visible: Callable[[Queued], bool],
+        is_left_behind: Callable[[bytes, str], bool] = lambda id, prefix: False,
+    ) -> None:
+        """`is_left_behind` is true if a read of the prefix finds a write's memory elsewhere."""
         super().__init__(node)
+        self._is_left_behind = is_left_behind
         self._outbox, self.outdated = node.outbox, node.outbox.changed
         entries = node.outbox.entries.values()
         self.writes = {x.id: x for x in entries if not x.is_forget and is_visible(x)}
@@ -128,6 +135,8 @@ class OutboxReader(MemoryReader):
                 shown = life.listed(wanted, family.invalidations)
                 hidden.update(set(family.stored.stored_ids).difference(shown))
                 queued += [self.writes[id].held for id in shown if id in self.writes]
+        if not wanted.include_superseded:
+            queued = [held for held in queued if not self._is_left_behind(held.delta.id, prefix)]
         return hidden, queued
 
     def _sent(self, queued: Iterable[Held]) -> set[bytes]:

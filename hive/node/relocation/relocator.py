@@ -88,6 +88,11 @@ class Relocator:
         ]
         return groups[0] if len(groups) == 1 else frozenset().union(*groups)
 
+    def hidden_beside(self, id: bytes) -> str:
+        """The namespace whose readers do not get this copy listed; empty if it is not hidden."""
+        where = self._state.hidden.get(id)
+        return where.beside if where else ""
+
     async def corrected(self, wanted: RecallFilter, namespaces: Sequence[str]) -> RecallFilter:
         """`KeyOrder.corrected`, without the copies that memories have left behind."""
         wanted = await self._node.key_order.corrected(wanted, namespaces)
