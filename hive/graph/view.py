@@ -97,6 +97,8 @@ class View:
         sql = f"+{table}.hlc <= :as_of"
         if len(self._spaces) < len(self._index.spaces):
             sql += f" AND +{table}.space IN ({','.join(map(str, self._spaces))})"
+        if self._index.hidden_rows:
+            sql += f" AND +{table}.row NOT IN hidden_rows"
         if self._hidden:
             sql += f" AND {table}.id NOT IN ({self._hidden})"
         if cases := [f"WHEN {space} THEN {ms:d}" for space, ms in self._spaces.items() if ms]:

@@ -40,6 +40,7 @@ from hive.api.cut_off.lookup import (
     find_to_forget,
     with_cut_off_relatives,
 )
+from hive.api.erasure.backlog import index_backlog
 from hive.api.erasure.copies import left_behind, was_copied_without_link, with_copies, write_forget
 from hive.api.erasure.filtering import (
     MEMORY_KINDS,
@@ -126,6 +127,7 @@ async def forget(
     named = [await _find(call, id) for id in stored]
     for name in dict.fromkeys(held.delta.header.namespace for held in named):
         await call.node.writes.wait_for_log(call.agent, name)
+    await index_backlog(call, targets=named)
     async with call.shared.editing:
         versions: dict[DeltaId, Held] = {}
         for held in named:
@@ -150,6 +152,7 @@ async def _forget_key(
 ) -> Forgotten:
     """A key without a memory is no error, so that a retry succeeds."""
     await call.node.writes.wait_for_log(call.agent, namespace)
+    await index_backlog(call, [namespace])
     async with ordered_write(call, namespace, [key], forgets=True) as ordered, call.shared.editing:
         await call.node.driver.wait_for_writes()
         (life,) = await lives_by_key(call, namespace, [key], whole=True)
@@ -229,6 +232,7 @@ async def forget_matching(
             return False
         return True
 
+    await index_backlog(call, call.namespaces(prefix or ""), searches=True)
     plan.pending_writes = await selector.pending_writes()
     await call.node.relocator.try_catch_up()  # a withdrawal must not take a memory's only copy
     async with call.shared.editing, aclosing(selector.groups(_reach(call))) as groups:

@@ -8,13 +8,16 @@ while the budget lasts.
 Each step handles one `Slice` under the follower's lock, which is fair. Work for other namespaces
 therefore delays a read by a step, however long the backlog is. An index remembers which rows it got
 ahead, and skips them when the background loop reaches them, also after a restart.
+
+A recall takes the locks of both indexes several times. The background loops pause for it, or it
+would wait for another step each time, and share the GIL with the other index's thread.
 """
 
 from __future__ import annotations
 
 from abc import abstractmethod
 from bisect import bisect_right
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 from functools import lru_cache, partial
 from itertools import islice
@@ -39,6 +42,8 @@ LISTED_ROWS: Final = 4_096
 PAGE_ROWS_MAX: Final = 128
 UNREAD_S: Final = 5
 """For this long after a read, more reads are expected."""
+PAUSE_S_MAX: Final = 0.25
+"""The longest that a background step waits for a recall to end."""
 
 
 class Slice(NamedTuple):
@@ -68,6 +73,9 @@ class IndexFollower(StoreFollower):
         self._unread_from_us = 0
         self._erased_namespaces: dict[int, str | None] = {}
         """The namespace of each queued erasure that was looked up; None if its row is gone."""
+        self._background_task: trio.lowlevel.Task | None = None
+        self._recall_count = 0
+        self._pause = trio.CancelScope()
 
     @abstractmethod
     async def _index_rows(self, rows: Sequence[int], bytes_max: int, *, is_ahead: bool) -> int:
@@ -96,6 +104,30 @@ class IndexFollower(StoreFollower):
 
     def _note_read(self) -> None:
         self._unread_from_us = clocks.read().monotonic_us + UNREAD_S * SECOND_US
+
+    # Priority of recalls.
+
+    async def follow(self, is_awaited: Callable[[], bool]) -> None:
+        self._background_task = trio.lowlevel.current_task()
+        await super().follow(is_awaited)
+
+    @contextmanager
+    def prioritise_recall(self) -> Iterator[None]:
+        """Pauses the background loop. It gets a step whenever a block ends, so it cannot starve."""
+        self._recall_count += 1
+        try:
+            yield
+        finally:
+            self._recall_count -= 1
+            self._pause.cancel()
+
+    async def _step(self, work: Callable[[], Awaitable[None]]) -> None:
+        task = trio.lowlevel.current_task()
+        is_competing = self._recall_count and self.is_local and task is self._background_task
+        if is_competing and self._lock.statistics().owner is not task:
+            with trio.move_on_after(PAUSE_S_MAX) as self._pause:
+                await trio.sleep_forever()
+        await super()._step(work)
 
     # Steps. The caller holds the lock.
 
@@ -225,21 +257,26 @@ class IndexFollower(StoreFollower):
     # Waiting for erasures.
 
     async def _await_erasures(self, need: Need) -> None:
-        """Applies the erasures in a read's namespaces. No budget limits this."""
-        if need.namespaces is None or self._own_writer is None:
+        """Applies or hides the erasures in a read's namespaces, however long that takes."""
+        if (need.namespaces is None and not need.budget) or self._own_writer is None:
             await self.apply_erasures()
             return
         while self._erased_page():
             await self._step(self._erase_next)
         if self._erased:
-            rows = await self._erased_in(set(need.namespaces))
+            rows = await self._blocking_erasures(need)
+            if need.namespaces is not None:
+                rows = await self._erased_in(set(need.namespaces), rows)
             with turns.waiting() if len(rows) > self.erase_count else nullcontext():
                 for at in range(0, len(rows), self.erase_count):
                     await self._step(partial(self._erase_first, rows[at : at + self.erase_count]))
 
-    async def _erased_in(self, namespaces: set[str]) -> list[int]:
-        """The queued erasures that may concern these namespaces."""
-        queued = list(self._erased)
+    async def _blocking_erasures(self, need: Need) -> list[int]:
+        """The queued erasures that the index cannot hide from this read without applying them."""
+        return list(self._erased)
+
+    async def _erased_in(self, namespaces: set[str], queued: list[int]) -> list[int]:
+        """Those of the queued erasures that may concern these namespaces."""
         known = self._erased_namespaces
         unknown = [row for row in queued if row not in known]
         if len(unknown) <= FEW_ROWS:

@@ -201,6 +201,12 @@ def test_a_private_read_applies_none_of_a_partners_mass_forget(run, monkeypatch)
         monkeypatch.setattr(backlog, "WAIT_S", 0)
         found = await acme("recall", text="tank depot", prefix="commons")
         assert found["hits"] == found["links"] == []
+        assert len(set(node.graph._erased)) == 2 * COUNT
+
+        await acme("link", subject="tank", relation="has", object="lid", namespace="commons")
+        assert [link["object"] for link in (await acme("recall", text="tank"))["links"]] == ["lid"]
+        await node.graph.apply_erasures()
+        assert not await node.graph.read(lambda index: index.hidden_rows)
 
     run(scenario)
 
@@ -254,3 +260,53 @@ def test_own_edits_and_hooks_do_not_wait_for_a_backlog_of_their_namespace(run, s
         assert not partners_deltas(world, steps, ids)
 
     run(scenario)
+
+
+def test_a_forget_indexes_a_backlog_before_it_takes_the_editing_lock(run, steps, monkeypatch):
+    async def scenario(world, acme, bell):
+        lock = world.node("acme-1").editing
+        acquire = lock.acquire
+
+        async def acquire_and_reset():
+            await acquire()
+            steps.clear()
+
+        monkeypatch.setattr(lock, "acquire", acquire_and_reset)
+        items = [{"text": name, "key": name} for name in ("heron", "crane", "stork")]
+        own = (await acme("remember_many", items=items, namespace="commons"))["ids"]
+        for operation, arguments in (
+            ("forget", {"ids": own[:1]}),
+            ("forget", {"key": "crane", "namespace": "commons"}),
+            ("forget_matching", {"contains": "stork"}),
+        ):
+            ids = await share(world)
+            assert len((await acme(operation, **arguments))["targets"]) == 1
+            assert not partners_deltas(world, steps, ids)
+
+    run(scenario)
+
+
+def test_no_background_step_starts_during_a_recall(in_world, monkeypatch):
+    async def scenario(world):
+        node = world.node("acme-1")
+        await world.call("acme-1", "remember", text="Pump seven leaks", namespace="acme")
+        await world.call("acme-1", "recall", text="pump")
+        started = []
+
+        async def step_without_progress(follower, limit=None):
+            started.append(follower)
+            await trio.sleep(0.03)
+
+        with monkeypatch.context() as patch:
+            patch.setattr(IndexFollower, "_add", step_without_progress)
+            await share(world)
+            await world.advance(7)
+            started.clear()
+            assert (await world.call("acme-1", "recall", text="pump", prefix="acme"))["hits"]
+            assert started.count(node.graph) <= 1  # the one that follows the recall
+            started.clear()
+            with node.graph.prioritise_recall():
+                await world.advance(1)
+            assert 1 <= started.count(node.graph) <= 4
+
+    in_world(scenario, names=NAMES)
