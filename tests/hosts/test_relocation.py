@@ -226,6 +226,17 @@ def test_a_relocation_outlasts_an_outage_and_a_crash_but_not_a_stop(team):
 
 
 @integration
+def test_an_erasure_request_to_a_partner_is_not_relocated(team):
+    @team
+    async def scenario(world, ann, bob):
+        await ann.store("Call Zqanna")
+        await ann.share_with(bob)
+        assert (await bob.call("subject_erase", term="Zqanna"))["requests"]
+        assert (await bob.call("project_unshare"))["copied"] == 0
+        assert not await bob.seen()
+
+
+@integration
 def test_a_subject_erasure_takes_the_shared_versions_of_a_private_match(team):
     @team
     async def scenario(world, ann, bob):

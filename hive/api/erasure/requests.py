@@ -42,6 +42,7 @@ from hive.memory.erasure.subject_requests import (
     RequestPart,
     reference_to,
 )
+from hive.memory.erasure.subject_requests import SEGMENT as SEGMENT
 from hive.memory.erasure.terms import Term
 from hive.memory.namespaces import COMMONS, is_namespace
 from hive.node import clocks
@@ -55,7 +56,6 @@ from hive.trust.identity.departures import departures
 from hive.wire.ids import RecordId, digest
 from hive.wire.schema import Record
 
-SEGMENT: Final = "subject-requests"
 REQUEST_KIND: Final = "hive.subject-request"
 REPLY_KIND: Final = "hive.subject-reply"
 _CANDIDATE_COUNT_MAX: Final = 4_096

@@ -12,6 +12,8 @@ from hive.wire.codec import Array, Flag, Integer, Octets
 from hive.wire.ids import DIGEST_BYTES
 from hive.wire.schema import Record, record
 
+SEGMENT: Final = "subject-requests"
+"""Ends the name of the namespaces in which requests and replies travel."""
 ENTRY_COUNT_MAX: Final = 512
 """The most entries in one memory. A larger request is split over several."""
 KEY_COUNT_MAX: Final = 8

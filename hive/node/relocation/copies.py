@@ -12,6 +12,7 @@ from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import PERMANENT_KINDS, Header
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held, State
+from hive.memory.erasure import subject_requests
 from hive.memory.life_cycle import VERSION_KINDS, BodyState, Life, version_of
 from hive.memory.reissue import first_signed_ms, is_relocated, origins_of
 from hive.memory.relocation import MOVED_WITHOUT_LINK, WITHDRAWN, Relocated
@@ -84,6 +85,8 @@ class CopyFinder:
         held = self.reader.get(DeltaId(id))
         if held is None or held.state is State.VOID or held.delta.header.kind in PERMANENT_KINDS:
             return None
+        if held.delta.header.namespace.endswith(f"/{subject_requests.SEGMENT}"):
+            return None  # it is addressed to the holders of that namespace
         org = self._node.trust.org_of(RecordId(held.delta.header.leaf))
         return held if org == self._node.own.org or id in self.reader.writes else None
 
