@@ -117,7 +117,8 @@ class CopyFinder:
             namespace = held.delta.header.namespace
             life = await self._life_of(held)
             deltas[id] = held
-            for relative in filter(None, (self.get(version.id) for version in life.versions)):
+            others = (self.get(version.id) for version in life.versions if version.id != id)
+            for relative in filter(None, (held, *others)):
                 deltas[relative.delta.id] = relative
                 pending += self._related_ids(relative)
             known = lives[namespace].versions if namespace in lives else []
@@ -143,7 +144,9 @@ class CopyFinder:
         """An entry that is no memory has one version."""
         header = held.delta.header
         if header.kind in VERSION_KINDS:
-            return await self.reader.life_of(held, whole=True)
+            life = await self.reader.life_of(held)  # it needs no worker thread
+            has_history = any(version.replaces for version in life.versions)
+            return await self.reader.life_of(held, whole=True) if has_history else life
         is_forgotten = held.state is State.FORGOTTEN or held.delta.id in self.reader.forgets
         version = version_of(held.delta, None, is_forgotten=is_forgotten)
         if held.delta.body:

@@ -56,6 +56,8 @@ class Relocator:
         self._hidden = self._state.hidden_groups()
         self._reviewed_row = -1
         self._unbound_row: Row | None = None
+        self._own_reissues: set[bytes] = set()
+        """Those that were reviewed when they were written, and whose logs are not read yet."""
         self._retry_at_ms = 0
         self.layouts: list[Layout] = []
         """The projects that have several namespaces."""
@@ -234,8 +236,10 @@ class Relocator:
                 state.reviewed.get(head.chain, 0) + 1, head.sequence + 1, PAGE_COUNT
             ):
                 page = node.store.chain_slice(head.chain, first, PAGE_COUNT)
-                ids += [id for held in page for id in concerned_ids(held)]
+                new = (held for held in page if held.delta.id not in self._own_reissues)
+                ids += [id for held in new for id in concerned_ids(held)]
                 await trio.lowlevel.checkpoint()
+        self._own_reissues.clear()
         await self._review(ids)
         state.conditions = conditions
         state.reviewed = lengths
@@ -324,6 +328,7 @@ class Relocator:
             else:
                 self._record(copies)
         await writer.flush()
+        self._own_reissues.update(writer.reissued)
         for held in changed:
             copies = await self.finder().of(held)
             self._record(copies, has_failed=not failures.keys().isdisjoint(copies.deltas))

@@ -24,7 +24,7 @@ from hive.node.relocation.planning import subjects_of
 from hive.node.reporting.logs import Log
 from hive.policy.decisions import ALLOW
 from hive.policy.model import CLIENT_CUSTODY
-from hive.protocol.commands import Author, Declined
+from hive.protocol.commands import Author, Authored, Declined
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId
 
@@ -49,6 +49,7 @@ class RelocationWriter:
         self._finder = finder
         self._batches: dict[tuple[bytes, str], tuple[Chain, list[tuple[DeltaId, Draft]]]] = {}
         self._unwritten: set[bytes] = set()
+        self.reissued: list[DeltaId] = []
         self.failures: dict[bytes, HiveError] = {}
         """By the id of the original, or of a forget's first target."""
 
@@ -144,6 +145,9 @@ class RelocationWriter:
                 answer = await node.driver.ask(Author(agent.identity, namespace, drafts))
                 if isinstance(answer, Declined):
                     raise error_of(answer.refusal)
+                assert isinstance(answer, Authored)
+                written = zip(answer.ids, drafts, strict=True)
+                self.reissued += [id for id, draft in written if draft.kind != Kind.FORGET]
             except HiveError as error:
                 self.failures.update((id, error) for id, _ in batch)
         self._batches.clear()

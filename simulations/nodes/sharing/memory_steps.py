@@ -9,8 +9,6 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import Any
 
-from hive.errors import Refused
-
 from ..script import Step
 from ..session import Session
 from .checks import Checks
@@ -122,13 +120,7 @@ class MemorySteps:
         memory, id = self._target(step)
         if not id:
             return False
-        try:
-            result = await host.call("forget", ids=[id])
-        except Refused as error:
-            is_out = error.reason == "revoked" and step.org in self._model.former_members
-            if is_out and self._model.audiences[(await host.call("get", id=id))["namespace"]]:
-                return False  # a former member cannot forget in a shared namespace
-            raise
+        result = await host.call("forget", ids=[id])
         self._model.forget(self._model.replicas[step.node], memory)
         if step.org in self._model.former_members:
             warnings = result.get("warnings", ())

@@ -44,7 +44,8 @@ def test_private_memory_works_on_all_nodes_long_after_an_exit(in_world, how):
         assert (await world.call("bell-1", "capabilities", "host"))["can_write"]
         await world.call("bell-1", "remember", "host", text="soon", namespace="bell")
         findings = (await world.call("bell-1", "doctor"))["findings"]
-        assert [finding["code"] for finding in findings] == ["departed"]
+        # A frame that was on its way when the link ended is reported as refused.
+        assert {finding["code"] for finding in findings} - {"no_session"} == {"departed"}
         assert "hive init --move" in findings[0]["remedy"]
         for name in NAMES:
             await world.crash(name)
