@@ -62,6 +62,8 @@ class Lane(NamedTuple):
     org: bytes
     is_required: bool
     """True if even a read with a budget waits for them, as for this node's own writes."""
+    is_plain: bool = False
+    """See `RowSpan.is_plain`."""
 
 
 class Need(NamedTuple):

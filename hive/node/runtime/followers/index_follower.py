@@ -188,7 +188,7 @@ class IndexFollower(StoreFollower):
             is_own = span.writer == self._own_writer
             is_required = is_own or (span.has_forget and self.requires_forgets)
             org = self._org_of(span.leaf) or b""
-            found.append((Lane(span.namespace, org, is_required), span.rows))
+            found.append((Lane(span.namespace, org, is_required, span.is_plain), span.rows))
         return found
 
     async def _await_rows(self, need: Need) -> None:

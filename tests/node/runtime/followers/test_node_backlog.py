@@ -310,3 +310,21 @@ def test_no_background_step_starts_during_a_recall(in_world, monkeypatch):
             assert 1 <= started.count(node.graph) <= 4
 
     in_world(scenario, names=NAMES)
+
+
+def test_a_recall_skips_an_own_import_elsewhere_unless_it_cites_something(run, steps):
+    async def scenario(world, acme, bell):
+        source = await acme("remember", text="Valve nine sticks", namespace="acme/notes")
+        items = [{"text": f"Line {number}"} for number in range(COUNT)]
+        await acme("remember_many", items=items, namespace="acme/import")
+        assert (await acme("recall", text="valve", prefix="acme/notes"))["hits"]
+        assert "acme/import" not in {
+            delta.header.namespace for _, batch in steps for delta in batch
+        }
+
+        items[5] = {"text": "Order a new one", "parents": [source["id"]]}
+        await acme("remember_many", items=items, namespace="acme/import")
+        (hit,) = (await acme("recall", text="valve", prefix="acme/notes"))["hits"]
+        assert [citing["text"] for citing in hit["cited_by"]] == ["Order a new one"]
+
+    run(scenario)
