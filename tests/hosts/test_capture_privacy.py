@@ -143,7 +143,7 @@ def test_an_approval_warns_of_conversations_captured_since_the_request(in_world)
     in_world(scenario, names=NAMES)
 
 
-def test_a_project_invite_warns_of_conversations_below_the_project(in_world):
+def test_a_project_invite_leaves_out_conversations_below_the_project_or_warns(in_world):
     shop = {"repository": {"name": "shop", "folder": "shop", "path": "ab", "inode": "cd"}}
 
     async def scenario(world):
@@ -156,6 +156,10 @@ def test_a_project_invite_warns_of_conversations_below_the_project(in_world):
         # Release 0.5 captured there for a host whose rights covered only the project.
         place = {"namespace": "acme/shop-cd/conversations/shop", "kind": "message"}
         await world.call("acme-1", "remember", text="And a second letter", **place)
+        offered = (await world.call("acme-1", "project_invite", name="bell", **shop))["namespace"]
+        assert offered == "acme/shop-cd.2"
+        place["namespace"] = f"{offered}/conversations/shop"
+        await world.call("acme-1", "remember", text="And a third letter", **place)
         for name in ("bell", "cora"):  # a member, and a new organisation
             for dry_run in (True, False):
                 (warning,) = await warnings(name, dry_run)

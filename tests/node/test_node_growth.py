@@ -81,7 +81,7 @@ def await_expiry_scan(client):
         eventually(lambda: client.list() and not answers[-1])
 
 
-def test_an_export_reads_each_row_once_and_equals_that_of_an_older_node(home, monkeypatch):
+def test_an_export_reads_each_row_twice_and_equals_that_of_an_older_node(home, monkeypatch):
     def older_list(self, **options):
         if "brief" in options:
             raise ConfigError("list: unknown argument 'brief'")
@@ -100,7 +100,7 @@ def test_an_export_reads_each_row_once_and_equals_that_of_an_older_node(home, mo
             assert one.items() <= (other | {"chain": []}).items()
         monkeypatch.setattr(type(client), "list", older_list)
         assert export == export_lines(client)
-    assert COUNT <= len(rows) < 1.25 * COUNT
+    assert COUNT <= len(rows) < 2.25 * COUNT  # once to list it, and once to look for damage
     assert sum("valid_until" in json.loads(each) for each in export.lines) == 2
 
 

@@ -6,12 +6,9 @@ from fixed sets, or are the names of member organisations.
 
 from __future__ import annotations
 
-import os
 import resource
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import suppress
 from itertools import accumulate
-from pathlib import Path
 from typing import Final
 
 from hive import system
@@ -522,6 +519,8 @@ def _disk(node: Node) -> Iterator[MetricFamily]:
 
 
 def _process(node: Node) -> Iterator[MetricFamily]:
+    import psutil  # only a scrape needs it
+
     usage = resource.getrusage(resource.RUSAGE_SELF)
     cpu_s = round(usage.ru_utime + usage.ru_stime, 3)
     yield one("process_cpu_seconds_total", "counter", "User and system CPU time.", cpu_s)
@@ -530,11 +529,9 @@ def _process(node: Node) -> Iterator[MetricFamily]:
     yield one("process_start_time_seconds", "gauge", "Unix time of the node's start.", started_s)
     limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     yield one("process_max_fds", "gauge", "Limit of open file descriptors.", limit)
-    with suppress(FileNotFoundError):  # a system without /proc has no such metrics
-        open_count = len(os.listdir("/proc/self/fd"))
-        yield one("process_open_fds", "gauge", "Open file descriptors.", open_count)
-        size = int(Path("/proc/self/statm").read_bytes().split()[0]) * resource.getpagesize()
-        yield one("process_virtual_memory_bytes", "gauge", "Virtual memory.", size)
+    process = psutil.Process()
+    yield one("process_open_fds", "gauge", "Open file descriptors.", process.num_fds())
+    yield one("process_virtual_memory_bytes", "gauge", "Virtual memory.", process.memory_info().vms)
 
 
 _MAIN_OPERATIONS: Final = ("get", "recall", "remember", "search")

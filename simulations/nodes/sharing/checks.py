@@ -39,7 +39,9 @@ class Checks:
             found = [row for row in rows if row["text"] in memory.values]
             self._check_memory(host.node, operation, memory, found)
         values = {value for memory in own for value in memory.values}
-        shared = model.possible_decisions(replica, host.project)
+        shared = set(model.possible_decisions(replica, host.project))
+        if host.project in replica.unconfirmed:  # it reads what was shared at its backup
+            shared.add((await host.command("project"))["paused"])
         others = (row for row in rows if not (row["foreign"] and row["namespace"] in shared))
         unexpected = [row["text"] for row in others if row["text"] not in values]
         self._expect("L1", host.node, f"{operation} goes beyond the project", unexpected, [])

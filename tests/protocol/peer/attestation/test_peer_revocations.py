@@ -72,7 +72,9 @@ def test_a_threshold_revocation_holds_on_every_peer_and_after_a_restart(what: st
     restarted = world.add("corp", "corp-1", store=nodes[2].store, boot=2, is_issuer=True)
     for node in (*nodes, restarted):
         assert node.peer.core.trust.signed(revocation.id) is not None
-        assert not any(head.author == agents[1].record.inception for head in _heads(node))
+        # An expulsion takes nothing from the expelled organisation's own node.
+        is_kept = what == "org by holders" and node is nodes[1]
+        assert any(head.author == agents[1].record.inception for head in _heads(node)) == is_kept
     request = world.remember(nodes[0], agents[0], "the others go on")
     world.run(1)
     assert isinstance(nodes[0].answers[request], Authored)
