@@ -136,12 +136,12 @@ class Relocated:
         ]
 
     def left_behind(self) -> list[Placed]:
-        """The versions that would pass for current in the other namespaces."""
+        """The versions that would pass for current if each namespace were read by itself."""
         return [
             Placed(namespace, head)
             for namespace, life in self.lives.items()
-            if namespace != self.namespace
             for head in life.heads
+            if head not in self.heads
         ]
 
     def to_erase(self) -> list[Placed]:

@@ -328,9 +328,9 @@ def _is_another_projects(call: Call, entry: Entry, namespace: str) -> bool:
 
 async def _relocate(call: Call, entry: Entry, *, is_stop: bool = False) -> ProjectStatus:
     plan = await call.node.relocator.relocate(entry, is_stop=is_stop)
+    await _finish(call, entry)  # first, or the other machines would make the same copies
     if failure := await announce(call):
         call.warnings.append(f"Your other machines were not told of this change: {failure}")
-    await _finish(call, entry)
     if is_stop:
         call.warnings += [
             f"No private copy was made of {what} ({count:,}); they are in {entry.stopped}."

@@ -369,7 +369,7 @@ class Relocator:
         return all(self._node.retention.may_erase(held.delta.header) for held in ended)
 
     def _is_wanted(self, finder: CopyFinder, layout: Layout, copies: Copies, held: Held) -> bool:
-        """After a stop, late writes to the shared namespace follow without an approval."""
+        """After a stop, each machine makes the private copies that it finds missing."""
         if any(self._state.approved.get(id) == _approval(layout) for id in copies.deltas):
             return True
         header = held.delta.header
@@ -379,9 +379,7 @@ class Relocator:
         had_copy = copies.memory.copies_in(layout.in_home(header.namespace), held.delta.id)
         if had_copy or layout.is_joint(header.namespace):
             return False
-        if layout.entry.is_decided_here:
-            return planning.is_by_person(self._node, finder, header)
-        return finder.is_local(header) and header.hlc >> 16 >= layout.entry.changed_ms
+        return planning.is_by_person(self._node, finder, header)
 
     def _record(self, copies: Copies, *, has_failed: bool = False) -> None:
         state = self._state

@@ -485,9 +485,23 @@ class RecordSync(Component):
         contact = self.core.contacts.get(peer)
         if contact is None:
             return []
-        return self.greet(peer, contact.chain, now) + self._send_co_owners(peer)
+        return self.greet(peer, contact.chain, now) + self._send_co_owners(peer, now)
 
-    def _send_co_owners(self, peer: PeerId) -> Effects:
+    def _own_grants(self, now: Now) -> list[RecordId]:
+        """This organisation's newest record, if it has namespaces that a greeting does not show."""
+        trust = self.core.trust
+        chain = trust.chain_of(self.core.own.record)
+        shown = trust.recalled(chain.record_ids[1]) if chain else None
+        if not (chain and shown and isinstance(shown.record, OrgRecord)):
+            return []
+        return [
+            newest.id
+            for newest in trust.newest_above(chain, now.wall_us // MILLISECOND_US)
+            if isinstance(newest.record, OrgRecord)
+            if newest.record.namespaces != shown.record.namespaces
+        ]
+
+    def _send_co_owners(self, peer: PeerId, now: Now) -> Effects:
         """Tells a peer since when its namespaces are shared, so that it refuses lapsed writes.
 
         A node that joined late has seen only renewals, and only of the organisations that it met.
@@ -495,6 +509,7 @@ class RecordSync(Component):
         """
         core = self.core
         ids = co_ownership_records(core.trust, lambda prefix: core.access.may_name(peer, prefix))
+        ids += [id for id in self._own_grants(now) if id not in ids]
         records = list(filter(None, map(core.trust.signed, ids)))
         if not records or len(core.trust.records_of(OrgRecord)) == core.trust.org_count:
             return []  # nothing was renewed or granted yet

@@ -151,6 +151,11 @@ class Checks:
 
     async def check_certificate(self, node: str, memory: Memory, id: str) -> bool:
         """Returns whether the certificate of a forgotten memory is complete."""
+        stored = (
+            write for write in self._session.observer.writes.values() if not write.is_provisional
+        )
+        if not any(id in (write.id, *write.origins) for write in stored):
+            return False  # it was only queued, so the forget discarded it
         status = await self._session.call(node, "forget_status", id=id, wait_s=1)
         certificate = status["certificate"]
         problems = verify_certificate(certificate, None, self._world.now_ms)["problems"]

@@ -126,8 +126,7 @@ class MemorySteps:
             warnings = result.get("warnings", ())
             memory.keeps_shared_copy = any("a copy stays" in warning for warning in warnings)
         is_queued = any(part.get("queued") for part in (result, *result.get("forgets", ())))
-        is_stored = result["forgets"] and not is_queued  # a queued write is only discarded
-        if "proof" in step.options and is_stored and step.org not in self._model.former_members:
+        if "proof" in step.options and not (is_queued or step.org in self._model.former_members):
             await self._machines.run_erasure_passes()
             await self._checks.check_certificate(step.node, memory, id)
         return True
