@@ -151,6 +151,8 @@ class Checks:
 
     async def check_certificate(self, node: str, memory: Memory, id: str) -> bool:
         """Returns whether the certificate of a forgotten memory is complete."""
+        for running in self._world.running:
+            self._session.observer.holdings(running)  # it notes the writes that it has not seen
         stored = (
             write for write in self._session.observer.writes.values() if not write.is_provisional
         )

@@ -46,7 +46,8 @@ class Machines:
         world = self._world
         await world.settle(full_mesh_wait_s=0)
         for _ in range(WAIT_S_MAX):
-            if not any(self._session.observer.holdings(node).queued for node in world.members):
+            outboxes = (world.node(node).outbox.entries.values() for node in world.members)
+            if all(queued.write.refusal for outbox in outboxes for queued in outbox):
                 break
             await world.advance(0.5)
             await world.settle(full_mesh_wait_s=0)
