@@ -396,7 +396,9 @@ class Call:
             beside = self.node.relocator.hidden_beside(id)
             return bool(beside) and covers_namespace(prefix, beside) and may_read(beside)
 
-        return OutboxReader(self.node, is_visible, is_left_behind)
+        return OutboxReader(
+            self.node, is_visible, is_left_behind, self.node.relocator.hidden_by_queued
+        )
 
     def read_as_agent(self) -> None:
         """Hides other agents' queued writes, also from the operator."""

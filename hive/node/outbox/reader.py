@@ -46,9 +46,14 @@ class OutboxReader(MemoryReader):
         node: Queueing,
         is_visible: Callable[[Queued], bool],
         is_left_behind: Callable[[bytes, str], bool] = lambda id, prefix: False,
+        replaced_from: Callable[[str], Iterable[bytes]] = lambda namespace: (),
     ) -> None:
-        """`is_left_behind` is true if a read of the prefix finds a write's memory elsewhere."""
+        """`is_left_behind` is true if a read of the prefix finds a write's memory elsewhere.
+
+        `replaced_from` gives the stored versions elsewhere that a namespace's writes replace.
+        """
         super().__init__(node)
+        self._replaced_from = replaced_from
         self._is_left_behind = is_left_behind
         self._outbox, self.outdated = node.outbox, node.outbox.changed
         entries = node.outbox.entries.values()
@@ -137,6 +142,8 @@ class OutboxReader(MemoryReader):
                 queued += [self.writes[id].held for id in shown if id in self.writes]
         if not wanted.include_superseded:
             queued = [held for held in queued if not self._is_left_behind(held.delta.id, prefix)]
+            for namespace in {held.delta.header.namespace for held in queued}:
+                hidden.update(self._replaced_from(namespace))
         return hidden, queued
 
     def _sent(self, queued: Iterable[Held]) -> set[bytes]:

@@ -95,6 +95,13 @@ class Relocator:
         where = self._state.hidden.get(id)
         return where.beside if where else ""
 
+    def hidden_by_queued(self, namespace: str) -> list[bytes]:
+        """What a namespace hides while it has only queued writes, so that no index covers it."""
+        groups = [ids for where, ids in self._hidden.items() if where.beside == namespace]
+        if not groups or self._node.store.heads(namespace, 1):
+            return []
+        return [id for ids in groups for id in ids]
+
     async def corrected(self, wanted: RecallFilter, namespaces: Sequence[str]) -> RecallFilter:
         """`KeyOrder.corrected`, without the copies that memories have left behind."""
         wanted = await self._node.key_order.corrected(wanted, namespaces)
