@@ -41,6 +41,11 @@ SHORT_MULTIPLE: Final = 4
 REST_MULTIPLE: Final = 1.5
 """A call is long by what it exceeds both `SHORT_S` and `SHORT_MULTIPLE` times the other agent's
 read. Its lane rests for this multiple of the excess, so that most such reads find the node free."""
+WRITE_REST_MULTIPLE: Final = 3
+"""Writes rest longer, because the node spends the first part of the rest indexing them."""
+SHORTEST_GROWTH: Final = 1.01
+"""How much a lane's shortest time can grow with each call. Faster growth would soon accept the time
+of delayed reads as normal, and end the rests."""
 READER_S: Final = 2.0
 """How long a lane keeps resting after it last met such a read."""
 DEBT_S_MAX: Final = 2.0
@@ -220,7 +225,7 @@ class CallQueue:
         average_s = (2 * turn.lane.costs_s.get(turn.operation, cost_s) + cost_s) / 3
         turn.lane.costs_s[turn.operation] = average_s
         self._costs_s[turn.operation] = average_s
-        turn.lane.shortest_s = min(cost_s, 1.1 * turn.lane.shortest_s or cost_s)
+        turn.lane.shortest_s = min(cost_s, SHORTEST_GROWTH * turn.lane.shortest_s or cost_s)
         self._rest(turn.lane, min(cost_s, average_s))
 
     def pause(self, turn: Turn) -> bool:
@@ -261,7 +266,8 @@ class CallQueue:
             and lane.reader.saturated_until <= (now := trio.current_time()) < lane.reader_until
         ):
             excess_s = cost_s - max(SHORT_S, SHORT_MULTIPLE * lane.reader.shortest_s)
-            lane.rests_until = max(lane.rests_until, now + REST_MULTIPLE * excess_s)
+            multiple = WRITE_REST_MULTIPLE if lane.key.kind == "write" else REST_MULTIPLE
+            lane.rests_until = max(lane.rests_until, now + multiple * excess_s)
 
     def _next(self, now: float) -> Turn:
         heads = (

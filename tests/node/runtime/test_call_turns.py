@@ -149,6 +149,31 @@ async def test_long_calls_leave_the_node_free_for_most_reads_only_while_somebody
 
 
 @virtual
+async def test_most_reads_meet_neither_a_bulk_write_nor_its_indexing():
+    service = Service()
+    indexed_at = 0.0
+
+    async def write():
+        nonlocal indexed_at
+        while True:
+            turn = await service.queue.take(LaneKey("busy", "write"), "remember_many")
+            indexed_at = trio.current_time() + 0.45
+            await trio.sleep(0.3)
+            service.queue.end(turn)
+
+    await service.call("quiet", 0.005)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(write)
+        free_count = 0
+        for _ in range(100):
+            await trio.sleep(0.2)
+            free_count += trio.current_time() >= indexed_at
+            await service.call("quiet", 0.02)
+        assert free_count > 50
+        nursery.cancel_scope.cancel()
+
+
+@virtual
 async def test_agents_share_time_and_not_calls():
     service = Service()
     with trio.move_on_after(10):
