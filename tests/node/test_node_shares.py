@@ -81,6 +81,12 @@ def test_a_partner_cannot_fill_the_disk_and_resumes_when_it_grows(in_world):
         assert "bell" in finding["detail"]
         assert "enlarge" in finding["remedy"]
         assert not has_text(world, ids[-1])
+        for prefix, is_complete in ((FLOODED, False), (PRIVATE, True)):
+            found = await world.call(ACME, "recall", text="x", prefix=prefix, reach="federation")
+            assert found["reach"]["complete"] == is_complete
+        # A newer, short log must not end the fetching of the long one.
+        await world.call(BELL, "remember", text="Later", namespace="commons/later")
+        await world.advance(2)
         await resize_volume(world, ACME, 64)
         await until(world, lambda: has_text(world, ids[-1]))
         await world.advance(2)

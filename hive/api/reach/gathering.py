@@ -24,6 +24,10 @@ from hive.wire.clock import SECOND_US
 from hive.wire.schema import Record
 
 TIMEOUT_S: Final = 5.0
+HELD_BACK: Final = (
+    "This answer may be incomplete: the node had no room for some of a partner's writes. "
+    "Ask on another node, or run `hive doctor` on this one."
+)
 
 Reach = Annotated[
     Literal["local", "federation"],
@@ -46,6 +50,7 @@ class Gathering:
         self._holders: list[HolderReport] = []
         self.local_namespaces: tuple[str, ...] = ()
         self.is_truncated = False
+        self._lacks_deltas = False
         self.takes_headers = False
         """Whether findings may have deltas without a body."""
 
@@ -74,6 +79,7 @@ class Gathering:
             raise refused(gathered)
         self._note(gathered)
         call.authorise()
+        self._note_held_back()
         job = Evaluate(0, question.LABEL, payload, self.local_namespaces, call.chain)
         began = trio.current_time()
         found = [await node.storage.questions.evaluators[job.kind](job)]
@@ -124,10 +130,21 @@ class Gathering:
             if holder not in self._holders:
                 self._holders.append(holder)
 
+    def _note_held_back(self) -> None:
+        """No holder is asked about a namespace that this node keeps, even if it lacks deltas."""
+        call = self._call
+        for namespace in call.node.facades.statistics.held_back_namespaces():
+            answer = self._prefixes.get(enclosing(self._prefixes, namespace))
+            if answer and answer["local"] and call.may_read(namespace):
+                self._lacks_deltas = True
+        if self._lacks_deltas and HELD_BACK not in call.warnings:
+            call.warnings.append(HELD_BACK)
+
     def report(self) -> ReachReport:
         prefixes = [self._prefixes[each] for each in sorted(self._prefixes)]
+        is_answered = all(prefix["reason"] == "ok" for prefix in prefixes)
         return {
-            "complete": not self.is_truncated and all(each["reason"] == "ok" for each in prefixes),
+            "complete": is_answered and not self.is_truncated and not self._lacks_deltas,
             "truncated": self.is_truncated,
             "prefixes": prefixes,
             "holders": self._holders,

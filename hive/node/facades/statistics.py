@@ -101,6 +101,10 @@ class Statistics:
         """The organisations whose deltas are refused, with the resource that is short."""
         return self._peer.ingress.held_back.resources()
 
+    def held_back_namespaces(self) -> set[str]:
+        """The namespaces that lack deltas of those organisations. For the event loop only."""
+        return self._peer.ingress.held_back.incomplete_namespaces(self._peer.core.reader.has)
+
     def store_shares(self) -> list[StoreShare]:
         """Each organisation's use of the store, largest first."""
         totals = self._core.quotas.totals()

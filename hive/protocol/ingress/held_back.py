@@ -73,22 +73,32 @@ class _Org(NamedTuple):
     logs: BoundedMap[Digest, _Log]
 
 
+class _Tip(NamedTuple):
+    """The newest known delta of a blocked log."""
+
+    sequence: int
+    delta: DeltaId
+    namespace: str
+
+
 @dataclass(slots=True)
 class _Report:
     """Near a limit, an organisation is released and refused again as the estimates settle. It is
-    reported throughout, until its newest known delta is stored or the refusals have ended."""
+    reported throughout, until each log's newest known delta is stored or the refusals end."""
 
     resource: Resource
     sender: PeerId
-    newest_stamp: int
-    newest_delta: DeltaId
+    tips: BoundedMap[Digest, _Tip]
     until_us: int = 0
     fetch_at_us: int = 0
 
     def note(self, run: Run) -> None:
-        if run.last_stamp > self.newest_stamp:
-            self.newest_stamp = run.last_stamp
-            self.newest_delta = run.ids[-1]
+        tip = self.tips.get(run.chain)
+        if tip is None or run.last_sequence > tip.sequence:
+            self.tips.put(run.chain, _Tip(run.last_sequence, run.ids[-1], run.first.namespace))
+
+    def incomplete_namespaces(self, is_stored: Callable[[DeltaId], bool]) -> set[str]:
+        return {tip.namespace for _, tip in self.tips.items() if not is_stored(tip.delta)}
 
 
 class HeldBack:
@@ -101,15 +111,18 @@ class HeldBack:
         """The resource that is short, for each organisation that is held back. Thread-safe."""
         return {org: report.resource for org, report in self._reports.copy().items()}
 
+    def incomplete_namespaces(self, is_stored: Callable[[DeltaId], bool]) -> set[str]:
+        """The namespaces in which refused deltas are still missing."""
+        reports = self._reports.values()
+        return {name for report in reports for name in report.incomplete_namespaces(is_stored)}
+
     def refused(self, org: Inception, run: Run, sender: PeerId, now_us: int) -> None:
         """Records a refusal by the quota check, if a share was the cause."""
         size = size_of_run(run)
         resource = self._quotas.short_resource(org, run.kinds, size)
         if resource is None:
             return
-        report = self._reports.setdefault(
-            org, _Report(resource, sender, run.last_stamp, run.ids[-1])
-        )
+        report = self._reports.setdefault(org, _Report(resource, sender, BoundedMap(LOG_COUNT_MAX)))
         report.resource = resource
         report.sender = sender
         report.note(run)
@@ -177,6 +190,6 @@ class HeldBack:
             if now_us >= report.fetch_at_us:
                 report.fetch_at_us = now_us + FETCH_INTERVAL_US
                 senders.append(report.sender)
-            if now_us >= report.until_us or is_stored(report.newest_delta):
+            if now_us >= report.until_us or not report.incomplete_namespaces(is_stored):
                 del self._reports[org]
         return senders
