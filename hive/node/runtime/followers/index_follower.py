@@ -204,13 +204,25 @@ class IndexFollower(StoreFollower):
             await self._list_up_to(last)
             open_count = self._open_count
             required, optional = self._backlog.select(need, last)
-            with self._waiting() if len(required) > FEW_ROWS else nullcontext():
-                while required:
-                    await self._step(partial(self._add_from, required, self._shared_slice))
+            try:
+                await self._await_listed(required)
+            except IndexFull:
+                if need.budget is None:
+                    raise
+                # A partner's confirmed rows may never fit. Only this node's own writes must.
+                own = Need(need.namespaces, lambda lane: lane.is_required)
+                own_rows, _ = self._backlog.select(own, last)
+                await self._await_listed(own_rows)
+                need.budget.skipped.append(list(filter(self._backlog.is_pending, required)))
             if optional and need.budget:
                 await self._await_within(need.budget, optional)
             if open_count == self._open_count:
                 return
+
+    async def _await_listed(self, rows: list[int]) -> None:
+        with self._waiting() if len(rows) > FEW_ROWS else nullcontext():
+            while rows:
+                await self._step(partial(self._add_from, rows, self._shared_slice))
 
     async def _await_all(self, last: int) -> None:
         with self._waiting() if not self.is_open or last - self.row > FEW_ROWS else nullcontext():
