@@ -40,8 +40,10 @@ def test_the_model_gets_the_tools_and_the_memories_of_both_hooks_once(seen, host
 
 
 def test_each_host_stores_as_its_own_agent_in_the_project(seen):
+    namespace = seen["stored"][0]["namespace"]
+    assert namespace.startswith("home/my-shop-")
     assert sorted((x["author_name"], x["namespace"], x["text"]) for x in seen["stored"]) == [
-        (host, "home/my-shop", f"The checkout key of {host} is in the safe") for host in HOSTS
+        (host, namespace, f"The checkout key of {host} is in the safe") for host in HOSTS
     ]
 
 
@@ -54,4 +56,5 @@ def test_a_second_host_recalls_what_the_others_stored(seen):
 def test_a_finished_conversation_is_captured_without_tool_output_or_hook_text(seen, host):
     own = [each for each in seen["captured"] if each["author_name"] == host]
     assert sorted(each["text"] for each in own) == [ANSWER, PROMPT]
-    assert {each["namespace"] for each in own} == {"home/conversations/my-shop"}
+    project = seen["stored"][0]["namespace"].removeprefix("home/")
+    assert {message["namespace"] for message in own} == {f"home/conversations/{project}"}
