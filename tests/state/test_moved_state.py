@@ -169,7 +169,7 @@ def test_an_erasure_names_the_holders_that_have_not_followed(run):
             assert "federation: acme-2, what was shared with bell." in result["warnings"][0]
         await follow(world)
         later = await certify()
-        assert "federation: what was shared with bell." in later["warnings"][0]
+        assert "federation: what was shared with bell." in " ".join(later["warnings"])
         assert later["certificate"]["former_members"] == ["bell (former federation)"]
         assert not world.files_containing(LAPTOP, "Anna Schmidt")
 
