@@ -27,13 +27,13 @@ from .disk import SimulatedHome
 from .machine import Machine
 
 
-def _backup_folder(machine: Machine) -> Path:
+def backup_folder(machine: Machine) -> Path:
     return machine.home.path.with_name(f"{machine.name}-offsite")
 
 
 async def back_up(machine: Machine) -> None:
     """`hive backup` and `hive keys backup`. It replaces the machine's last backup."""
-    folder = _backup_folder(machine)
+    folder = backup_folder(machine)
     shutil.rmtree(folder, ignore_errors=True)
     await machine.call("backup", None, {"path": str(folder / "data")})
     shutil.copytree(machine.home.keys, folder / "keys")
@@ -43,7 +43,7 @@ async def back_up(machine: Machine) -> None:
 async def restore_in_place(machine: Machine) -> None:
     """`hive down` and `hive restore`. The previous store is deleted, since no forget reaches it."""
     await machine.stop()
-    stage_backup(machine.home.path, _backup_folder(machine) / "data", lambda message: None)
+    stage_backup(machine.home.path, backup_folder(machine) / "data", lambda message: None)
     if previous := swap_in_staged(machine.home.path):
         shutil.rmtree(previous)
 
@@ -51,7 +51,7 @@ async def restore_in_place(machine: Machine) -> None:
 async def lose_disk(machine: Machine) -> None:
     """Destroys the home, then runs `hive keys recover` and `hive restore`. The node stays down."""
     await machine.crash()
-    folder, home = _backup_folder(machine), machine.home
+    folder, home = backup_folder(machine), machine.home
     home.restore({})
     shutil.copytree(folder / "keys", home.keys)
     shutil.copy(folder / home.config_file.name, home.path)

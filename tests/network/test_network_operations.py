@@ -120,17 +120,19 @@ def test_streams_that_a_firewall_forgot_are_given_up_soon(three: Federation) -> 
     three.everywhere(three.holds_everything, "everything is everywhere", within_s=150)
 
 
-def test_an_interface_without_a_route_is_not_advertised(three: Federation) -> None:
-    """The node listens on all IPv4 and IPv6 interfaces of a machine that has only IPv4."""
+def test_an_interface_without_a_route_comes_last_in_an_invite(three: Federation) -> None:
+    """The node listens on all IPv4 and IPv6 interfaces of a machine that routes only IPv4."""
     both = three.first("acme", listen=f"0.0.0.0:{PORT}")
     setting(both.home, also_listen=("::",))
     space, own = three.network.namespace(both.place), f"{both.place.address}:{PORT}"
     ip("-n", space, "-6", "route", "delete", "default")
     three.start(both)
-    assert doors(both) == (own,)
+    first, unrouted = doors(both)  # a VPN has no default route either
+    assert first == own
+    assert unrouted.startswith("[")
     ip("-n", space, "route", "delete", "default")  # as while a gateway restarts
     three.let_pass(2 * WATCH_INTERVAL_S)
-    assert doors(both) == (own,)
+    assert doors(both) == (own, unrouted)
 
 
 def test_a_node_behind_a_nat_dials_out_and_replicates_both_ways(found_at: Found) -> None:

@@ -30,7 +30,7 @@ node, and as `done` without `ids` on the others.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import replace
 from typing import Final, Protocol
 
@@ -95,7 +95,11 @@ class Reviewing(Memories, Proposing, Protocol):
 class HeldReview:
     """Drops the held writes that no longer apply, and releases the others once approved."""
 
-    def __init__(self, node: Reviewing) -> None:
+    def __init__(
+        self, node: Reviewing, requested_again: Callable[[bytes, bytes], Awaitable[None]]
+    ) -> None:
+        """`requested_again` is told of an action, and of the one that takes its place."""
+        self._requested_again = requested_again
         self._node, self._held = node, node.approvals.drafts
         self._lock, self._wake = trio.Lock(), trio.Event()
         self._request_failures, self._request_at_s = Failures(), -math.inf
@@ -168,6 +172,7 @@ class HeldReview:
             self._request_at_s = trio.current_time() + self._request_failures.next_pause_s(RETRIES)
             return
         self._request_failures.reset()
+        await self._requested_again(first.id, action)
         reason = f"its node has a new identity: approve action {action.hex()[:16]} instead"
         await node.driver.ask(DropWrite(first.id, reason))
 

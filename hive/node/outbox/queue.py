@@ -101,6 +101,11 @@ class Outbox:
             put = tuple(replace(x, write=replace(x.write, **fields)) for x in present)
             await self._commit(ChangeOutbox(put))
 
+    async def follow_action(self, earlier: bytes, action: bytes) -> None:
+        """Has the writes that waited for one approval wait for the one that replaces it."""
+        if writes := [queued for queued in self.entries.values() if queued.write.action == earlier]:
+            await self.amend(writes, action=action)
+
     async def refuse(self, writes: Iterable[Queued], reason: str) -> None:
         """Keeps writes that cannot be sent, and reports them."""
         if writes := [each for each in writes if each.id in self.entries]:

@@ -11,6 +11,7 @@ from functools import partial
 from typing import Final
 
 from hive.node.concurrency.waiting import until
+from hive.node.inventory.files import backing_up_files, restore_missing_files
 
 from .. import homes
 from ..operators import enrol_node
@@ -123,7 +124,9 @@ class Machines:
         self._session.note_fault(step.verb)
 
     async def back_up(self, step: Step) -> bool:
-        await homes.back_up(self._world.machines[step.node])
+        machine = self._world.machines[step.node]
+        with backing_up_files(machine.home.path, homes.backup_folder(machine)):
+            await homes.back_up(machine)
         replica = self._model.replicas[step.node]
         replica.backup = dict(replica.memories)
         return True
@@ -137,7 +140,9 @@ class Machines:
         await self._end_identity(step)
         is_in_place = step.verb == "restore-backup"
         restore = homes.restore_in_place if is_in_place else homes.lose_disk
-        await restore(world.machines[step.node])
+        machine = world.machines[step.node]
+        await restore(machine)
+        restore_missing_files(homes.backup_folder(machine), machine.home.path)
         await world.restart(step.node)
         self._model.restore(replica, keeps_forgets=is_in_place)
         return True
