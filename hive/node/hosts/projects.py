@@ -79,6 +79,7 @@ class Projects:
         self._lock = trio.Lock()
         self._announced: list[Entry] = []
         self._announced_heads: list[bytes] = []
+        self._announced_row = -1
         self._current: list[Entry] | None = None
         self.restored_ms = int.from_bytes(node.store.meta(PROJECTS_RESTORED) or b"")
         """Decisions before this time may have been changed without this node's knowledge."""
@@ -234,6 +235,8 @@ class Projects:
 
     def _announcements(self) -> list[Entry]:
         store = self._node.store
+        if (row := store.last_row()) == self._announced_row:
+            return self._announced
         heads = store.heads(self.announcement_namespace)
         if (ids := [bytes(each.delta) for each in heads]) != self._announced_heads:
             stored = (each for head in heads for each in views.log_of(store, head))
@@ -243,6 +246,7 @@ class Projects:
             self._announced = sorted(found, key=lambda each: -each.changed_ms)[:ENTRY_COUNT_MAX]
             self._announced_heads = ids
             self._current = None
+        self._announced_row = row
         return self._announced
 
     def _parse(self, text: str) -> Entry | None:
