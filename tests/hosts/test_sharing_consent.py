@@ -127,3 +127,14 @@ def test_what_a_machine_queued_after_a_stop_elsewhere_stays_private(team):
         assert await ann.seen() == await desk.seen() == ["before the stop", "zqlater"]
         assert (await desk.call("get", id=later))["text"] == "zqlater"
         assert not world.node(desk.node).outbox.entries
+
+
+@integration
+def test_a_repository_that_has_only_a_path_keeps_its_project_while_an_invite_is_open(team):
+    @team
+    async def scenario(world, ann, bob):
+        del ann.repository["origin"]
+        await ann.store("a chat", kind="message")
+        offered = (await ann.call("project_invite", name="cora"))["namespace"]
+        status = await ann.call("project_status")
+        assert (status["namespace"], status["invited"]) == (offered, ["cora"])

@@ -196,6 +196,10 @@ class Entry(NamedTuple):
         if self.history:  # on a file system without birth times
             return is_unchanged
         is_there = self.path == repository.path or self.lost_folder == digest_of(repository.folder)
+        bound_name = self.bound.rpartition("/")[2]
+        if self.former and not self.left and bound_name.startswith(f"{self.name}."):
+            # An invite gave it a new namespace, which stays private until the invitee joins.
+            return is_there and is_private(self._replace(name=bound_name, bound=""))
         return is_there and is_private(self)
 
     def may_precede(self, repository: Repository) -> bool:
