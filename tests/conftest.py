@@ -121,6 +121,19 @@ def shared_templates(request, session_folder):
         yield
 
 
+@pytest.fixture(autouse=True)
+def virtual_time(request):
+    """Applies the mark of this name, unless the test starts nodes in other processes."""
+    marks = {mark.name for mark in request.node.iter_markers()}
+    needs_real_time = "real_time" in marks or "launcher" in request.fixturenames
+    with pytest.MonkeyPatch.context() as patch:
+        if "virtual_time" in marks and not needs_real_time:
+            from tests.virtual_time import VirtualTime
+
+            patch.setattr("node_world.run_loop", VirtualTime().run)
+        yield
+
+
 @pytest.fixture(scope="session")
 def build_of(session_folder):
     """Returns the `Build` of a commit. It needs git history, so mark the test as slow."""

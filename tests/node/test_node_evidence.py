@@ -1,4 +1,4 @@
-"""Disputes, retractions, links and watches between real nodes of three organisations."""
+"""Disputes, retractions, links and watches between whole nodes of three organisations."""
 
 import json
 from contextlib import AsyncExitStack
@@ -10,6 +10,8 @@ import trio
 from hive.errors import ConfigError, NotFound, NotPermitted, StoreError
 from hive.graph.evidence import MARKS_PER_ORG
 from tests.node.node_world import found, living, run, settled, until
+
+pytestmark = pytest.mark.virtual_time
 
 ORGS = ("acme", "bell", "corp")
 FAR = {"reach": "federation", "timeout_s": 25}

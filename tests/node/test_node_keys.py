@@ -15,6 +15,8 @@ from hive.node.issuer.enrolment import join
 from hive.protocol.ports import is_dropped
 from hive.wire.ids import DeltaId
 
+pytestmark = pytest.mark.virtual_time
+
 SPACE = "commons/notes"
 
 

@@ -19,6 +19,8 @@ from hive.trust.identity.invite import EnrolmentRequest, prove_possession, read_
 from hive.trust.identity.issuing import NodePlace, issue_node
 from hive.trust.records import NodeRecord
 
+pytestmark = pytest.mark.virtual_time
+
 CROWD = NEWCOMERS_MAX + 8
 
 

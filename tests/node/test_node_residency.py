@@ -19,6 +19,8 @@ from hive.protocol.authoring import Authoring
 from hive.protocol.connections.providers import name_digest
 from hive.protocol.discovery.records import provider_key
 
+pytestmark = pytest.mark.virtual_time
+
 SPACE = "commons/patients"
 SECRET = "bed seven has a fever"
 

@@ -8,6 +8,8 @@ from hive.node.config import NodeConfig
 from hive.node.home import Home, initialise
 from tests.node.issuer.test_node_head_collection import enrol
 
+pytestmark = pytest.mark.virtual_time
+
 INSIDE, OUTSIDE = "commons/faq", "commons/news"
 STRICT = {"interest": (INSIDE,), "strict_interest": True}
 

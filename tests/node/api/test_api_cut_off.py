@@ -21,6 +21,8 @@ from hive.trust.revocation import make_revocation
 from tests.cli.shell import Laptop
 from tests.node.erasure.test_node_erasure import configure, folders_with
 
+pytestmark = pytest.mark.virtual_time
+
 DAY_MS = 86_400_000
 
 
@@ -153,6 +155,7 @@ def test_a_decision_is_flagged_while_its_source_is_cut_off(home):
     run(main)
 
 
+@pytest.mark.real_time  # the newer version needs a later millisecond
 def test_a_restore_does_not_replace_a_newer_version(home):
     async def main():
         async with scene_in(home) as scene:

@@ -20,6 +20,8 @@ from hive.protocol.state.rule_table import RuleTable
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId
 
+pytestmark = pytest.mark.virtual_time
+
 SPACE = "commons/chat"
 SECRET = "the aurora over Tromso is green"
 

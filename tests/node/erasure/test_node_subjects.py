@@ -1,4 +1,4 @@
-"""Data-subject requests on real nodes, checked by searching their files."""
+"""Data-subject requests on whole nodes, checked by searching their files."""
 
 import base64
 import json
@@ -19,6 +19,8 @@ from hive.node.first_node import open_founder
 from hive.node.home import Home, initialise
 from tests.cli.shell import Laptop
 from tests.node.api.test_api_cut_off import Scene
+
+pytestmark = pytest.mark.virtual_time
 
 NAME = "Zoë Quandt"
 

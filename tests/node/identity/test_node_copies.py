@@ -31,6 +31,8 @@ from hive.node.issuer.enrolment import join
 from hive.store.backups.backup import restore
 from hive.trust.records import DAY_MS, ROOT_LIFE_MS
 
+pytestmark = pytest.mark.virtual_time
+
 SECRET = b"the backup's own passphrase"
 HALF_A_ROOT_MS = ROOT_LIFE_MS // 2 + DAY_MS
 """The age at which a personal home renews its root record."""

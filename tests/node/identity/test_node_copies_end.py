@@ -20,6 +20,8 @@ from hive.trust.envelope import parse_untrusted
 from hive.trust.identity.clones import clones_in
 from hive.wire.ids import RecordId
 
+pytestmark = pytest.mark.virtual_time
+
 
 @pytest.mark.slow
 def test_copies_of_a_revoked_node_get_no_later_memories(

@@ -24,6 +24,8 @@ from hive.trust.records import AgentRecord
 from hive.trust.verification import org_records as shelf
 from tests.node.api.admin.test_node_agents import joined
 
+pytestmark = pytest.mark.virtual_time
+
 
 def items(count, org="home", **grant):
     rights = {"actions": ["remember", "recall"], **grant}

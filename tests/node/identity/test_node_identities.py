@@ -36,6 +36,8 @@ from hive.protocol.discovery.records import PeerRecord, open_untrusted
 from hive.trust.crypto.keys import verify
 from hive.wire.ids import FederationId
 
+pytestmark = pytest.mark.virtual_time
+
 REVOCATION_S = 60
 TOLD_S = 3
 SECRET = b"the backup's own passphrase"

@@ -37,6 +37,8 @@ from hive.trust.records import IssuerRecord
 from hive.trust.verification.state import TrustConfig
 from hive.wire.ids import Digest, FederationId, RecordId
 
+pytestmark = pytest.mark.virtual_time
+
 DAY_MS = 24 * HOUR_MS
 LATE_S = 20
 """The remaining life of the certificates in real time."""
@@ -233,6 +235,7 @@ def _has(envelopes: list[bytes], record: RecordId) -> bool:
 
 
 @pytest.mark.integration
+@pytest.mark.real_time  # TLS checks certificates against the real clock
 def test_streams_reopen_under_renewed_records_without_loss(
     tmp_path: Path, skew: Skew, monkeypatch: pytest.MonkeyPatch
 ) -> None:

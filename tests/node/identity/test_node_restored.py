@@ -20,6 +20,8 @@ from hive.trust.envelope import sign_record
 from hive.trust.revocation import COMPROMISED, make_revocation
 from hive.wire.ids import DeltaId, Inception
 
+pytestmark = pytest.mark.virtual_time
+
 SPACE = "commons/notes"
 
 

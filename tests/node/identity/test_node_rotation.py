@@ -1,5 +1,5 @@
 """Rotation and renewal on nodes without the issuer's key, which never revive a revoked identity.
-The tests use invited nodes, real streams, and requests signed with stolen keys."""
+The tests use invited nodes, and requests signed with stolen keys."""
 
 from __future__ import annotations
 
@@ -31,6 +31,8 @@ from hive.trust.identity.rotation import end_of_former, next_generation
 from hive.trust.records import AgentRecord, RevocationRecord, SealEntry
 from hive.trust.revocation import ROTATED, make_revocation
 from hive.wire.ids import Inception, RecordId
+
+pytestmark = pytest.mark.virtual_time
 
 NOTES = [{"prefix": "commons/notes", "actions": ["remember", "recall"]}]
 SAY = {"agent": "scout", "namespace": "commons/notes"}

@@ -18,6 +18,8 @@ from hive.trust.envelope import parse_untrusted
 from tests.cli.shell import Laptop
 from tests.node.erasure.test_node_erasure import configure, folders_with
 
+pytestmark = pytest.mark.virtual_time
+
 GRANTS = [{"prefix": "commons", "actions": ["remember", "recall", "forget_own", "forget_any"]}]
 
 

@@ -24,6 +24,8 @@ from hive.node.issuer.enrolment import join
 from hive.node.monitoring.prometheus import exposition
 from hive.trust.envelope import sign_record
 
+pytestmark = pytest.mark.virtual_time
+
 DAY_MS = 24 * HOUR_MS
 
 
@@ -68,6 +70,7 @@ async def refused(node, code, operation, **arguments):
 
 
 @pytest.mark.integration
+@pytest.mark.real_time  # runs a command
 def test_a_standby_renews_nodes_and_agents_and_keeps_them_fresh(tmp_path, skew):
     skew.ms = -3 * DAY_MS  # TLS uses the real clock, so the outage must end at the real time
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
@@ -199,6 +202,7 @@ def test_an_expired_node_finds_its_issuer_at_a_new_address(tmp_path, skew, moved
     run(main)
 
 
+@pytest.mark.real_time  # runs a command
 def test_the_issuer_renews_unattended_until_the_organisation_expires(tmp_path, skew):
     realm = found(tmp_path, ("acme",))
     home = realm.member("acme")

@@ -19,6 +19,8 @@ from hive.node.issuer.enrolment import join
 from hive.node.trust import seals, signing
 from hive.trust.records import PagedRevocation, RevocationRecord
 
+pytestmark = pytest.mark.virtual_time
+
 LOG_COUNT = 5
 
 

@@ -14,6 +14,8 @@ from hive.node.issuer.enrolment import join
 from hive.wire.clock import iso_time
 from tests.cli.shell import Laptop
 
+pytestmark = pytest.mark.virtual_time
+
 DAY_MS = 24 * HOUR_MS
 
 

@@ -30,6 +30,8 @@ from hive.trust.revocation import ROTATED, make_revocation
 from hive.wire.clock import Hlc
 from hive.wire.ids import DeltaId, Digest, Inception
 
+pytestmark = pytest.mark.virtual_time
+
 REVOCATIONS = 40
 
 

@@ -21,6 +21,8 @@ from hive.node.monitoring.status import held
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.store import DATA_FILE
 
+pytestmark = pytest.mark.virtual_time
+
 
 @dataclass
 class Pair:
