@@ -56,10 +56,11 @@ UNDRAWN: Final = (
     "long partition",
     "long outage",
     "overload",
+    "full restart",
 )
 """The faults that `all` does not enable.
 
-No guarantee covers the first, the last three need a long inject phase, and the others need an
+No guarantee covers the first, the last four need a long inject phase, and the others need an
 operator's action.
 """
 OCCURRENCES: Final = (

@@ -204,6 +204,21 @@ def _overload(draws: FaultDraws) -> Iterator[Fault]:
         yield Processor(name=draws.name, node=node, cost_us=cost_us, **draws.long_span())
 
 
+def _full_restart(draws: FaultDraws) -> Iterator[Fault]:
+    """All nodes lose power together, and have slow CPUs from their start until healing.
+
+    The first node, which is an issuer and a voter, returns last.
+    """
+    scope = draws.scope
+    span_us = min(draws.between(10, 40) * SECOND_US, scope.until_us - scope.from_us)
+    at_us = scope.until_us - span_us
+    cost_us = draws.between(1, 30) * MILLISECOND_US
+    for node in range(scope.node_count):
+        low_us, high_us = (span_us // 8, span_us // 4) if node else (span_us // 2, span_us)
+        yield Crash(name=draws.name, node=node, at_us=at_us, for_us=draws.between(low_us, high_us))
+        yield Processor(name=draws.name, node=node, at_us=at_us, for_us=span_us, cost_us=cost_us)
+
+
 def _partial(draws: FaultDraws) -> Iterator[Fault]:
     """Cuts the link between two nodes. All other nodes can still reach both."""
     one, other = draws.node(), draws.node()
@@ -513,6 +528,7 @@ DRAWS: Final[dict[str, Draw]] = {
     "long partition": _long_partition,
     "long outage": _long_outage,
     "overload": _overload,
+    "full restart": _full_restart,
 }
 """Every fault class, by its name in scenarios and reports."""
 
