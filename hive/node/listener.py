@@ -216,6 +216,7 @@ class Listener:
             hosts=tuple(each.address[0] for each in carriers),
             own_port=lambda: node.networking.addresses.announced[0].udp_port,
             tls_port_of=self._signed_tls_port,
+            stretch=lambda: node.network.timeout_stretch,
             log=node.log,
             receive_buffer_bytes=min(each.receive_buffer_bytes for each in carriers),
         )

@@ -25,6 +25,7 @@ from hive.protocol.state.freshness import Freshness
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
 from hive.protocol.state.stalls import Stalls
+from hive.protocol.state.timeout_clock import TimeoutClock
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.verification.chain import Chain
 from hive.trust.verification.state import TrustState
@@ -120,6 +121,7 @@ class Core:
     stream: Stream
     formats: Formats = field(default_factory=Formats)
     clock: ConfirmedClock = field(default_factory=ConfirmedClock)
+    timeout_clock: TimeoutClock = field(default_factory=TimeoutClock)
     stalls: Stalls = field(default_factory=Stalls)
     tokens: Tokens = field(default_factory=Tokens)
     connected: dict[PeerId, None] = field(default_factory=dict)

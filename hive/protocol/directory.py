@@ -124,10 +124,11 @@ class Directories(Component):
         """
         self._handshakes.mentioned.put(peer, now.monotonic_us)
         searches = self._handshakes.searches
-        is_allowed = searches.is_over(peer, now.monotonic_us)
+        slowed_us = self.core.timeout_clock.read(now).monotonic_us
+        is_allowed = searches.is_over(peer, slowed_us)
         if not is_allowed or not self._metering.may_seek(told_by, now):
             return []
-        searches.begin(peer, now.monotonic_us)
+        searches.begin(peer, slowed_us)
         return self.main.tell(PeerSought(self.core.tokens.fresh(), peer, told_by), now)
 
     def tell(self, event: DiscoveryEvent, now: Now) -> Effects:
@@ -199,13 +200,14 @@ class Directory:
         Timeouts can empty it when every peer is overloaded, so the attempts back off.
         """
         searches, tag = self._handshakes.searches, self.scope.tag
-        if len(self.discovery.table) or not searches.is_over(tag, now.monotonic_us):
+        slowed_us = self._core.timeout_clock.read(now).monotonic_us
+        if len(self.discovery.table) or not searches.is_over(tag, slowed_us):
             return []
         known = [self._contact(peer) for peer, _ in self._handshakes.known.items()]
         live = [ContactVerified(contact) for contact in known if contact is not None]
         if not live:
             return []
-        searches.begin(tag, now.monotonic_us)
+        searches.begin(tag, slowed_us)
         return self._tell_all([*live, RefreshRequested()], now)
 
     def publish(self, now: Now) -> Effects:

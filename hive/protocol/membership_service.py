@@ -22,7 +22,17 @@ from hive.protocol.events import (
     RequestId,
     SendDatagram,
 )
-from hive.protocol.machine import Send, Sign, SignatureMade, Ticked, Token, Verified, Verify, is_due
+from hive.protocol.machine import (
+    Send,
+    Sign,
+    SignatureMade,
+    Ticked,
+    Token,
+    Verified,
+    Verify,
+    earliest,
+    is_due,
+)
 from hive.protocol.membership import events as swim
 from hive.protocol.membership.hierarchy import Hierarchy
 from hive.protocol.membership.place import Level
@@ -42,7 +52,10 @@ _LEVELS: Final = {kind: level for level, kind in _KINDS.items()}
 
 
 class MembershipService(Component):
-    """Translates between the peer's events and effects and those of `Hierarchy`."""
+    """Translates between the peer's events and effects and those of `Hierarchy`.
+
+    The hierarchy runs on the timeout clock, which this component keeps up to date.
+    """
 
     version = ANY_VERSION
     datagrams = tuple(_LEVELS)
@@ -59,6 +72,7 @@ class MembershipService(Component):
     ) -> None:
         super().__init__(core)
         self._handshakes, self._directories = handshakes, directories
+        self._clock = core.timeout_clock
         self._member = member = own_member(core.own)
         incarnation = core.own.boot << 20
         self.swim = Swim(
@@ -75,18 +89,20 @@ class MembershipService(Component):
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        return self.hierarchy.deadline
+        return earliest(self._clock.to_monotonic(self.hierarchy.deadline), self._clock.deadline)
 
     def ticked(self, now: Now) -> Effects:
+        self._clock.ticked(now, self._clock.to_monotonic(self.hierarchy.deadline))
         effects: Effects = []
         if self._member.public_key != self.core.own.key.octets:  # the node's key was rotated
             self._member = own_member(self.core.own)
             effects += self.tell(swim.Joined(self._member), now)
-        if is_due(self.hierarchy.deadline, now):
+        if is_due(self.hierarchy.deadline, self._clock.read(now)):
             effects += self.tell(Ticked(), now)
         return effects
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
+        self._clock.reset(now)  # `left` must be gossiped before the process exits
         return [*self.tell(swim.LeaveRequested(), now), Reply(request, Done())]
 
     def datagram_cost(self, event: DatagramOpened) -> Cost | None:
@@ -96,10 +112,11 @@ class MembershipService(Component):
     def datagram(self, event: DatagramOpened, now: Now) -> Effects:
         hierarchy, level, sender = self.hierarchy, _LEVELS[event.kind], event.sender
         malformed_count = hierarchy.malformed_count
+        slowed = self._clock.read(now)
         if level == Level.ASIDE:
-            outputs = hierarchy.received_ring_message(sender, event.untrusted_payload, now)
+            outputs = hierarchy.received_ring_message(sender, event.untrusted_payload, slowed)
         else:
-            outputs = hierarchy.received(level, sender, event.untrusted_payload, now)
+            outputs = hierarchy.received(level, sender, event.untrusted_payload, slowed)
         effects = self._translate(outputs, now)
         if hierarchy.malformed_count > malformed_count:
             self.core.budgets.blame(sender, now.monotonic_us)
@@ -113,7 +130,7 @@ class MembershipService(Component):
 
     def tell(self, event: swim.Event, now: Now) -> Effects:
         """Passes an event to the cell and the rings."""
-        return self._translate(self.hierarchy.tell(event, now), now)
+        return self._translate(self.hierarchy.tell(event, self._clock.read(now)), now)
 
     def _translate(self, outputs: GroupEffects, now: Now) -> Effects:
         effects: Effects = []
@@ -133,7 +150,7 @@ class MembershipService(Component):
                 case swim.MemberDied():
                     effects += self._gone(output.peer, "dead", output.incarnation, now)
                 case swim.MemberLeft() if level != Level.CELL:
-                    self._handshakes.may_be_gone(output.peer, now)
+                    effects += self._left_ring(output.peer, now)
                 case swim.MemberLeft():
                     effects += self._gone(output.peer, "left", output.incarnation, now)
                 case swim.MemberReaped():
@@ -155,6 +172,14 @@ class MembershipService(Component):
         if (known := self._handshakes.mark_alive(member.peer)) is not None:
             effects += self._handshakes.stream_wanted(known, now)
         return effects
+
+    def _left_ring(self, peer: PeerId, now: Now) -> Effects:
+        """Checks whether the peer still runs, unless the cluster ring continues to probe it."""
+        member = self.hierarchy.member(peer)
+        if member is not None and member.is_live:
+            return []
+        self._handshakes.may_be_gone(peer, now)
+        return self._handshakes.test_link(peer)
 
     def _gone(self, peer: PeerId, state: str, incarnation: int, now: Now) -> Effects:
         self._handshakes.mark_dead(peer)

@@ -40,6 +40,11 @@ class Network:
         """True until this node has compared its replica with those of its new peers."""
         return bool(self._peer.replication.reconciler.uncompared)
 
+    @property
+    def timeout_stretch(self) -> int:
+        """The factor by which this node lengthens its timeouts. 1 unless it is overloaded."""
+        return self._core.timeout_clock.stretch
+
     def catch_up(self) -> tuple[int, dict[PeerId, int]]:
         """The deltas fetched in the latest catch-up, and those still to come from each peer."""
         return self._peer.replication.reconciler.catch_up(clocks.read().monotonic_us)

@@ -68,7 +68,22 @@ def state_of(node: Node, peer: PeerId) -> str:
     standing = node.network.topology.standing(peer)
     if standing is None or standing == Standing.INTRODUCED:
         return "contact"
+    if standing == Standing.LEFT and not _has_stopped(node, peer):
+        return "contact"
     return standing.name.lower()
+
+
+def _has_stopped(node: Node, peer: PeerId) -> bool:
+    """Whether a peer that left a group has also left the network.
+
+    A running node leaves a ring when it loses its seat. If that is possible, it must also have
+    ignored the greeting that follows.
+    """
+    network = node.network
+    if network.is_connected(peer):
+        return False
+    contact = network.contact(peer)
+    return contact is None or contact.has_ignored_greeting or not network.topology.has_rival(peer)
 
 
 def _members(node: Node, hierarchy: Hierarchy, place: Place) -> list[PeerId]:

@@ -36,7 +36,7 @@ from hive.transport.datagrams.machine import DatagramMachine
 from hive.transport.frames import FrameStream
 from hive.transport.tls.streams import TlsStreams
 from hive.transport.tls.tunnels import Tunnel, Tunnels, is_tunnel, udp_address
-from hive.wire.clock import MILLISECOND_US, SECOND_US
+from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
 from hive.wire.ids import PeerId
 
 UDP: Final = "udp"
@@ -63,7 +63,8 @@ class FallbackDatagrams(Datagrams):
 
     `attend` runs a function that feeds the machine. `hosts` are the node's listen addresses,
     `own_port` returns its advertised UDP port, and `tls_port_of` the TCP port that a known peer
-    signed for a UDP address, or 0.
+    signed for a UDP address, or 0. `stretch` returns the factor by which an overloaded node waits
+    longer.
     """
 
     def __init__(
@@ -77,6 +78,7 @@ class FallbackDatagrams(Datagrams):
         hosts: tuple[str, ...],
         own_port: Callable[[], int],
         tls_port_of: Callable[[Address], int],
+        stretch: Callable[[], int],
         log: Log,
         receive_buffer_bytes: int,
     ) -> None:
@@ -89,6 +91,7 @@ class FallbackDatagrams(Datagrams):
         )
         self._transmit_udp, self._attend, self._streams = transmit_udp, attend, streams
         self._hosts, self._own_port, self._tls_port_of = hosts, own_port, tls_port_of
+        self._stretch = stretch
         self._log = log
         self.tunnels = Tunnels(self._deliver)
         self._nursery: trio.Nursery | None = None
@@ -97,6 +100,8 @@ class FallbackDatagrams(Datagrams):
         self._tls_ports: BoundedMap[Address, int] = BoundedMap(ADDRESSES_MAX)
         self._probe_at_us: dict[Address, int] = {}  # for each dialled tunnel
         self._silent: set[PeerId] = set()
+        self._is_answered: BoundedMap[bytes, bool] = BoundedMap(ADDRESSES_MAX)
+        """For each UDP handshake that is falling back, by id: whether its COOKIE has arrived."""
 
     def path_of(self, peer: PeerId) -> str:
         """`UDP`, `TCP` or `PROXY`."""
@@ -144,6 +149,14 @@ class FallbackDatagrams(Datagrams):
 
     # Between the machine and the network.
 
+    def handle_datagram(self, address: Address, untrusted: bytes, now: Now) -> Address | None:
+        """Also notes late answers over UDP, even if the machine has given up on them."""
+        if untrusted and untrusted[0] == packets.COOKIE:
+            conversation = untrusted[1 : 1 + packets.CONVERSATION_BYTES]
+            if conversation in self._is_answered:
+                self._is_answered.put(conversation, True)
+        return super().handle_datagram(address, untrusted, now)
+
     def _deliver(self, address: Address, untrusted: bytes) -> None:
         def handle() -> None:
             self.handle_datagram(address, untrusted, clocks.read())
@@ -155,13 +168,13 @@ class FallbackDatagrams(Datagrams):
         if not is_tunnel(address):
             self._transmit_udp(address, datagram)
             if kind == packets.HELLO:
-                self._fall_back_if_unanswered(address)
+                self._fall_back_if_unanswered(address, packets.conversation_untrusted(datagram))
         elif not self.tunnels.transmit(address, datagram) and kind == packets.SEALED:
             self._transmit_udp(udp_address(address), datagram)
 
     # Falling back.
 
-    def _fall_back_if_unanswered(self, address: Address) -> None:
+    def _fall_back_if_unanswered(self, address: Address, conversation: bytes) -> None:
         began_us, now_us = self.machine.unanswered_since_us(address), clocks.read().monotonic_us
         is_blocked = bool(self._probe_at_us) or self._streams.is_proxied(address[0])
         wait_us = UDP_WAIT_SHORT_US if is_blocked else UDP_WAIT_US
@@ -170,14 +183,26 @@ class FallbackDatagrams(Datagrams):
         tried_at_us = self._tried_at_us.get(address)
         if tried_at_us is None or now_us >= tried_at_us + REDIAL_US:
             self._tried_at_us.put(address, now_us)
-            self._nursery.start_soon(self._fall_back, address, began_us)
+            self._is_answered.put(conversation, False)
+            udp_works = partial(self._udp_works, address, conversation, began_us)
+            self._nursery.start_soon(self._fall_back, address, udp_works)
 
-    async def _fall_back(self, address: Address, began_us: int) -> None:
+    def _udp_works(self, address: Address, conversation: bytes, began_us: int) -> bool:
+        """Whether the address has answered over UDP since this handshake began."""
+        contact = self.machine.contact_at(address)
+        is_heard = contact is not None and contact.heard_us >= began_us
+        return is_heard or bool(self._is_answered.get(conversation))
+
+    async def _fall_back(self, address: Address, udp_works: Callable[[], bool]) -> None:
         """Repeats a handshake over the tunnels that replace `address`, or over a new one.
 
         An accepted tunnel does not prevent a new one: several nodes behind a NAT may name the same
         UDP address.
         """
+        if extra_us := (self._stretch() - 1) * UDP_WAIT_US:
+            await trio.sleep(extra_us / SECOND_US)
+            if udp_works():
+                return
         existing = [t for t in self.tunnels.open.values() if udp_address(t.address) == address]
         for each in existing:
             self._attend(partial(self.feed, wire.Dialled(each.address)))
@@ -189,7 +214,7 @@ class FallbackDatagrams(Datagrams):
         # Nodes behind one proxy share its address, so their own ports would not tell them apart.
         own_port = 0 if self._streams.is_proxied(address[0]) else self._own_port()
         try:
-            tunnel = await self.tunnels.carry(stream, own_port, partial(self._opened, began_us))
+            tunnel = await self.tunnels.carry(stream, own_port, partial(self._opened, udp_works))
         finally:
             await stream.abort()
         if tunnel is not None:
@@ -213,12 +238,11 @@ class FallbackDatagrams(Datagrams):
         finally:
             self._dials.release()
 
-    def _opened(self, began_us: int, tunnel: Tunnel) -> None:
+    def _opened(self, udp_works: Callable[[], bool], tunnel: Tunnel) -> None:
         """Starts the handshake, unless UDP was only slow and has answered meanwhile."""
         self._probe_at_us[tunnel.address] = 0
         address = udp_address(tunnel.address)
-        contact = self.machine.contact_at(address)
-        if contact is not None and contact.heard_us >= began_us:
+        if udp_works():
             tunnel.scope.cancel()
             return
         self._log.write("info", "tunnel_opened", address=format_address(address))
@@ -237,7 +261,7 @@ class FallbackDatagrams(Datagrams):
 
         An open tunnel is not probed, because it has its own keepalives.
         """
-        heard_by_us = clocks.read().monotonic_us - SILENCE_US
+        heard_by_us = clocks.read().monotonic_us - SILENCE_US * self._stretch()
         probed, self._silent = self._silent, set()
         events: list[wire.Event] = []
         for contact in self.machine.silent_contacts(UNANSWERED_COUNT_MAX, heard_by_us):

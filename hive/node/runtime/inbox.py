@@ -65,6 +65,8 @@ URGENT_IN_A_ROW: Final = 8
 DATAGRAMS_OF_PEER_MAX: Final = 1_024
 """The most queued datagrams of one peer, or greetings of all unknown senders together. Above it the
 oldest is dropped."""
+MARKED_OF_PEER_MAX: Final = 16
+"""The most datagrams in one lane that a timer waits for, so that a flood cannot delay timers."""
 QUESTION_LIFE_US: Final = 2 * SECOND_US
 """How long a discovery request stays useful: its sender waits no longer for one attempt."""
 REQUEST_LIFE_US: Final = {
@@ -133,6 +135,8 @@ class Inbox:
         self._urgent_turns: _Turns = OrderedDict()
         self._relayed: dict[_Lane, int] = {}
         """The counted bytes in each lane of relayed frames, ordered by the lane's latest frame."""
+        self._marked: dict[_Lane, int] = {}
+        """For each lane, how many of its first events `mark_datagrams` has marked."""
         self._lane_count = 0
         self.bytes_count = 0
         self.dropped_count = 0
@@ -253,6 +257,8 @@ class Inbox:
         self.bytes_count -= _frame_bytes(event)
         if lane.barrier_count and not isinstance(event, FrameReceived):
             lane.barrier_count -= 1
+        if self._marked and (marked_count := self._marked.pop(lane, 0)) > 1:
+            self._marked[lane] = marked_count - 1
         if lane in self._relayed:
             self._relayed[lane] -= _weight(event)
         if not lane.events:
@@ -267,6 +273,19 @@ class Inbox:
     def has_frames_of(self, sender: PeerId) -> bool:
         """True if the sender's stream has queued events. Relayed deltas do not count."""
         return any((sender, each) in self._lanes for each in (DIRECT, CONTROL, _LEASES))
+
+    def mark_datagrams(self) -> None:
+        """Marks the datagrams that are queued now, in place of those marked earlier."""
+        self._marked = {
+            lane: min(len(lane.events), MARKED_OF_PEER_MAX)
+            for lane in self._lanes.values()
+            if lane.flow is None
+        }
+
+    @property
+    def has_marked(self) -> bool:
+        """True while a marked datagram is still queued."""
+        return bool(self._marked)
 
     def flows(self) -> list[Flow]:
         """The flows that have frames waiting."""

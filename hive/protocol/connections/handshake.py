@@ -128,6 +128,11 @@ class KnownPeer:
     astray_wait_us: int = 0
 
     @property
+    def has_ignored_greeting(self) -> bool:
+        """Whether it had to be greeted a second time since it was last reached."""
+        return not self.is_reached and self.redial_count > 1
+
+    @property
     def signed_endpoints(self) -> list[Endpoint]:
         """The addresses in its signed peer record."""
         listed = self.record.addresses if self.record is not None else ()
@@ -235,7 +240,8 @@ class Handshakes:
             config.contact_count_max,
             Stream(core.own.peer, "searches"),
         )
-        """Backoff for DHT searches: by peer id for a lookup, or by a DHT's tag for rejoining it."""
+        """Backoff for DHT searches, on the timeout clock: by peer id for a lookup, or by a DHT's
+        tag for rejoining it."""
 
     @property
     def deadline(self) -> MonotonicUs:
@@ -258,7 +264,7 @@ class Handshakes:
         A relay on the path may have let only the handshake pass. A record that is merely still in
         flight, as many are during a join, does not count.
         """
-        overdue_at = now.monotonic_us - self._config.redial_interval_us
+        overdue_at = now.monotonic_us - self._stretched(self._config.redial_interval_us)
         for each in self.incomplete:
             is_overdue = each.missed_at is not None and each.missed_at <= overdue_at
             if is_overdue and each.should_greet_signed_address(self._config, now):
@@ -268,6 +274,10 @@ class Handshakes:
     @property
     def _version(self) -> tuple[int, int]:
         return self.change_count, self._core.trust.version
+
+    def _stretched(self, timeout_us: int) -> int:
+        """The timeout, lengthened while this node is overloaded."""
+        return timeout_us * self._core.timeout_clock.stretch
 
     # Greetings.
 
@@ -437,7 +447,8 @@ class Handshakes:
         if self._core.budgets.is_shunned(known.peer, now.monotonic_us):
             return []
         missed_us = now.monotonic_us - known.missed_at
-        if self._core.own.peer > known.peer and missed_us < self._config.reverse_dial_after_us:
+        reverse_after_us = self._stretched(self._config.reverse_dial_after_us)
+        if self._core.own.peer > known.peer and missed_us < reverse_after_us:
             return []
         if not self._is_due(known, now):
             return []
@@ -483,7 +494,8 @@ class Handshakes:
         if known is not None and is_met and not self._may_be_at(address.host, known, now):
             return known
         self.mentioned.put(peer, now.monotonic_us)
-        self._wanted[peer] = MonotonicUs(now.monotonic_us + self._config.introduce_timeout_us)
+        timeout_us = self._stretched(self._config.introduce_timeout_us)
+        self._wanted[peer] = MonotonicUs(now.monotonic_us + timeout_us)
         self._arm(now)
         return [Dial(Endpoint(address.host, address.udp_port), address.tls_port)]
 
@@ -511,6 +523,7 @@ class Handshakes:
         if known is not None:
             known.is_reached, known.dialled_at = False, now.monotonic_us
             known.redial_wait_us = self._config.redial_interval_us
+            known.redial_count = 0
             self.change_count += 1
 
     def may_have_restarted(self, peer: PeerId) -> None:
@@ -546,7 +559,8 @@ class Handshakes:
             self._redial_lost(now)
         if now.monotonic_us < self.deadline:
             return [], [], []
-        self._soon_at = MonotonicUs(now.monotonic_us + self._config.repeat_interval_us)
+        interval_us = self._stretched(self._config.repeat_interval_us)
+        self._soon_at = MonotonicUs(now.monotonic_us + interval_us)
         effects: Effects = []
         ended: list[KnownPeer] = []
         for peer, known in self.known.items():

@@ -184,6 +184,15 @@ class Hierarchy:
         clusters = {place.cluster_scope: place for place in self.places()}
         return tuple(peer for place in clusters.values() for peer in self.cluster_speakers(place))
 
+    def has_rival(self, peer: PeerId) -> bool:
+        """Whether the peer is of another cell, and a known node could take its seat in a ring."""
+        place = self.place_of(peer)
+        if place is None or place == self.place:
+            return False
+        level = Level.CLUSTER if place.shares_cluster(self.place) else Level.REGION
+        group = self._contacts_by_group(level).get(group_of(level, place), ())
+        return any(contact != peer for contact in group)
+
     def shares_interest(self, place: Place) -> bool:
         """Whether the cell at `place`, or its cluster, shares an interest with this node's cell."""
         level = Level.CLUSTER if place.shares_cluster(self.place) else Level.REGION

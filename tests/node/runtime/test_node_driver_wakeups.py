@@ -6,8 +6,10 @@ import pytest
 import trio
 import trio.testing
 
+from hive.node.runtime import driver as driver_module
 from hive.protocol.dissemination.messages import Push
-from hive.protocol.events import SendFrame, Stored
+from hive.protocol.events import MEMBERSHIP, DatagramOpened, SendFrame, Stored
+from hive.protocol.machine import Ticked
 from hive.protocol.peer import Peer
 from simulations.benchmarks.federation.peers import realm_of
 from simulations.benchmarks.fixtures.in_process_peer import InProcessPeer
@@ -59,3 +61,37 @@ def test_the_last_pushes_of_a_burst_are_sent_without_a_further_event(driver, mon
 
     trio.run(main)
     assert len(sent) < 100
+
+
+def datagrams_before_a_due_tick(driver, monkeypatch, senders):
+    """Queues one datagram for each of `senders`, and counts those handled before the timer."""
+    handled = []
+    has_ticked = trio.Event()
+
+    def handle(peer, event, now):
+        handled.append(type(event))
+        if handled.count(Ticked) == 2:  # the driver starts with a tick of its own
+            has_ticked.set()
+        return []
+
+    async def main():
+        for sender in senders:
+            driver.post(DatagramOpened(bytes([sender]) * 20, MEMBERSHIP, b"ack"))
+        async with trio.open_nursery() as nursery:
+            await nursery.start(driver.run)
+            await has_ticked.wait()
+            nursery.cancel_scope.cancel()
+
+    monkeypatch.setattr(driver_module, "TICK_WAIT_US_MAX", 2**40)
+    monkeypatch.setattr(Peer, "handle", handle)
+    monkeypatch.setattr(Peer, "deadline", 0)
+    trio.run(main)
+    return handled[1:].index(Ticked)
+
+
+def test_a_timer_waits_for_the_replies_that_are_already_queued(driver, monkeypatch):
+    assert datagrams_before_a_due_tick(driver, monkeypatch, [*range(20)] * 5) == 100
+
+
+def test_a_timer_does_not_wait_for_a_flood_of_datagrams(driver, monkeypatch):
+    assert datagrams_before_a_due_tick(driver, monkeypatch, [1] * 1_000) < 600
