@@ -127,6 +127,22 @@ class Seed(_Checked):
         return value
 
 
+class NodeRoute(Seed):
+    """A `Seed`, or a relay's address followed by `/` and a peer id."""
+
+    def convert(self, value: str, param: Any, ctx: Any) -> str:
+        """Validates the route and returns it unchanged."""
+        from hive.node.relay.routes import Route
+
+        try:
+            route = Route.parse(value)
+        except ConfigError as error:
+            self._refuse(value, error.hint, param, ctx)
+        if route.address or not route.target:
+            super().convert(route.address, param, ctx)
+        return value
+
+
 class Address(_Checked):
     """`host:port`, numeric."""
 

@@ -12,7 +12,7 @@ import click
 from ..common.command import command
 from ..common.files import write_once
 from ..common.flags import refuse_flags, warn_ignored
-from ..common.inputs import NAMESPACE, NEW_FILE, OLD_FILE, SEED, read_file_bounded
+from ..common.inputs import NAMESPACE, NEW_FILE, OLD_FILE, NodeRoute, read_file_bounded
 from ..common.output import outline, table, unbroken
 from ..common.session import Session
 from ..common.times import moment
@@ -22,7 +22,11 @@ if TYPE_CHECKING:
     from hive.custody.signer import Keyring
     from hive.federation.file import Founded
 
-_AT = click.option("--at", type=SEED, help="Ask only this node.  [default: all known nodes]")
+_AT = click.option(
+    "--at",
+    type=NodeRoute(),
+    help="Ask only this node; behind a relay, add /PEER_ID.  [default: all known nodes]",
+)
 FOUNDER_PASSPHRASE = click.option(
     "--founder-passphrase-fd",
     type=click.IntRange(min=0),

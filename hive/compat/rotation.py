@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from types import SimpleNamespace
 from typing import Any, Final
 
 from hive.node.identity.agents import Agents
 from hive.node.identity.services import IdentityServices
+from hive.node.issuer.client import exchange
 from hive.node.issuer.head_collector import HeadCollector
 
 _RELEASED_NAMES: Final = {
@@ -56,6 +58,11 @@ class _ReleasedNode:
     @property
     def agents(self) -> Any:
         return getattr(self.upkeep, "_all_agents", None) or _KeyFileAgents(self.upkeep)
+
+    @property
+    def router(self) -> Any:
+        """It dials every address, as the releases did."""
+        return SimpleNamespace(exchange=partial(exchange, proxy=self.settings.outbound_proxy))
 
     @property
     def head_collector(self) -> HeadCollector:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from functools import cached_property
 from typing import Final, Protocol
 
 import trio
@@ -28,13 +29,15 @@ from hive.node.network.peer_cache import OrgPeers, PeerCache
 from hive.node.network.presets import datagram_config, link_config, stream_config
 from hive.node.network.sockets import SOCKETS, BoundCarrier
 from hive.node.network.trust_lookup import TrustLookup
+from hive.node.relay.messages import ForwardRequest, RelayPoll
+from hive.node.relay.polling import Poller
 from hive.node.runtime.maintenance.replication_lag import sample_lag
 from hive.node.storage.services import StorageServices
 from hive.node.workloads.messages import WorkloadRequest
 from hive.node.workloads.service import Workloads
 from hive.protocol.commands import Join, Leave
 from hive.protocol.consensus.service import TransferLeadership
-from hive.transport.addresses import Address
+from hive.transport.addresses import Address, subnet_of
 from hive.transport.datagrams.events import IdentityRenewed, OwnIdentity
 from hive.transport.datagrams.interfaces import Interfaces
 from hive.transport.datagrams.machine import DatagramMachine
@@ -124,6 +127,7 @@ class Listener:
                 nursery.start_soon(node.storage.scrubber.run)
                 nursery.start_soon(sample_lag, driver)
                 nursery.start_soon(self._watch_address, links)
+                nursery.start_soon(self._make_poller().run)
                 await self._bootstrap()
                 seeds = node.networking.peer_cache
                 if seeds.greeted:
@@ -237,9 +241,11 @@ class Listener:
             return await self._node.workloads.exchange.answer(untrusted)
         return await self._node.identity.org_requests.answer(untrusted)
 
-    def _make_links(self) -> Links:
+    @cached_property
+    def requests(self) -> IssuerServer:
+        """Answers the requests for this node, from anonymous streams and from relays."""
         node = self._node
-        server = IssuerServer(
+        return IssuerServer(
             node.identity.issuer_service,
             node.store,
             node.admit,
@@ -248,8 +254,44 @@ class Listener:
             node.identity.head_collector,
             node.facades,
         )
-        config = link_config(node.settings)
-        return Links(self.streams, node.driver.post, node.driver.has_room, server.serve, config)
+
+    async def _serve(self, stream: FrameStream, untrusted: bytes) -> bool:
+        """Handles a frame of an anonymous stream, and returns False to close that stream."""
+        if not stream.is_anonymous:
+            return False
+        identity = self._node.identity
+        match label_of_untrusted(untrusted):
+            case ForwardRequest.LABEL:
+                request = ForwardRequest.from_body_untrusted(untrusted)
+                subnet = subnet_of(stream.address)
+                await stream.send(await identity.forwarder.forward(request, subnet))
+                return True
+            case RelayPoll.LABEL:
+                proof = RelayPoll.from_body_untrusted(untrusted).proof
+                sender = await identity.org_requests.verify_identity(proof)
+                await identity.forwarder.polling.hold(sender, stream)
+                return False
+            case _:
+                return await self.requests.serve(stream, untrusted)
+
+    def _make_links(self) -> Links:
+        driver = self._node.driver
+        config = link_config(self._node.settings)
+        return Links(self.streams, driver.post, driver.has_room, self._serve, config)
+
+    def _make_poller(self) -> Poller:
+        node = self._node
+        identity = node.identity
+        return Poller(
+            facades=node.facades,
+            relays=identity.relays,
+            prove=identity.org_requests.prove_identity,
+            answer=identity.forwarder.answer,
+            is_issuer=lambda: identity.issuer_service.is_open,
+            has_root_key=lambda: bool(identity.org_renewal.signer.holder()),
+            proxy=node.settings.outbound_proxy,
+            log=node.log,
+        )
 
     def _own_identity(self) -> OwnIdentity:
         node, own = self._node, self._node.own
@@ -262,8 +304,12 @@ class Listener:
         """Announces a changed address and closes the links that used the old one.
 
         It also starts maintenance early after a suspend, or when an isolated node finds a peer.
+        It saves new relays at once, because a node that expires later may depend on them.
         """
-        node, watch, is_alone = self._node, clocks.Watch(), True
+        node = self._node
+        watch = clocks.Watch()
+        is_alone = True
+        linked = links.peers
         while True:
             await trio.sleep(WATCH_INTERVAL_S)
             was_alone, is_alone = is_alone, node.network.is_alone
@@ -272,6 +318,9 @@ class Listener:
             try:
                 if await node.networking.addresses.announce_changes(node.driver.ask):
                     links.close_all()
+                if links.peers != linked:
+                    linked = links.peers
+                    await node.identity.relays.save()
             except (HiveError, OSError) as error:  # such as an unreadable key; the loop retries
                 node.log.write("error", "address_not_followed", reason=str(error))
 
@@ -324,4 +373,5 @@ class Listener:
     def _save_addresses(self) -> None:
         node = self._node
         writes = node.networking.org_peers.remembered(node.networking.addresses.tls)
+        writes += node.identity.relays.writes()
         node.store.submit(writes + node.identity.last_contact.note(), lambda error: None)

@@ -10,6 +10,7 @@ from hive.memory.deltas.log import Held
 from hive.protocol.attestation.record_sync import RecordSyncConfig
 from hive.protocol.authoring import AuthoringConfig
 from hive.protocol.connections.handshake import HandshakeConfig
+from hive.protocol.connections.link_requests import LinkRequest
 from hive.protocol.connections.providers import ProviderConfig
 from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.core import CustodyPort
@@ -32,6 +33,7 @@ from hive.protocol.ports import DurabilityPort, EpochPort, LawPort, StoreReader
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.state.freshness import FreshnessConfig
 from hive.trust.verification.state import TrustConfig, TrustState
+from hive.wire.ids import PeerId
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -93,6 +95,8 @@ class PeerPorts:
     """Asks whether the edits that repeat an erased text are gone. `EditsChecked` must follow."""
     wake_reviewer: Callable[[], None] | None = None
     """Called while writes are held, if the host checks them before they are carried out."""
+    serve_request: Callable[[PeerId, LinkRequest], bool] = lambda sender, request: False
+    """Starts to answer a request from a link. If it returns True, `AnswerOverLink` must follow."""
     is_index_awaited: Callable[[], bool] = lambda: False
     """Whether a query waits for the search index to load or catch up. Long scans then slow down."""
     measure_space: Callable[[], Space] = Space

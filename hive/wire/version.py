@@ -65,5 +65,8 @@ ANCHOR_ROUNDS: Final = 10
 CATCH_UP_NOTICES: Final = 10
 """The first version whose nodes tell their neighbours that they are in their first catch-up."""
 
-OWN: Final = Versions(4, 10)
+RELAYED_REQUESTS: Final = 11
+"""The first version whose nodes pass requests on to nodes that accept no connections."""
+
+OWN: Final = Versions(4, 11)
 """The versions that this code speaks."""

@@ -51,6 +51,8 @@ class ClientSettings:
     """The script captures conversations, shares namespaces and erases people."""
     floods: bool = False
     """The script has partners flood a node that has little disk and index memory."""
+    relays: bool = False
+    """The script has requests between nodes that only dial out."""
     unattended_days: int = 0
     """If above 0, the script is `length` absences of organisations, spread over this many days."""
     guests: int = 0
@@ -87,6 +89,8 @@ class ClientSettings:
             raise ConfigError("captures can be combined only with length")
         if self.floods and (any(others) or self.without or self.captures):
             raise ConfigError("floods can be combined only with length")
+        if self.relays and (any(others) or self.without or self.captures or self.floods):
+            raise ConfigError("relays can be combined only with length")
         if unknown := [name for name in self.without if name not in OPTIONAL_FEATURES]:
             hint = f"one of: {', '.join(OPTIONAL_FEATURES)}"
             raise ConfigError(f"without: cannot leave out {unknown[0]}", hint=hint)
@@ -94,7 +98,8 @@ class ClientSettings:
     @property
     def has_every_feature(self) -> bool:
         is_other = self.coordinated or self.unattended_days or self.revocations or self.slow_links
-        return self.length > 0 and not (self.without or self.captures or self.floods or is_other)
+        is_other = is_other or self.captures or self.floods or self.relays
+        return self.length > 0 and not (self.without or is_other)
 
 
 def pairs_of(features: Iterable[str]) -> list[str]:

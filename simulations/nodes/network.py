@@ -69,6 +69,8 @@ class Network(LoopbackNetwork):
         """By host, with the same overhead for a packet as among simulated peers."""
         self.lines: dict[str, Line] = {}
         """The hosts that are distant or slow."""
+        self.hidden: dict[str, set[str]] = {}
+        """The hosts that accept no connections, each with the hosts that it has sent to."""
         self._cuts: set[tuple[str, str]] = set()
         self._sides: dict[str, int] = {}
         self._side_numbers = itertools.count()
@@ -96,6 +98,13 @@ class Network(LoopbackNetwork):
 
     def connects(self, one: str, other: str) -> bool:
         return self._sides.get(one) == self._sides.get(other) and (one, other) not in self._cuts
+
+    def passes_firewalls(self, source: str, target: str) -> bool:
+        """A hidden host receives only replies to its datagrams, and none from another one."""
+        if source in self.hidden:
+            self.hidden[source].add(target)
+            return target not in self.hidden
+        return target not in self.hidden or source in self.hidden[target]
 
     def transit(self, source: str, target: str, size: int) -> tuple[float, float]:
         """Queues bytes on both hosts' lines. Returns their time in the queues, and their delay."""
@@ -145,6 +154,8 @@ class _Datagrams(LoopbackCarrier):
 
     def transmit(self, address: Address, datagram: bytes) -> None:
         host, network = self._host, self._host.network
+        if network.hidden and not network.passes_firewalls(host.ip, address[0]):
+            return
         if not host.is_killed and network.connects(host.ip, address[0]):
             network.record(host.ip, datagram)
             after_s = sum(network.transit(host.ip, address[0], len(datagram)))
@@ -277,6 +288,8 @@ class _Streams(TlsStreams):
         own, network = self._host, self._network
         with trio.move_on_after(seconds(self._config.dial_deadline_us)):
             await trio.sleep(seconds(2 * TICK_US))
+            if address[0] in network.hidden and address[0] != own.ip:
+                await trio.sleep_forever()
             while not network.connects(own.ip, address[0]):  # noqa: ASYNC110
                 await trio.sleep(SYN_RETRY_S)
             if address in network.acceptors:

@@ -26,22 +26,26 @@ async def _call(machine: Machine, operation: str, **arguments: Any) -> dict[str,
 async def found(machine: Machine, org: str) -> None:
     """`hive init --up`."""
     initialise(machine.home.path, name=machine.name, org_name=org, listen=machine.listen)
-    await _first_start(machine)
+    await first_start(machine)
 
 
 async def enrol_org(founder: Machine, machine: Machine, org: str, **terms: Any) -> dict[str, Any]:
     """`hive invite --kind org`, `hive join --up` and `hive org approve`. Returns the invite."""
     invited = await _call(founder, "org_invite", name=org, **terms)
-    text = invited["invite"]
-    invite = OrgInvite.from_body_untrusted(read_token(text)[1])
-    settings = first_settings(machine.name, "me", machine.listen, "", invite.addresses)
-    place = NodePlace("local", ZONE, CELL)
-    attempt = OrgJoin(machine.home.path, invite, settings, place, checkpoint=checkpoint_of(text))
+    attempt = org_join(machine, invited["invite"])
     await attempt.ask()
     await _call(founder, "org_approve", name=org, fingerprint=attempt.fingerprint)
     attempt.finish(await attempt.ask())
-    await _first_start(machine)
+    await first_start(machine)
     return invited
+
+
+def org_join(machine: Machine, text: str) -> OrgJoin:
+    """The state of `hive join` with an organisation's invite, before it asks."""
+    invite = OrgInvite.from_body_untrusted(read_token(text)[1])
+    settings = first_settings(machine.name, "me", machine.listen, "", invite.addresses)
+    place = NodePlace("local", ZONE, CELL)
+    return OrgJoin(machine.home.path, invite, settings, place, checkpoint=checkpoint_of(text))
 
 
 async def enrol_node(issuer: Machine, machine: Machine, name: str = "") -> None:
@@ -50,10 +54,10 @@ async def enrol_node(issuer: Machine, machine: Machine, name: str = "") -> None:
     await trio.to_thread.run_sync(
         partial(join, machine.home.path, text, listen=machine.listen, run=trio.from_thread.run)
     )
-    await _first_start(machine)
+    await first_start(machine)
 
 
-async def _first_start(machine: Machine) -> None:
+async def first_start(machine: Machine) -> None:
     with machine.home.open_store(NodeConfig()) as store:
         store.apply([PutMeta(PLACE_META, machine.home.place())])
     await machine.start()

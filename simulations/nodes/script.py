@@ -56,6 +56,8 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "to": ("acme", "bell", "cora"),
     "id": ("first", "middle", "last"),
     "proof": ("yes",),
+    "flow": ("join", "enrol", "grant", "holders", "renew"),
+    "fault": ("crash", "partition"),
 }
 """The values of each option. The others (`of`, `ttl`, `seconds`, `days`) are numbers.
 
@@ -117,6 +119,7 @@ VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "partition": ("", ""),
     "settle": ("", ""),
     "line": ("kbit ms", ""),
+    "relayed": ("flow", "fault count ms"),
     "limit-volume": ("mib", ""),
     "limit-index": ("mib", ""),
     "flood": ("load kib", ""),

@@ -203,6 +203,15 @@ class World:
         """Removes only the route between two nodes, until `heal`."""
         self._network.cut(self.machines[one].ip, self.machines[other].ip)
 
+    async def hide(self, *nodes: str) -> None:
+        """Lets these machines only dial out, for the rest of the run. Running nodes restart."""
+        running = [node for node in nodes if node in self.running]
+        for node in nodes:
+            await self.stop(node)
+            self._network.hidden[self.machines[node].ip] = set()
+        for node in running:
+            await self.restart(node)
+
     def set_line(self, node: str, *, delay_ms: float = 0, kbit_per_s: int = 0) -> Line:
         """Gives the node a line with this one-way delay and rate, for the rest of the run."""
         line = self._network.lines[self.machines[node].ip] = Line(delay_ms / 1e3, kbit_per_s * 125)

@@ -12,7 +12,7 @@ from hive.errors import TransportError
 from hive.federation.project_invites import ProjectInvite
 from hive.node.home import first_settings
 from hive.node.identity.addresses import AdvertisedAddresses
-from hive.node.issuer import enrolment
+from hive.node.issuer import inviter
 from hive.node.issuer.messages import EnrolmentLetter, EnrolmentReply
 from hive.node.network.local_addresses import system_interfaces
 from hive.node.network.sockets import SOCKETS
@@ -61,9 +61,9 @@ def test_a_joiner_passes_over_silent_addresses_and_other_nodes(monkeypatch):
         return replies[address].to_body()
 
     def ask(*addresses):
-        return trio.run(enrolment.ask_inviter, addresses, EnrolmentLetter(bytes(200)))
+        return trio.run(inviter.ask_inviter, addresses, EnrolmentLetter(bytes(200)))
 
-    monkeypatch.setattr(enrolment, "exchange", exchange)
+    monkeypatch.setattr(inviter, "exchange", exchange)
     assert ask("home", "stranger", "inviter") == replies["inviter"]
     assert ask("stranger", "vpn") == replies["stranger"]
     with pytest.raises(TransportError, match="home: timed out; vpn: timed out") as failure:

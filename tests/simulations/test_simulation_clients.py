@@ -40,7 +40,7 @@ def test_drawn_scripts_use_every_verb_and_survive_a_case_file():
     cases = [case_of(SCENARIO, seed) for seed in range(120)]
     others = {*EXITS, *REVOCATION_VERBS, "line", "bulk", "capture", "share"}
     others |= {"project-store", "project-share", "project-stop"}
-    others |= {"limit-volume", "limit-index", "flood", "forget-flood"}
+    others |= {"limit-volume", "limit-index", "flood", "forget-flood", "relayed"}
     assert {step.verb for case in cases for step in case.script} == set(VERBS) - others
     assert [parse_case(case.to_json()) for case in cases] == cases
 

@@ -58,8 +58,13 @@ def _next_steps(made: Status, org: str, founder: str) -> str:
     name = people([made["name"]], founder)
     lines = []
     approvers = "you" if made["approvers"] == [org] else people(made["approvers"], founder)
-    if made["addresses"]:
-        lines.append(f"{name} must reach this machine at {' or '.join(made['addresses'])}.")
+    relays = made.get("relays", [])
+    own = [address for address in made["addresses"] if address not in relays]
+    ways = [f"this machine at {' or '.join(own)}"] if own else []
+    if relays:
+        ways.append(f"another member at {' or '.join(relays)}")
+    if ways:
+        lines.append(f"{name} must reach {', or '.join(ways)}.")
     if "fingerprint" in made:
         command = f"hive org approve {made['name']} --fingerprint {made['fingerprint']}"
         lines.append(f"First, {approvers} must run `{command}`.")

@@ -38,7 +38,7 @@ from hive.trust.capability import CAPABILITY_COUNT_MAX, ISSUE_AGENT, without_ass
 from hive.trust.crypto.armour import armour, unarmour
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signed, parse_untrusted
-from hive.trust.identity.invite import INVITE, with_checkpoint
+from hive.trust.identity.invite import INVITE, SECRET_BYTES, with_checkpoint
 from hive.trust.identity.issuing import NodePlace
 from hive.trust.identity.rotation import next_generation
 from hive.trust.links import commitment_of
@@ -81,6 +81,7 @@ async def invite(
         if writer:
             wanted = wanted or without_assertions(issuer[0].record.capabilities)
             wanted = tuple(replace(each, actions=each.actions | ISSUE_AGENT) for each in wanted)
+    reachable = node.identity.relays.for_invite()
     text, ledger = node.identity.issuer_service.invite(
         kind=kind,
         name=name,
@@ -88,7 +89,8 @@ async def invite(
         zone=zone,
         cell=cell,
         capabilities=wanted,
-        addresses=node.networking.addresses.invite_addresses,
+        addresses=reachable.addresses,
+        secret=reachable.secret(clocks.entropy(SECRET_BYTES)),
         hours=hours,
         uses=uses,
     )
@@ -96,14 +98,14 @@ async def invite(
     if kind == "node":
         body = with_checkpoint(unarmour(INVITE, text.encode()), node.governance.checkpoint())
         text = write_token(WRITER, body) if writer else armour(INVITE, body).decode("ascii")
-    addresses = list(node.networking.addresses.invite_addresses)
     return {
         "invite": text,
         "name": name,
         "kind": kind,
         "hours": hours,
         "uses": uses,
-        "addresses": addresses,
+        "addresses": list(reachable.addresses),
+        "relays": list(reachable.relays),
         "is_name_in_use": uses == 1 and _is_in_use(node, name),
     }
 

@@ -62,7 +62,7 @@ from hive.trust.records import PagedRevocation
 GOSSIP_WAIT_S: Final = 10
 POLL_S: Final = 0.01
 
-At = Annotated[str, "Ask only the node at this host:port."]
+At = Annotated[str, "Ask only the node at this host:port, or at RELAY_HOST:PORT/PEER_ID."]
 
 
 @operation()
@@ -97,16 +97,17 @@ async def org_invite(
     require_org(name, owned, assertions)
     require_available(ledger.founded, name, namespaces or [name], (), ledger.org_name)
     require_available(ledger.founded, name, shared, shared, ledger.org_name)
+    reachable = node.identity.relays.for_invite()
     invite = OrgInvite(
         federation=call.node.federation,
-        addresses=node.networking.addresses.invite_addresses,
+        addresses=reachable.addresses,
         name=name,
         namespaces=owned,
         shared=tuple(dict.fromkeys(shared)),
         regions=(region,) if region else (),
         assertions=tuple(sorted(set(assertions))),
         node_quota=nodes,
-        secret=clocks.entropy(SECRET_BYTES),
+        secret=reachable.secret(clocks.entropy(SECRET_BYTES)),
         not_after_ms=now_ms() + hours * HOUR_MS,
     )
     await ledger.invite(invite)
@@ -120,6 +121,7 @@ async def org_invite(
         "namespaces": list(owned),
         "shared": list(invite.shared),
         "addresses": list(invite.addresses),
+        "relays": list(reachable.relays),
         "upgraded": node.governance.is_upgraded,
     }
 
@@ -368,8 +370,9 @@ async def _find(node: Node, name: str, fingerprint: str, at: str) -> Located:
         raise NotFound(
             f"no request named {name!r} is pending"
             + (f"; no answer from {', '.join(silent[:8])}" if silent else ""),
-            hint="see `hive org requests --all`, and `hive org list` for what was approved; if "
-            "this node is not connected to the node that has the request, pass --at HOST:PORT",
+            hint="see `hive org requests --all`, and `hive org list` for what was approved. A "
+            "request stays on the node that invited or asked, which must be on now; if this node "
+            "is connected neither to it nor to one of its peers, pass --at HOST:PORT",
         )
     if fingerprint:
         named = [each for each in named if _has_fingerprint(node, each, fingerprint)]

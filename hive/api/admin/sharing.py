@@ -104,6 +104,7 @@ class Invitation(Binding):
     fingerprint: NotRequired[str]
     invite: NotRequired[str]
     addresses: NotRequired[list[str]]
+    relays: NotRequired[Annotated[list[str], "Those of `addresses` that are other members'."]]
 
 
 @operation(read_only=True)
@@ -167,7 +168,11 @@ async def project_invite(
         org_invite=invited.get("invite", ""),
     )
     if is_member:
-        invite = invite.for_member(node.networking.addresses.invite_addresses)
+        reachable = node.identity.relays.for_invite()
+        invite = invite.for_member(reachable.addresses)
+        found["relays"] = list(reachable.relays)
+    else:
+        found["relays"] = invited["relays"]
     return {**found, "invite": invite.to_token(), "addresses": list(invite.addresses)}
 
 

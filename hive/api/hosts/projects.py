@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Annotated, Final, Required, TypedDict
 
+import trio
+
 from hive.api.calls.call import OPERATOR, Call
 from hive.api.calls.operation import operation
 from hive.api.calls.queueing import OutboxUse
@@ -14,6 +16,7 @@ from hive.api.memories.scoping import project_named
 from hive.api.memories.writing import remember_many
 from hive.errors import ConfigError, HiveError
 from hive.memory.namespaces import is_namespace
+from hive.node.concurrency import turns
 from hive.node.concurrency.waiting import until
 from hive.node.hosts.project_table import Entry
 from hive.node.hosts.repositories import (
@@ -27,6 +30,7 @@ from hive.node.network.start_up import POLL_S, START_UP_S, await_catch_up
 from hive.trust.identity.invite import ADDRESS_COUNT_MAX
 
 RECONNECT_S: Final = 15
+RELAY_QUERY_INTERVAL_S: Final = 2
 
 _Segment = Annotated[str, Range(0, NAME_LENGTH_MAX)]
 _Digest = Annotated[str, Range(0, DIGEST_LENGTH)]
@@ -109,7 +113,13 @@ async def project_reconnect(
     def is_reached() -> bool:
         return org in map(org_names(node).get, node.deliveries.reached_orgs())
 
-    return {"reached": await until(is_reached, 5 * POLL_S, RECONNECT_S)}
+    orgs = [id for id, name in org_names(node).items() if name == org]
+    with trio.move_on_after(RECONNECT_S), turns.waiting():
+        while not await until(is_reached, 5 * POLL_S, RELAY_QUERY_INTERVAL_S):
+            if await node.identity.org_requests.relayed_routes(orgs):
+                break  # two nodes behind NATs never become contacts
+        return {"reached": True}
+    return {"reached": is_reached()}
 
 
 async def open_entry(call: Call, repository: RepositoryId) -> Entry:

@@ -7,7 +7,7 @@ A node asks for renewal at every address that `hive peers` lists for its organis
 remembered and bootstrap addresses, once a minute, and more often at first if its record has
 expired. An expired node learns a new address when the issuer greets it, and tries the UDP port and
 earlier TLS ports there. If the issuer does not greet it, or uses another TLS port, add the address
-to `bootstrap`.
+to `bootstrap`. It also asks through relays, in case the issuer accepts no connections.
 
 There is no election among standby issuers: a node asks its organisation's nodes in turn, and sends
 its records to an issuer that lacks them.
@@ -169,7 +169,7 @@ class Renewer:
             is_granted,
             chain=chain,
             on_evidence=node.admit,
-            proxy=node.settings.outbound_proxy,
+            send=node.identity.router.exchange,
         )
         return granted, refusals + errors
 

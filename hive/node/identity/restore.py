@@ -140,7 +140,7 @@ async def _granted(node: Copy, letter: RenewalLetter, *, is_online: bool) -> Ren
             letter,
             node.admits,
             DEADLINE_S,
-            proxy=node.settings.outbound_proxy,
+            send=node.identity.router.exchange,
         )
         if granted is not None:
             return granted

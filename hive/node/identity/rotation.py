@@ -71,7 +71,7 @@ class Rotating(Protocol):
     log: Log
 
     def org_peer_addresses(self) -> list[str]:
-        """The TLS addresses of this organisation's nodes."""
+        """The routes to this organisation's nodes."""
 
     async def admit(self, envelopes: Sequence[bytes]) -> tuple[str, ...]:
         """Submits records to the peer's admission checks."""
@@ -111,7 +111,7 @@ async def signed_by_issuer(
             node.org_peer_addresses(),
             letter,
             admits,
-            proxy=node.settings.outbound_proxy,
+            send=node.identity.router.exchange,
             pages=pages,
         )
         if reply is not None:

@@ -12,6 +12,9 @@ from hive.node.orgs.departure import DepartureWatch
 from hive.node.orgs.exchange import RequestExchange
 from hive.node.orgs.last_contact import LastContact
 from hive.node.orgs.renewal import MembershipRenewal
+from hive.node.relay.forwarder import Forwarder
+from hive.node.relay.relays import Relays
+from hive.node.relay.router import Router
 
 
 class IdentityServices:
@@ -23,6 +26,9 @@ class IdentityServices:
     head_collector: HeadCollector
     clone_watch: CloneWatch
     devices: DeviceMonitor
+    relays: Relays
+    forwarder: Forwarder
+    router: Router
     org_requests: RequestExchange
     org_renewal: MembershipRenewal
     departure: DepartureWatch

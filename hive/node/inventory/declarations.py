@@ -245,7 +245,7 @@ INVENTORY: Final = (
         Restore.REBUILT,
         Move.REBUILT,
         Erasure.NO_TEXT,
-        meta=("kin", "other-orgs", "departure-announced", "workload-keys/*"),
+        meta=("kin", "other-orgs", "relays", "departure-announced", "workload-keys/*"),
     ),
     Item(
         "Who kept copies in the federation before a move",

@@ -6,8 +6,10 @@ secret, and renewed records must verify against our root.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
-from typing import Final
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager
+from functools import partial
+from typing import Final, Protocol
 
 import trio
 
@@ -24,13 +26,18 @@ from hive.node.issuer.messages import (
     RotationLetter,
 )
 from hive.node.network.sockets import SOCKETS
+from hive.node.relay.messages import ForwardRefusal, ForwardRequest
+from hive.node.relay.routes import Route
 from hive.protocol.policy.vouching import UPGRADE_REQUIRED
 from hive.transport.addresses import parse_seed
+from hive.transport.frames import FrameStream
 from hive.transport.stream_config import StreamConfig
 from hive.transport.tls.contexts import TlsContexts
 from hive.transport.tls.proxy import Proxy, ProxyError
 from hive.trust.envelope import parse_untrusted
 from hive.trust.seals.head_tree import HeadPage
+from hive.wire.schema import label_of_untrusted
+from hive.wire.version import RELAYED_REQUESTS
 
 DEADLINE_S: Final = 20
 SEAL_DEADLINE_S: Final = 60
@@ -48,17 +55,23 @@ class _EmptyTrust:
         return ()
 
 
-async def exchange(
-    address: str, payload: bytes, deadline_s: float = DEADLINE_S, *, proxy: Proxy | None = None
-) -> bytes:
-    """Sends one frame to an unauthenticated server and returns its untrusted answer."""
+class Exchange(Protocol):
+    """Sends one request on a route, as `exchange` or a node's `Router` does."""
+
+    async def __call__(self, route: str, payload: bytes, deadline_s: float = ..., /) -> bytes: ...
+
+
+@asynccontextmanager
+async def anonymous_stream(
+    address: str, deadline_s: float, proxy: Proxy | None, version_min: int = 0
+) -> AsyncIterator[FrameStream]:
+    """A stream to an unauthenticated server. Any failure in the block is a `TransportError`."""
     streams = SOCKETS.get().streams(StreamConfig(), TlsContexts(None, ()), _EmptyTrust(), proxy)
     try:
         with trio.fail_after(deadline_s):
-            stream = await streams.dial_unsafe_for_enrolment(parse_seed(address))
+            stream = await streams.dial_unsafe_for_enrolment(parse_seed(address), version_min)
             try:
-                await stream.send(payload)
-                untrusted = await stream.receive()
+                yield stream
             finally:
                 with trio.CancelScope(shield=True):
                     await stream.abort()
@@ -68,8 +81,24 @@ async def exchange(
         raise
     except HiveError as error:
         raise TransportError(f"{address}: {error}") from None
-    if not untrusted:
-        raise TransportError(f"{address}: connection closed without a response")
+
+
+async def exchange(
+    address: str, payload: bytes, deadline_s: float = DEADLINE_S, *, proxy: Proxy | None = None
+) -> bytes:
+    """Sends one frame and returns its untrusted answer. `address` may be a relayed `Route`."""
+    route = Route.parse(address)
+    version_min = 0
+    if route.target:
+        payload = ForwardRequest(route.target, route.is_to_issuer, payload).to_body()
+        version_min = RELAYED_REQUESTS
+    async with anonymous_stream(route.address, deadline_s, proxy, version_min) as stream:
+        await stream.send(payload)
+        if not (untrusted := await stream.receive()):
+            raise TransportError("connection closed without a response")
+        if label_of_untrusted(untrusted) == ForwardRefusal.LABEL:
+            refusal = ForwardRefusal.from_body_untrusted(untrusted)
+            raise TransportError(refusal.reason(is_to_issuer=route.is_to_issuer))
     return untrusted
 
 
@@ -79,13 +108,15 @@ async def upload_pages(
     records: Sequence[bytes] = (),
     *,
     proxy: Proxy | None = None,
+    send: Exchange | None = None,
 ) -> None:
     """Sends the pages of a seal. Raises `TransportError` unless the server takes all of them."""
+    send = send or partial(exchange, proxy=proxy)
     uploads = [PageUpload(tuple(records), ())] if records else []
     for first in range(0, len(pages), UPLOAD_PAGE_COUNT):
         uploads.append(PageUpload((), tuple(pages[first : first + UPLOAD_PAGE_COUNT])))
     for upload in uploads:
-        untrusted = await exchange(address, upload.to_body(), proxy=proxy)
+        untrusted = await send(address, upload.to_body())
         if untrusted != PagesTaken(len(upload.pages)).to_body():
             raise TransportError(f"{address}: the pages of the seal were refused")
 
@@ -100,27 +131,29 @@ async def ask_for_renewal(
     on_evidence: Callable[[Sequence[bytes]], Awaitable[object]] | None = None,
     proxy: Proxy | None = None,
     pages: Sequence[HeadPage] = (),
+    send: Exchange | None = None,
 ) -> tuple[RenewalReply | None, list[HiveError]]:
     """Asks each address in turn. Returns the first valid reply, and the errors before it.
 
     A reply counts only if it matches the request and `admits` verifies it, so an impostor cannot
     block the issuer. `on_evidence` receives the untrusted records that come with a refusal. `chain`
     is the requester's trust chain, which is sent if the issuer lacks it. `pages` are those of a
-    paged revocation in the letter.
+    paged revocation in the letter. Without `send`, each address is dialled, through `proxy`.
     """
+    send = send or partial(exchange, proxy=proxy)
     heard: list[HiveError] = []
     for address in addresses:
         try:
-            untrusted = await exchange(address, letter.to_body(), deadline_s, proxy=proxy)
+            untrusted = await send(address, letter.to_body(), deadline_s)
             reply = RenewalReply.from_body_untrusted(untrusted)
             if pages and reply.refusal == PAGES_WANTED:
-                await upload_pages(address, pages, proxy=proxy)
-                untrusted = await exchange(address, letter.to_body(), SEAL_DEADLINE_S, proxy=proxy)
+                await upload_pages(address, pages, send=send)
+                untrusted = await send(address, letter.to_body(), SEAL_DEADLINE_S)
                 reply = RenewalReply.from_body_untrusted(untrusted)
             lacks_chain = chain and reply.refusal.startswith(UNKNOWN_RECORD)
             if lacks_chain or reply.refusal.startswith(UPGRADE_REQUIRED):
                 retry = RenewalWithChain(letter.to_body(), tuple(chain))
-                untrusted = await exchange(address, retry.to_body(), deadline_s, proxy=proxy)
+                untrusted = await send(address, retry.to_body(), deadline_s)
                 reply = RenewalReply.from_body_untrusted(untrusted)
         except (TransportError, MalformedFrame) as error:
             heard.append(error)

@@ -8,8 +8,9 @@ count as a second use.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Final, cast
 
@@ -20,7 +21,7 @@ from hive.custody.file import FileKeyring
 from hive.custody.folder import is_keyring
 from hive.custody.keyfile import read_private, write_private
 from hive.custody.passphrase import Passphrase
-from hive.errors import ConfigError, MalformedFrame, NotPermitted, StateError, TransportError
+from hive.errors import ConfigError, NotPermitted, StateError, TransportError
 from hive.federation.file import remedy_of
 from hive.federation.invites import WRITER, OrgInvite, checkpoint_of, parse_invite, read_token
 from hive.node import clocks
@@ -39,9 +40,10 @@ from hive.node.home import (
     require_unused_store,
     settle,
 )
-from hive.node.issuer.client import exchange, proxy_hint
+from hive.node.issuer.inviter import ask_inviter
 from hive.node.issuer.messages import EnrolmentLetter, EnrolmentReply
 from hive.node.placement import CELL, ZONE, require_place
+from hive.node.relay.routes import invite_routes
 from hive.protocol.consensus.history.checkpoint import start_from
 from hive.protocol.policy.vouching import ENFORCES_POLICIES, READS_NEW_FORMATS
 from hive.transport.tls.proxy import Proxy
@@ -64,7 +66,6 @@ from hive.trust.records import AgentRecord, NodeRecord
 from hive.trust.verdicts import Admitted, TrustRefusal
 from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.ids import DIGEST_BYTES, FederationId, RecordId, digest
-from hive.wire.schema import Record
 
 LETTER_FILE: Final = "join.letter"
 """The enrolment request, kept until it is answered."""
@@ -205,8 +206,9 @@ async def enrol(
     The request stays in the file `letter` until the caller removes it.
     """
     message = EnrolmentLetter(_letter(letter, invite, request))
+    routes = invite_routes(invite.addresses, invite.secret)
     try:
-        reply = await ask_inviter(invite.addresses, message, proxy)
+        reply = await ask_inviter(routes, message, proxy, partial(open_answer, invite.secret))
     except TransportError:
         _require_unexpired(invite)
         raise
@@ -276,40 +278,6 @@ def _node_request(
         storage_backends=("lmdb", ENFORCES_POLICIES, READS_NEW_FORMATS),
         custody_class=keyring.custody_class,
         possession=prove_possession(invite.secret, held.key),
-    )
-
-
-async def ask_inviter(
-    addresses: Sequence[str], message: Record, proxy: Proxy | None = None
-) -> EnrolmentReply:
-    """Sends a message to the first of an invite's addresses whose node knows the invite.
-
-    On the joiner's network, a private address may belong to another node, even to its own.
-    """
-    failures = []
-    refusal = None
-    for address in addresses:
-        try:
-            untrusted = await exchange(address, message.to_body(), proxy=proxy)
-            reply = EnrolmentReply.from_body_untrusted(untrusted)
-        except (TransportError, MalformedFrame) as error:
-            failures.append(error)
-            continue
-        if reply.sealed:
-            return reply
-        refusal = reply
-    if refusal:
-        return refusal
-    hint = (
-        "check that the inviting node is running (`hive up`) and reachable from this machine, as "
-        "on one network or VPN; if it has another address, its owner sets that with --advertise "
-        "and invites you again"
-    )
-    if proxy is None:
-        hint += "; if this network requires a proxy, pass --proxy"
-    reasons = "; ".join(dict.fromkeys(map(str, failures)))
-    raise TransportError(
-        f"none of the invite's addresses responded ({reasons})", hint=proxy_hint(failures) or hint
     )
 
 

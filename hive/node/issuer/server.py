@@ -76,36 +76,37 @@ class IssuerServer:
         if not stream.is_anonymous:
             return False
         try:
-            match label_of_untrusted(untrusted):
-                case EnrolmentLetter.LABEL:
-                    await self._enrol(stream, EnrolmentLetter.from_body_untrusted(untrusted))
-                case RenewalLetter.LABEL:
-                    renewal = RenewalLetter.from_body_untrusted(untrusted)
-                    answer = await signing.run(
-                        self._issuer_service.renew, renewal, may_be_legacy=True, is_remote=True
-                    )
-                    await self._reply(stream, *answer)
-                case RenewalWithChain.LABEL:
-                    request = RenewalWithChain.from_body_untrusted(untrusted)
-                    renewal = RenewalLetter.from_body_untrusted(request.letter)
-                    if self._issuer_service.may_renew(renewal.kind):
-                        await self._admit_chain(request.records)
-                    answer = await signing.run(self._issuer_service.renew, renewal, is_remote=True)
-                    await self._reply(stream, *answer)
-                case RotationLetter.LABEL:
-                    rotation = RotationLetter.from_body_untrusted(untrusted)
-                    await self._reply(stream, *await self._countersign(rotation))
-                case PageUpload.LABEL:
-                    count = await self._take_pages(PageUpload.from_body_untrusted(untrusted))
-                    await stream.send(PagesTaken(count).to_body())
-                case _:
-                    reply = await self._answer_other(untrusted) if self._answer_other else b""
-                    if not reply:
-                        return False
-                    await stream.send(reply)
+            if not (reply := await self.answer(untrusted)):
+                return False
+            await stream.send(reply)
         except MalformedFrame as error:
             self._log.write("info", "paperwork_malformed", reason=str(error))
         return True
+
+    async def answer(self, untrusted: bytes) -> bytes:
+        """The reply to a request from anybody; empty if there is none. Raises `MalformedFrame`."""
+        service = self._issuer_service
+        match label_of_untrusted(untrusted):
+            case EnrolmentLetter.LABEL:
+                return await self._enrol(EnrolmentLetter.from_body_untrusted(untrusted))
+            case RenewalLetter.LABEL:
+                renewal = RenewalLetter.from_body_untrusted(untrusted)
+                made = await signing.run(service.renew, renewal, may_be_legacy=True, is_remote=True)
+                return await self._reply(*made)
+            case RenewalWithChain.LABEL:
+                request = RenewalWithChain.from_body_untrusted(untrusted)
+                renewal = RenewalLetter.from_body_untrusted(request.letter)
+                if service.may_renew(renewal.kind):
+                    await self._admit_chain(request.records)
+                return await self._reply(*await signing.run(service.renew, renewal, is_remote=True))
+            case RotationLetter.LABEL:
+                rotation = RotationLetter.from_body_untrusted(untrusted)
+                return await self._reply(*await self._countersign(rotation))
+            case PageUpload.LABEL:
+                count = await self._take_pages(PageUpload.from_body_untrusted(untrusted))
+                return PagesTaken(count).to_body()
+            case _:
+                return await self._answer_other(untrusted) if self._answer_other else b""
 
     async def _countersign(
         self, letter: RotationLetter
@@ -173,14 +174,14 @@ class IssuerServer:
                 return
 
     async def _reply(
-        self, stream: FrameStream, reply: RenewalReply, record: bytes, pages: Sequence[bytes] = ()
-    ) -> None:
+        self, reply: RenewalReply, record: bytes, pages: Sequence[bytes] = ()
+    ) -> bytes:
         self._log_refusals("renewal_letter_refused")
         if record:
             await self._admit([record, *pages])  # in one transaction, so that no crash parts them
-        await stream.send(reply.to_body())
+        return reply.to_body()
 
-    async def _enrol(self, stream: FrameStream, letter: EnrolmentLetter) -> None:
+    async def _enrol(self, letter: EnrolmentLetter) -> bytes:
         service = self._issuer_service
         if self._heads and service.invites.is_reusable(named_invite(letter.sealed)):
             # After a snapshot revert, only the peers' records show the later uses.
@@ -192,7 +193,7 @@ class IssuerServer:
                 await commit_in_order(self._store, [ledger])
             if record:
                 await self._admit([record])
-        await stream.send(reply.to_body())
+        return reply.to_body()
 
     def _log_refusals(self, event: str) -> None:
         for refusal in self._issuer_service.refusals:

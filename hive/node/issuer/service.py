@@ -276,6 +276,7 @@ class IssuerService:
         addresses: Sequence[str],
         hours: int,
         uses: int = 1,
+        secret: bytes = b"",
     ) -> tuple[str, PutMeta]:
         """Returns a new invite, and the ledger write to commit before handing it out."""
         if not 1 <= hours <= INVITE_HOURS_MAX:
@@ -301,7 +302,7 @@ class IssuerService:
             zone=zone,
             cell=cell,
             capabilities=narrowed(signed.record.capabilities, capabilities),
-            secret=clocks.entropy(DIGEST_BYTES),
+            secret=secret or clocks.entropy(DIGEST_BYTES),
             not_before_ms=now_ms,
             not_after_ms=now_ms + hours * HOUR_MS,
         )

@@ -586,6 +586,11 @@ class Links:
         """The identities at the other ends of the links, from their certificates."""
         return [link.end for link in self._links.values()]
 
+    def is_dialled(self, peer: PeerId) -> bool:
+        """Whether this node opened its link to the peer, which therefore accepts connections."""
+        link = self._links.get(peer)
+        return link is not None and link.is_ours
+
     def waiting_bytes(self, peer: PeerId) -> int:
         """The bytes in a peer's outbox; 0 without a link."""
         link = self._links.get(peer)

@@ -1,12 +1,12 @@
 """Carries requests and votes between the node that collects the votes and the root holders.
 
-Nothing is gossiped: a root holder's node asks its contacts when its operator runs a command.
+Nothing is gossiped: a root holder's node asks the other nodes when its operator runs a command.
 A former member gets its own revocation as the answer to anything that it asks.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -14,11 +14,11 @@ import trio
 
 from hive.custody.signer import Signer
 from hive.errors import HiveError, MalformedFrame, NotPermitted, TransportError
-from hive.federation.file import newest, what_rests_under
+from hive.federation.file import what_rests_under
 from hive.federation.requests import CLOCK_SKEW_MS_MAX, Request, Vote
 from hive.lazy_dataclass import dataclass
 from hive.node.facades.all import Facades
-from hive.node.issuer.client import exchange
+from hive.node.issuer.client import Exchange, exchange
 from hive.node.issuer.messages import EnrolmentReply
 from hive.node.orgs.addresses import MemberAddresses
 from hive.node.orgs.ledger import RequestLedger, now_ms
@@ -32,25 +32,32 @@ from hive.node.orgs.messages import (
     RenewalQuery,
     message_subject,
 )
+from hive.node.orgs.survey import Survey
+from hive.node.relay.messages import LISTED_COUNT_MAX, RelayQuery, RelayTargets, Target
+from hive.node.relay.relays import Relay, address_of
+from hive.node.relay.router import Router
+from hive.node.relay.routes import Route
 from hive.node.reporting.logs import Log
-from hive.transport.addresses import format_address
-from hive.transport.tls.proxy import Proxy
+from hive.protocol.connections.handshake import KnownPeer
+from hive.protocol.limits.bounded import SharedMap, in_turn
 from hive.trust.crypto.keys import verify
 from hive.trust.envelope import parse_untrusted
 from hive.trust.identity.departures import Departure, departures
 from hive.trust.records import NodeRecord
 from hive.trust.verification.chain import Chain
-from hive.wire.ids import RecordId
-from hive.wire.schema import label_of_untrusted
+from hive.wire.ids import PeerId, RecordId, peer_id
+from hive.wire.schema import Record, label_of_untrusted
 
-ASKED_AT_ONCE_MAX: Final = 32
-SURVEY_DEADLINE_S: Final = 15
+ASKED_RELAY_COUNT_MAX: Final = 16
+RELAY_QUERY_DEADLINE_S: Final = 8
+ROUTES_PER_NODE: Final = 3
+SEEN_VOTE_COUNT_MAX: Final = 1_024
 _UNSIGNED: Final = "the message was not recently signed by a node of this federation"
 
 
 @dataclass(frozen=True, slots=True)
 class Located:
-    """A request, the organisation that sponsors it, and its node's address ("" for this node)."""
+    """A request, its sponsoring organisation, and the route to its node ("" for this node)."""
 
     request: Request
     sponsor: str
@@ -68,11 +75,20 @@ class RequestExchange:
         key: Callable[[], Signer],
         answer_renewal: Callable[[RenewalQuery, Chain], Awaitable[RenewalAnswer]],
         log: Log,
-        proxy: Proxy | None = None,
+        router: Router | None = None,
     ) -> None:
-        self._proxy, self.addresses, self._answer_renewal = proxy, addresses, answer_renewal
-        self._trust, self._own, self._network = facades.trust, facades.own, facades.network
-        self.ledger, self._key, self._log = ledger, key, log
+        """Without a `router`, it reaches only the nodes that it can dial."""
+        self.addresses = addresses
+        self.ledger = ledger
+        self._facades = facades
+        self._trust = facades.trust
+        self._own = facades.own
+        self._key = key
+        self._answer_renewal = answer_renewal
+        self._log = log
+        self._router = router
+        self._send: Exchange = router.exchange if router else exchange
+        self._seen_votes: SharedMap[bytes, bool] = SharedMap(SEEN_VOTE_COUNT_MAX, 1)
 
     async def answer(self, untrusted: bytes) -> bytes:
         """The reply to a frame from an anonymous stream; empty to close the stream."""
@@ -86,16 +102,28 @@ class RequestExchange:
                     signer = await self._signer(asked)
                     if evidence := self._evidence_for(signer):
                         return Departed(evidence).to_body()
-                    if asked.body and label_of_untrusted(asked.body) == RenewalQuery.LABEL:
-                        self._require_recent_and_unrevoked(signer, asked)
-                        query = RenewalQuery.from_body_untrusted(asked.body)
-                        answer = await self._answer_renewal(query, signer)
-                        return self._signed(answer.to_body(), asked.signature).to_body()
-                    listing = await self._listing(asked.body, self._member(signer, asked))
-                    return self._signed(listing.to_body(), asked.signature).to_body()
+                    body = await self._answer_member(asked, signer)
+                    return self._signed(body.to_body(), asked.signature).to_body()
         except HiveError as error:
             self._log.write("info", "org_request_refused", reason=str(error))
         return b""
+
+    async def _answer_member(self, asked: MemberMessage, signer: Chain) -> Record:
+        self._require_recent_and_unrevoked(signer, asked)
+        match label_of_untrusted(asked.body):
+            case RenewalQuery.LABEL:
+                query = RenewalQuery.from_body_untrusted(asked.body)
+                return await self._answer_renewal(query, signer)
+            case RelayQuery.LABEL:
+                targets = self._router.forwarder.targets() if self._router else []
+                return RelayTargets(tuple(targets[:LISTED_COUNT_MAX]))
+        sender = self._member(signer, asked)
+        if asked.body:  # a relay could undo a voter's later vote by repeating an earlier one
+            subject = message_subject(asked.at_ms, asked.body, signer.identity)
+            if subject in self._seen_votes:
+                return Listing((), "it has already received this message")
+            self._seen_votes.put(signer.org, subject, True)
+        return await self._listing(asked.body, sender)
 
     async def _listing(self, vote: bytes, sender: str) -> Listing:
         if not vote:
@@ -114,9 +142,26 @@ class RequestExchange:
             what_rests_under(self._trust, [self._own.record]), at_ms, body, signature
         )
 
-    async def _sender(self, message: MemberMessage, question: bytes = b"") -> str:
-        """The sender's organisation. Raises unless a valid node signed the message recently."""
-        return self._member(await self._signer(message, question), message)
+    def prove_identity(self, receiver: PeerId) -> bytes:
+        """A message that only `verify_identity` on that node accepts."""
+        return self._signed(receiver).to_body()
+
+    async def verify_identity(self, untrusted: bytes) -> Chain:
+        """The node that recently made this proof for this one. Its records may have expired."""
+        message = MemberMessage.from_body_untrusted(untrusted)
+        if message.body != self._own.peer:
+            raise NotPermitted("the proof of identity is for another node")
+        signer = await self._signer(message)
+        self._require_recent_and_unrevoked(signer, message)
+        return signer
+
+    async def _replier(self, route: str, reply: MemberMessage, asked: MemberMessage) -> Chain:
+        """The node that signed a reply. A relay is a member too, and must not answer instead."""
+        signer = await self._signer(reply, asked.signature)
+        self._require_recent_and_unrevoked(signer, reply)
+        if not peer_id(signer.identity, signer.org).startswith(Route.parse(route).target):
+            raise NotPermitted(f"{route}: another node answered", hint="see `hive org requests`")
+        return signer
 
     def _member(self, signer: Chain, message: MemberMessage) -> str:
         """The organisation's record may have expired: its renewal can need these messages."""
@@ -169,13 +214,12 @@ class RequestExchange:
     async def ask_renewal(self, address: str, query: RenewalQuery) -> tuple[Chain, RenewalAnswer]:
         """The answering node and its answer. If that is our revocation, admits it and raises."""
         asked = self._signed(query.to_body())
-        untrusted = await exchange(address, asked.to_body(), proxy=self._proxy)
+        untrusted = await self._send(address, asked.to_body())
         if label_of_untrusted(untrusted) == Departed.LABEL:
             await self.admit(Departed.from_body_untrusted(untrusted).records)
             raise NotPermitted(f"{address} says that this organisation has departed")
         reply = MemberMessage.from_body_untrusted(untrusted)
-        signer = await self._signer(reply, asked.signature)
-        self._require_recent_and_unrevoked(signer, reply)
+        signer = await self._replier(address, reply, asked)
         return signer, RenewalAnswer.from_body_untrusted(reply.body)
 
     async def knows_departure(self, address: str, own: Departure) -> bool:
@@ -183,7 +227,7 @@ class RequestExchange:
         asked = self._signed(b"")
         *parents, node = asked.chain
         asked = replace(asked, chain=(*dict.fromkeys((*parents, *self._proof(own))), node))
-        reply = await exchange(address, asked.to_body(), proxy=self._proxy)
+        reply = await self._send(address, asked.to_body())
         if label_of_untrusted(reply) != Departed.LABEL:
             return False
         is_valid = await self.admit(Departed.from_body_untrusted(reply).records) is not None
@@ -191,19 +235,27 @@ class RequestExchange:
 
     async def ask(self, address: str, vote: Vote | None = None) -> list[Located]:
         """One node's pending requests, or the request as it stands after a vote."""
+        return (await self.listing_at(address, vote))[1]
+
+    async def listing_at(
+        self, address: str, vote: Vote | None = None
+    ) -> tuple[Chain, list[Located]]:
+        """Like `ask`, with the node that answered."""
         asked = self._signed(vote.to_body() if vote else b"")
         try:
-            untrusted = await exchange(address, asked.to_body(), proxy=self._proxy)
+            untrusted = await self._send(address, asked.to_body())
             reply = MemberMessage.from_body_untrusted(untrusted)
         except TransportError as error:
             hint = "check that the node is running, upgraded and in this federation; then retry"
             raise TransportError(str(error), hint=error.hint or hint) from None
-        sponsor = await self._sender(reply, asked.signature)
+        signer = await self._replier(address, reply, asked)
+        sponsor = self._member(signer, reply)
         listing = Listing.from_body_untrusted(reply.body)
         if listing.refusal:
             hint = "see `hive org requests`"
             raise NotPermitted(f"{sponsor} refused the vote: {listing.refusal}", hint=hint)
-        return [Located(Request.from_body_untrusted(r), sponsor, address) for r in listing.requests]
+        requests = map(Request.from_body_untrusted, listing.requests)
+        return signer, [Located(request, sponsor, address) for request in requests]
 
     async def vote(self, located: Located, vote: Vote) -> Located:
         """Delivers a vote to the node that has the request."""
@@ -215,33 +267,46 @@ class RequestExchange:
         raise MalformedFrame(f"{located.address} answered about another request")
 
     async def survey(self) -> tuple[list[Located], list[str]]:
-        """The pending requests at this node's contacts, and the nodes that did not answer."""
-        silent = {
-            format_address((each.endpoint.host, each.record.addresses[0].tls_port)): each.chain
-            for each in self._network.contacts()
-            if each.record and not each.is_dead
-        }
-        orgs = newest(self.ledger.founded.orgs, now_ms())
-        chains = filter(None, (self._trust.chain_of(each.id) for each in orgs))
-        has_expired = any(
-            x.not_after_ms < now_ms() and not self._trust.is_revoked(x) for x in chains
-        )
-        unlinked = self.addresses.saved() if has_expired else []
-        found: list[Located] = []
-        limit = trio.Semaphore(ASKED_AT_ONCE_MAX)
+        """The pending requests at other nodes, and the names of those that did not answer."""
+        return await Survey(self, self._facades, self._log).run()
 
-        async def ask(address: str) -> None:
+    def route_to(self, contact: KnownPeer) -> str:
+        return self._router.route_to(contact) if self._router else address_of(contact)
+
+    async def relayed_routes(
+        self, orgs: Collection[bytes] | None = None, *, with_unlinked: bool = False
+    ) -> dict[PeerId, list[str]]:
+        """Routes to the nodes that relays claim to reach, or only to those of `orgs`.
+
+        `with_unlinked` also asks earlier relays, since expired organisations have no links.
+        """
+        if self._router is None:
+            return {}
+        listed = [("", target) for target in self._router.forwarder.polling.targets()]
+        relays = self._router.relays.known() if with_unlinked else self._router.relays.live()
+
+        async def ask(relay: Relay) -> None:
             try:
-                async with limit:
-                    found.extend(await self.ask(address))
+                targets = await self._targets_of(relay)
             except HiveError as error:
-                self._log.write("debug", "org_requests_unanswered", reason=str(error))
+                self._log.write("debug", "relay_unanswered", reason=str(error))
             else:
-                silent.pop(address, None)
+                listed.extend((relay.address, target) for target in targets)
 
-        with trio.move_on_after(SURVEY_DEADLINE_S):
+        with trio.move_on_after(RELAY_QUERY_DEADLINE_S):
             async with trio.open_nursery() as nursery:
-                for address in dict.fromkeys((*silent, *unlinked)):
-                    nursery.start_soon(ask, address)
-        found.sort(key=lambda each: each.request.expires_ms)
-        return found, sorted(f"{chain.org_name}/{chain.name}" for chain in silent.values())
+                for relay in relays[:ASKED_RELAY_COUNT_MAX]:
+                    nursery.start_soon(ask, relay)
+        found: dict[PeerId, list[str]] = {}
+        for address, target in in_turn(dict.fromkeys(listed), lambda pair: pair[0].encode()):
+            if target.peer != self._own.peer and (orgs is None or target.org in orgs):
+                found.setdefault(target.peer, []).append(str(Route.to_node(address, target.peer)))
+        return {peer: found[peer][:ROUTES_PER_NODE] for peer in list(found)[:LISTED_COUNT_MAX]}
+
+    async def _targets_of(self, relay: Relay) -> tuple[Target, ...]:
+        assert self._router is not None
+        route = str(Route.to_node(relay.address, relay.peer))
+        asked = self._signed(RelayQuery().to_body())
+        reply = MemberMessage.from_body_untrusted(await self._router.dial(route, asked.to_body()))
+        await self._replier(route, reply, asked)
+        return RelayTargets.from_body_untrusted(reply.body).targets

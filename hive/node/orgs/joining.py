@@ -25,10 +25,12 @@ from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.first_node import settle_first_node
 from hive.node.home import AGENT_PREFIX, Home, Made, require_org
-from hive.node.issuer.enrolment import ask_inviter, joining_keyring, joining_proxy
+from hive.node.issuer.enrolment import joining_keyring, joining_proxy
+from hive.node.issuer.inviter import ask_inviter
 from hive.node.orgs.ledger import now_ms
 from hive.node.orgs.messages import TO_INVITER, TO_JOINER, JoinMessage
 from hive.node.placement import require_place, require_region
+from hive.node.relay.routes import invite_routes
 from hive.protocol.consensus.history.checkpoint import start_from
 from hive.trust.crypto.boxes import NONCE_BYTES
 from hive.trust.identity.invite import open_message, require_unexpired, seal_message
@@ -82,15 +84,15 @@ class OrgJoin:
         Raises `StateError` if the clocks differ. This machine's clock sets the start time of the
         issuer's and first node's records, and peers would refuse records from the future.
         """
-        secret, nonce = self._invite.secret, clocks.entropy(NONCE_BYTES)
+        secret = self._invite.secret
+        nonce = clocks.entropy(NONCE_BYTES)
         message = JoinMessage(seal_message(secret, TO_INVITER, self.request.to_body(), nonce))
         sent_ms = now_ms()
-        sealed = (await ask_inviter(self._invite.addresses, message, self._proxy)).sealed
+        routes = invite_routes(self._invite.addresses, secret)
+        sealed = (await ask_inviter(routes, message, self._proxy, self._decrypt)).sealed
         if not sealed:
             raise NotPermitted("the invite is unknown, withdrawn or replaced", hint=_INVITE_AGAIN)
-        answer = JoinAnswer.from_body_untrusted(
-            open_message(secret, TO_JOINER, sealed, len(sealed))
-        )
+        answer = self._decrypt(sealed)
         if answer.state not in (PENDING, APPROVED):
             raise NotPermitted(answer.detail, hint=_INVITE_AGAIN)
         if not sent_ms - HLC_AHEAD_MS_MAX <= answer.at_ms <= now_ms() + HLC_AHEAD_MS_MAX:
@@ -100,6 +102,10 @@ class OrgJoin:
                 hint="synchronise both clocks (NTP), then run the same command again",
             )
         return answer
+
+    def _decrypt(self, untrusted: bytes) -> JoinAnswer:
+        opened = open_message(self._invite.secret, TO_JOINER, untrusted, len(untrusted))
+        return JoinAnswer.from_body_untrusted(opened)
 
     async def wait(self, answer: JoinAnswer, report: Callable[[str], None]) -> JoinAnswer:
         """Polls until the request is approved, even if the inviting node restarts."""

@@ -16,7 +16,7 @@ minute.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -118,6 +118,7 @@ class MembershipRenewal:
     async def _renew(self, own: Chain) -> None:
         batch, others = self._due(), self._exchange.addresses.next(ASKED_BY_HOLDER_COUNT)
         answers = await self._ask_all([*self._holders.values(), *others], tuple(batch))
+        answers |= await self._ask_all(await self._hidden_holders(own, answers), tuple(batch))
         online = {name: at for name, at in self._holders.items() if at in answers}
         if not (self._is_clock_confirmed or self._has_valid_contact()):
             raise StateError("no node of another organisation has confirmed the time")
@@ -138,6 +139,24 @@ class MembershipRenewal:
             await self._ask_all(list(answers), renewed)  # gossip misses expired organisations
         if failures:
             raise failures[0]
+
+    async def _hidden_holders(self, own: Chain, answered: Collection[str]) -> list[str]:
+        """Routes to the nodes of the root holders whose keys were not found at any address."""
+        holders = holders_of(self._founded.root.record)
+        missing = {name for name in holders if self._holders.get(name) not in answered}
+        orgs = {org.record.inception for org in self._founded.orgs if org.record.name in missing}
+        orgs.discard(own.org)
+        if not orgs:
+            return []
+        found = [
+            self._exchange.route_to(contact)
+            for contact in self._facades.network.contacts()
+            if contact.chain.org in orgs and contact.record and not contact.is_dead
+            if not contact.is_at_signed_address
+        ]
+        relayed = await self._exchange.relayed_routes(orgs, with_unlinked=True)
+        found += [route for routes in relayed.values() for route in routes]
+        return found[:ASKED_BY_HOLDER_COUNT]
 
     def _has_valid_contact(self) -> bool:
         """Whether another organisation's node has a current record. It lasts only a day."""

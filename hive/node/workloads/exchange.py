@@ -16,14 +16,13 @@ from hive.errors import (
 )
 from hive.node import clocks
 from hive.node.facades.records import Records
-from hive.node.issuer.client import exchange
+from hive.node.issuer.client import Exchange, exchange
 from hive.node.issuer.service import DEVICE_UNAVAILABLE, IssuerService
 from hive.node.trust.signers import Signers
 from hive.node.workloads.messages import AgentCapReached, RuleSet, WorkloadReply, WorkloadRequest
 from hive.node.workloads.rule_store import RuleStore
 from hive.node.workloads.rules import Rule
 from hive.protocol.core import OwnNode
-from hive.transport.tls.proxy import Proxy
 from hive.trust.crypto.boxes import KEY_BYTES, NONCE_BYTES, DatagramKey, open_box, seal
 from hive.trust.crypto.keys import SEED_BYTES, SIGNATURE_BYTES, verify
 from hive.trust.records import NodeRecord
@@ -46,12 +45,12 @@ class WorkloadExchange:
         records: Records,
         addresses: Callable[[], Sequence[str]],
         issue: Callable[[Rule, str], Awaitable[RecordId]],
-        proxy: Proxy | None = None,
+        send: Exchange = exchange,
     ) -> None:
         """`issue` gives the record of a subject's agent, and creates the agent if necessary."""
         self._rules, self._own, self._signers, self._issuer = rules, own, signers, issuer
         self._records, self._addresses, self._issue = records, addresses, issue
-        self._proxy = proxy
+        self._send = send
         self._issuer_address = ""
 
     async def sync(self) -> None:
@@ -72,7 +71,7 @@ class WorkloadExchange:
         raise TransportError(f"no node with the issuer's key answered: {told}", hint="start it")
 
     async def ask_issuer(self, rule: Rule, subject: str) -> WorkloadReply:
-        """Asks for a subject's agent; raises `TransportError`. Only the issuer sees the subject."""
+        """Asks for a subject's agent; raises `TransportError`. A relay can read the subject."""
         for is_known in (True, False) if self._issuer_address else (False,):
             if not is_known:
                 await self.sync()
@@ -89,7 +88,7 @@ class WorkloadExchange:
         fields = self._own.record, secret.public, self._rules.version, rule, subject
         request = WorkloadRequest(*fields, _UNSIGNED)
         request = replace(request, signature=self._sign(request.LABEL, request.subject()))
-        untrusted = await exchange(address, request.to_body(), DEADLINE_S, proxy=self._proxy)
+        untrusted = await self._send(address, request.to_body(), DEADLINE_S)
         reply = WorkloadReply.from_body_untrusted(untrusted)
         if not self._is_from_own_org(reply, reply.subject(request)):
             raise NotPermitted(f"{address}: not a valid node of this organisation")

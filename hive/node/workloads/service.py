@@ -17,6 +17,7 @@ from hive.custody.file import FileKeyring
 from hive.errors import HiveError, TransportError
 from hive.node.facades.records import Records
 from hive.node.identity.agents import Agents
+from hive.node.issuer.client import Exchange, exchange
 from hive.node.issuer.service import IssuerService
 from hive.node.reporting.logs import Log
 from hive.node.trust import signing
@@ -28,7 +29,6 @@ from hive.node.workloads.rules import Rule
 from hive.protocol.core import OwnNode
 from hive.protocol.limits.bounded import BoundedMap
 from hive.store.lmdb.store import LmdbStore
-from hive.transport.tls.proxy import Proxy
 from hive.wire.ids import Inception
 
 if TYPE_CHECKING:
@@ -68,7 +68,7 @@ class Workloads:
         org_addresses: Callable[[], Sequence[str]],
         spawn: Callable[..., None],
         log: Log,
-        proxy: Proxy | None = None,
+        send: Exchange = exchange,
     ) -> None:
         self._home, self._store, self._spawn, self._log = home, store, spawn, log
         self.rules = RuleStore(store, keyring, signers, issuer)
@@ -83,7 +83,7 @@ class Workloads:
             records,
             org_addresses,
             self.enrolment.record_of,
-            proxy,
+            send,
         )
         self._key_sets: dict[str, KeySet] = {}
         self._verified: BoundedMap[bytes, tuple[int, Workload]] = BoundedMap(CACHED_COUNT_MAX)

@@ -110,10 +110,18 @@ class TlsStreams:
             await self._await_acceptance(stream)
         return stream
 
-    async def dial_unsafe_for_enrolment(self, address: Address) -> FrameStream:
-        """An unauthenticated stream, only for content sealed with an invite's secret."""
+    async def dial_unsafe_for_enrolment(
+        self, address: Address, version_min: int = 0
+    ) -> FrameStream:
+        """An unauthenticated stream, only for content sealed with an invite's secret.
+
+        Raises `TransportError` if the server's wire protocol is older than `version_min`.
+        """
         tls = await self._connect(address, self._contexts.unsafe_client)
         async with _closed_on_failure(tls):
+            older = (f"{ALPN_PREFIX}{version}" for version in range(version_min))
+            if tls.selected_alpn_protocol() in older:
+                raise TransportError(f"that node must be upgraded to protocol {version_min}")
             stream = FrameStream(tls, self._config, address, None)
             await self._await_acceptance(stream)
         return stream

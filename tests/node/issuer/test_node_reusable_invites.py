@@ -83,7 +83,7 @@ def test_a_reverted_issuer_learns_the_lost_uses_from_the_newest_node(in_world):
         await join(world, text, "never-started")
         machine = world.add("acme-2")
         await join(world, text, "acme-2", name="acme-2", listen=machine.listen)
-        await operators._first_start(machine)
+        await operators.first_start(machine)
         await world.settle()
         await world.revert("acme-1")
         await world.settle()

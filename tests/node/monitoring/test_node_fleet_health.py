@@ -163,7 +163,7 @@ def test_new_nodes_that_reach_only_each_other_are_not_ready(in_world):
         configure(third, bootstrap=[second.listen])
         await world.stop("acme-1")
         for machine in (second, third):
-            await operators._first_start(machine)
+            await operators.first_start(machine)
         await world.advance(40)
         for node in map(world.node, ("acme-2", "acme-3")):
             assert (node.network.connected_count, is_ready_for_reads(node)) == (1, False)
@@ -186,7 +186,7 @@ def test_a_partner_is_a_source_only_for_what_it_may_hold(in_world, interest, exp
         machine = await join_without_starting(world, "acme-2")
         configure(machine, bootstrap=[world.machines["bell-1"].listen], interest=[interest])
         await world.stop("acme-1")
-        await operators._first_start(machine)
+        await operators.first_start(machine)
         await world.advance(40)
         node = world.node("acme-2")
         assert (node.network.connected_count, is_ready_for_reads(node)) == (1, expected)

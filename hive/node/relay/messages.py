@@ -1,0 +1,77 @@
+"""What a relay receives and answers on anonymous streams, from protocol 11."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+from hive.lazy_dataclass import dataclass
+from hive.node.relay.routes import TARGET_BYTES
+from hive.protocol.connections.link_requests import REQUEST_BYTES_MAX
+from hive.wire.codec import Flag, Octets, Text
+from hive.wire.ids import DIGEST_BYTES, PEER_ID_BYTES, PeerId
+from hive.wire.schema import Many, Part, Record, part, record
+
+LISTED_COUNT_MAX: Final = 128
+NO_CONTACT: Final = "no-contact"
+NO_ANSWER: Final = "no-answer"
+TOO_OLD: Final = "too-old"
+BUSY: Final = "busy"
+NOT_RELAYED: Final = "not-relayed"
+_REASONS: Final = {
+    NO_CONTACT: "{} is not connected to this relay",
+    NO_ANSWER: "{} did not answer this relay",
+    TOO_OLD: "{} needs hive 0.7 or later to be reached through a relay",
+    BUSY: "this relay is busy; try again",
+}
+
+
+@record("forward-request", 1, bytes_max=REQUEST_BYTES_MAX + 64)
+@dataclass(frozen=True, slots=True)
+class ForwardRequest(Record):
+    """A request for a route's target. The reply is the target's own, or a `ForwardRefusal`."""
+
+    target: Annotated[bytes, Octets(TARGET_BYTES, TARGET_BYTES)]
+    is_to_issuer: Annotated[bool, Flag()]
+    payload: Annotated[bytes, Octets(1, REQUEST_BYTES_MAX)]
+
+
+@record("forward-refusal", 1, bytes_max=64)
+@dataclass(frozen=True, slots=True)
+class ForwardRefusal(Record):
+    """Why the relay has no answer. It is a code, so that a relay cannot word an error."""
+
+    code: Annotated[str, Text(16)]
+
+    def reason(self, *, is_to_issuer: bool) -> str:
+        text = _REASONS.get(self.code, "this relay refused the request")
+        return text.format("the issuer's node" if is_to_issuer else "the node")
+
+
+@record("relay-query", 1, bytes_max=64)
+@dataclass(frozen=True, slots=True)
+class RelayQuery(Record):
+    """The body of a `MemberMessage` that asks for `RelayTargets`."""
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class Target(Part):
+    peer: Annotated[PeerId, Octets(PEER_ID_BYTES, PEER_ID_BYTES)]
+    org: Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
+
+
+@record("relay-targets", 1, bytes_max=64 * LISTED_COUNT_MAX)
+@dataclass(frozen=True, slots=True)
+class RelayTargets(Record):
+    """The nodes to which the sender can pass requests."""
+
+    targets: Annotated[tuple[Target, ...], Many(LISTED_COUNT_MAX)]
+
+
+@record("relay-poll", 1, bytes_max=REQUEST_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class RelayPoll(Record):
+    """Asks for one `LinkRequest` on this stream, which the sender answers with a `LinkAnswer`."""
+
+    proof: Annotated[bytes, Octets(1, REQUEST_BYTES_MAX)]
+    """A `MemberMessage` whose body is the relay's peer id, so that no other relay accepts it."""

@@ -1,0 +1,1 @@
+"""Requests between whole nodes that only dial out, with faults at the relay and at both ends."""
