@@ -126,7 +126,7 @@ class Listener:
                 nursery.start_soon(node.identity.clone_watch.run)
                 nursery.start_soon(node.storage.scrubber.run)
                 nursery.start_soon(sample_lag, driver)
-                nursery.start_soon(self._watch_address, links)
+                nursery.start_soon(self._watch_address, links, nursery)
                 nursery.start_soon(self._make_poller().run)
                 await self._bootstrap()
                 seeds = node.networking.peer_cache
@@ -300,29 +300,46 @@ class Listener:
         above, versions = tuple(reversed(chain[:-1])), node.network.versions
         return OwnIdentity(own.peer, key, chain[-1], above, own.boot, versions)
 
-    async def _watch_address(self, links: Links) -> None:
+    async def _watch_address(self, links: Links, nursery: trio.Nursery) -> None:
         """Announces a changed address and closes the links that used the old one.
 
         It also starts maintenance early after a suspend, or when an isolated node finds a peer.
-        It saves new relays at once, because a node that expires later may depend on them.
         """
         node = self._node
         watch = clocks.Watch()
         is_alone = True
-        linked = links.peers
+        linked: list[PeerId] = []
         while True:
             await trio.sleep(WATCH_INTERVAL_S)
-            was_alone, is_alone = is_alone, node.network.is_alone
-            if watch.has_jumped() or (was_alone and not is_alone):
+            was_alone = is_alone
+            is_alone = node.network.is_alone
+            has_jumped = watch.has_jumped()
+            if has_jumped or (was_alone and not is_alone):
                 self._maintenance_due.set()
+            was_linked = linked
+            linked = self._complete_links(links)
+            if has_jumped or linked != was_linked:
+                nursery.start_soon(self._follow_relays, has_jumped)
             try:
                 if await node.networking.addresses.announce_changes(node.driver.ask):
                     links.close_all()
-                if links.peers != linked:
-                    linked = links.peers
-                    await node.identity.relays.save()
             except (HiveError, OSError) as error:  # such as an unreadable key; the loop retries
                 node.log.write("error", "address_not_followed", reason=str(error))
+
+    def _complete_links(self, links: Links) -> list[PeerId]:
+        """A link can open before its peer's addresses have arrived."""
+        contacts = filter(None, map(self._node.network.contact, links.peers))
+        return [contact.peer for contact in contacts if contact.record and not contact.is_dead]
+
+    async def _follow_relays(self, after_suspend: bool) -> None:
+        """Saves new relays at once, because this node depends on them if it expires."""
+        node = self._node
+        try:
+            await node.identity.relays.save()
+            if queries := node.identity.org_requests.relay_queries:
+                await queries.catch_up(after_suspend)
+        except HiveError as error:
+            node.log.write("warning", "relays_not_followed", reason=str(error))
 
     async def greet_inviter(self, addresses: list[Address]) -> None:
         """Greets a member's new addresses now, and again while they are unreached."""

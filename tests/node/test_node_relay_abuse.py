@@ -18,9 +18,8 @@ from hive.node.relay.messages import BUSY, NO_ANSWER, ForwardRefusal, ForwardReq
 from hive.node.relay.routes import Route
 from hive.protocol.connections import link_requests
 from hive.protocol.connections.link_requests import AnswerOverLink, LinkAnswer, LinkRequest
-from hive.transport.tls.contexts import TlsContexts
 from hive.trust.identity.invite import invite_id, seal_message
-from hive.wire.version import Versions
+from simulations.nodes.network import _StreamEnd
 from simulations.nodes.relays import flows
 from simulations.nodes.relays.runner import hide_all_but_relay
 
@@ -66,6 +65,10 @@ def stall(world, name):
 
 
 def test_a_relay_cannot_redeem_an_invite_or_forge_its_answer(in_three):
+    """Threat (malicious peer): A relay redeems an invite or forges its answer.
+    Defence: Both directions are encrypted with the secret, which the relay never gets.
+    """
+
     @in_three
     async def scenario(world):
         await hide_all_but_relay(world)
@@ -94,6 +97,10 @@ def test_a_relay_cannot_redeem_an_invite_or_forge_its_answer(in_three):
 
 
 def test_a_relay_cannot_alter_answer_or_repeat_a_vote(in_three):
+    """Threat (malicious peer): A relay alters, answers or repeats a vote.
+    Defence: Votes and answers are signed, the named node must answer, and a message counts once.
+    """
+
     @in_three
     async def scenario(world):
         await world.call("cora-1", "org_grant", name="cora", assertions=["auditor"])
@@ -129,6 +136,10 @@ def test_a_relay_cannot_alter_answer_or_repeat_a_vote(in_three):
 
 
 def test_a_relay_passes_on_only_known_kinds_by_one_hop_at_a_limited_rate(in_three, monkeypatch):
+    """Threat (unauthenticated sender): A flood through a relay.
+    Defence: One hop, known kinds of request, and rate limits for each subnet and target.
+    """
+
     monkeypatch.setattr(limits, "SUBNET_BURST", 4)
     monkeypatch.setattr(limits, "SUBNET_TOKENS_PER_S", 1)
 
@@ -210,6 +221,6 @@ def test_a_node_of_an_earlier_release_gets_no_new_frame(in_three, monkeypatch):
         assert not taken
         invited = await world.call("bell-1", "org_invite", name="dana")
         assert invited["relays"] == [world.machines["acme-1"].listen]
-        monkeypatch.setattr(client, "TlsContexts", lambda *own: TlsContexts(*own, Versions(4, 10)))
+        monkeypatch.setattr(_StreamEnd, "selected_alpn_protocol", lambda stream: "hive/10")
         with pytest.raises(TransportError, match="must be upgraded"):
             await client.exchange(route_to(world, "acme-1"), UNKNOWN_JOIN)

@@ -50,6 +50,7 @@ def test_a_member_invites_and_the_root_holder_approves_although_neither_can_be_d
         await flow.attempt()
         await settle(world)
         assert await flow.is_done()
+        assert len((await world.call("guest1-1", "org_list"))["organisations"]) == 4
         addresses = flow.invited["addresses"]
         found = await world.call("guest1-1", "project_reconnect", org="cora", addresses=addresses)
         assert found["reached"]
@@ -71,7 +72,7 @@ def test_errors_name_the_node_that_is_off_and_a_waiting_joiner_continues(in_worl
         await settle(world)
         pending = await flow.joining.ask()
         await world.stop("cora-1")
-        with pytest.raises(TransportError, match="not connected to this relay"):
+        with pytest.raises(TransportError, match="the node .* this relay"):
             await flow.joining.ask()
         which = {"name": flow.org, "fingerprint": flow.joining.fingerprint}
         with pytest.raises(NotFound, match="no answer from cora"):

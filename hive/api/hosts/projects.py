@@ -113,9 +113,9 @@ async def project_reconnect(
     def is_reached() -> bool:
         return org in map(org_names(node).get, node.deliveries.reached_orgs())
 
-    orgs = [id for id, name in org_names(node).items() if name == org]
     with trio.move_on_after(RECONNECT_S), turns.waiting():
         while not await until(is_reached, 5 * POLL_S, RELAY_QUERY_INTERVAL_S):
+            orgs = [id for id, name in org_names(node).items() if name == org]
             if await node.identity.org_requests.relayed_routes(orgs):
                 break  # two nodes behind NATs never become contacts
         return {"reached": True}

@@ -10,13 +10,12 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import replace
 from typing import Final
 
-import trio
-
 from hive.custody.signer import Signer
 from hive.errors import HiveError, MalformedFrame, NotPermitted, TransportError
 from hive.federation.file import what_rests_under
-from hive.federation.requests import CLOCK_SKEW_MS_MAX, Request, Vote
+from hive.federation.requests import APPROVED, CLOCK_SKEW_MS_MAX, Request, Vote
 from hive.lazy_dataclass import dataclass
+from hive.node.concurrency.waiting import until
 from hive.node.facades.all import Facades
 from hive.node.issuer.client import Exchange, exchange
 from hive.node.issuer.messages import EnrolmentReply
@@ -32,14 +31,15 @@ from hive.node.orgs.messages import (
     RenewalQuery,
     message_subject,
 )
+from hive.node.orgs.relay_queries import RelayQueries
 from hive.node.orgs.survey import Survey
-from hive.node.relay.messages import LISTED_COUNT_MAX, RelayQuery, RelayTargets, Target
-from hive.node.relay.relays import Relay, address_of
+from hive.node.relay.messages import RelayQuery
+from hive.node.relay.relays import address_of
 from hive.node.relay.router import Router
 from hive.node.relay.routes import Route
 from hive.node.reporting.logs import Log
 from hive.protocol.connections.handshake import KnownPeer
-from hive.protocol.limits.bounded import SharedMap, in_turn
+from hive.protocol.limits.bounded import SharedMap
 from hive.trust.crypto.keys import verify
 from hive.trust.envelope import parse_untrusted
 from hive.trust.identity.departures import Departure, departures
@@ -48,9 +48,8 @@ from hive.trust.verification.chain import Chain
 from hive.wire.ids import PeerId, RecordId, peer_id
 from hive.wire.schema import Record, label_of_untrusted
 
-ASKED_RELAY_COUNT_MAX: Final = 16
-RELAY_QUERY_DEADLINE_S: Final = 8
-ROUTES_PER_NODE: Final = 3
+GOSSIP_WAIT_S: Final = 3
+POLL_S: Final = 0.1
 SEEN_VOTE_COUNT_MAX: Final = 1_024
 _UNSIGNED: Final = "the message was not recently signed by a node of this federation"
 
@@ -88,6 +87,9 @@ class RequestExchange:
         self._log = log
         self._router = router
         self._send: Exchange = router.exchange if router else exchange
+        self.relay_queries = router and RelayQueries(
+            facades=facades, router=router, ask=self._ask_signed, admit=self.admit, log=log
+        )
         self._seen_votes: SharedMap[bytes, bool] = SharedMap(SEEN_VOTE_COUNT_MAX, 1)
 
     async def answer(self, untrusted: bytes) -> bytes:
@@ -114,9 +116,8 @@ class RequestExchange:
             case RenewalQuery.LABEL:
                 query = RenewalQuery.from_body_untrusted(asked.body)
                 return await self._answer_renewal(query, signer)
-            case RelayQuery.LABEL:
-                targets = self._router.forwarder.targets() if self._router else []
-                return RelayTargets(tuple(targets[:LISTED_COUNT_MAX]))
+            case RelayQuery.LABEL if self.relay_queries:
+                return self.relay_queries.answer(RelayQuery.from_body_untrusted(asked.body))
         sender = self._member(signer, asked)
         if asked.body:  # a relay could undo a voter's later vote by repeating an earlier one
             subject = message_subject(asked.at_ms, asked.body, signer.identity)
@@ -261,7 +262,16 @@ class RequestExchange:
         """Delivers a vote to the node that has the request."""
         if not located.address:
             return Located(await self.ledger.vote(vote, located.sponsor), located.sponsor)
-        for after in await self.ask(located.address, vote):
+        try:
+            listed = await self.ask(located.address, vote)
+        except TransportError as error:
+            # Only the answer may be lost, as when the vote expels the relay that carried it.
+            request = located.request
+            if await until(lambda: self.ledger.is_in_force(request), POLL_S, GOSSIP_WAIT_S):
+                return replace(located, request=replace(request, state=APPROVED))
+            hint = f"the vote may have counted: see `hive org list`. Otherwise, {error.hint}"
+            raise TransportError(str(error), hint=hint) from None
+        for after in listed:
             if after.request.id == vote.request:
                 return after
         raise MalformedFrame(f"{located.address} answered about another request")
@@ -280,33 +290,11 @@ class RequestExchange:
 
         `with_unlinked` also asks earlier relays, since expired organisations have no links.
         """
-        if self._router is None:
-            return {}
-        listed = [("", target) for target in self._router.forwarder.polling.targets()]
-        relays = self._router.relays.known() if with_unlinked else self._router.relays.live()
+        queries = self.relay_queries
+        return await queries.routes(orgs, with_unlinked=with_unlinked) if queries else {}
 
-        async def ask(relay: Relay) -> None:
-            try:
-                targets = await self._targets_of(relay)
-            except HiveError as error:
-                self._log.write("debug", "relay_unanswered", reason=str(error))
-            else:
-                listed.extend((relay.address, target) for target in targets)
-
-        with trio.move_on_after(RELAY_QUERY_DEADLINE_S):
-            async with trio.open_nursery() as nursery:
-                for relay in relays[:ASKED_RELAY_COUNT_MAX]:
-                    nursery.start_soon(ask, relay)
-        found: dict[PeerId, list[str]] = {}
-        for address, target in in_turn(dict.fromkeys(listed), lambda pair: pair[0].encode()):
-            if target.peer != self._own.peer and (orgs is None or target.org in orgs):
-                found.setdefault(target.peer, []).append(str(Route.to_node(address, target.peer)))
-        return {peer: found[peer][:ROUTES_PER_NODE] for peer in list(found)[:LISTED_COUNT_MAX]}
-
-    async def _targets_of(self, relay: Relay) -> tuple[Target, ...]:
-        assert self._router is not None
-        route = str(Route.to_node(relay.address, relay.peer))
-        asked = self._signed(RelayQuery().to_body())
-        reply = MemberMessage.from_body_untrusted(await self._router.dial(route, asked.to_body()))
+    async def _ask_signed(self, route: str, body: bytes, send: Exchange) -> bytes:
+        asked = self._signed(body)
+        reply = MemberMessage.from_body_untrusted(await send(route, asked.to_body()))
         await self._replier(route, reply, asked)
-        return RelayTargets.from_body_untrusted(reply.body).targets
+        return reply.body

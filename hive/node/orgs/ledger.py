@@ -135,7 +135,7 @@ class RequestLedger:
         """Re-evaluates a pending request against the current time and trust records."""
         root = self.founded.root
         try:
-            if self._is_in_force(request):
+            if self.is_in_force(request):
                 return replace(request, state=APPROVED)
             is_new_root = request.root != root.id
             if now_ms() > request.expires_ms or (request.kind == ROOT and is_new_root):
@@ -164,7 +164,8 @@ class RequestLedger:
             return True
         return False
 
-    def _is_in_force(self, request: Request) -> bool:
+    def is_in_force(self, request: Request) -> bool:
+        """Whether this node has the record that the request asks for."""
         if request.kind == EXPEL:
             gone = departures(self._core.trust).values()
             return any(each.name == request.name for each in gone)

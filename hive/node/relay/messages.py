@@ -7,11 +7,14 @@ from typing import Annotated, Final
 from hive.lazy_dataclass import dataclass
 from hive.node.relay.routes import TARGET_BYTES
 from hive.protocol.connections.link_requests import REQUEST_BYTES_MAX
-from hive.wire.codec import Flag, Octets, Text
+from hive.trust.envelope import ENVELOPE_BYTES_MAX
+from hive.wire.codec import Array, Flag, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, PEER_ID_BYTES, PeerId
 from hive.wire.schema import Many, Part, Record, part, record
 
 LISTED_COUNT_MAX: Final = 128
+RECORD_COUNT_MAX: Final = 4_096
+RECORDS_BYTES_MAX: Final = 256 * 1_024
 NO_CONTACT: Final = "no-contact"
 NO_ANSWER: Final = "no-answer"
 TOO_OLD: Final = "too-old"
@@ -47,10 +50,15 @@ class ForwardRefusal(Record):
         return text.format("the issuer's node" if is_to_issuer else "the node")
 
 
-@record("relay-query", 1, bytes_max=64)
+@record("relay-query", 1, bytes_max=RECORDS_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class RelayQuery(Record):
-    """The body of a `MemberMessage` that asks for `RelayTargets`."""
+    """The body of a `MemberMessage` that asks for a `RelayAnswer`."""
+
+    org_records: Annotated[
+        tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), RECORD_COUNT_MAX)
+    ]
+    """The ids of the newest organisation records that the sender has."""
 
 
 @part
@@ -60,12 +68,13 @@ class Target(Part):
     org: Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
 
 
-@record("relay-targets", 1, bytes_max=64 * LISTED_COUNT_MAX)
+@record("relay-answer", 1, bytes_max=2 * RECORDS_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
-class RelayTargets(Record):
-    """The nodes to which the sender can pass requests."""
+class RelayAnswer(Record):
+    """The nodes to which the sender can pass requests, and the records that the query lacked."""
 
     targets: Annotated[tuple[Target, ...], Many(LISTED_COUNT_MAX)]
+    records: Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), RECORD_COUNT_MAX)]
 
 
 @record("relay-poll", 1, bytes_max=REQUEST_BYTES_MAX)
