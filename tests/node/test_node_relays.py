@@ -72,7 +72,7 @@ def test_errors_name_the_node_that_is_off_and_a_waiting_joiner_continues(in_worl
         await settle(world)
         pending = await flow.joining.ask()
         await world.stop("cora-1")
-        with pytest.raises(TransportError, match="the node .* this relay"):
+        with pytest.raises(TransportError, match=r"the node .* this relay"):
             await flow.joining.ask()
         which = {"name": flow.org, "fingerprint": flow.joining.fingerprint}
         with pytest.raises(NotFound, match="no answer from cora"):
