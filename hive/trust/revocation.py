@@ -10,6 +10,7 @@ reason, the identity can continue with its next generation.
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Mapping
+from itertools import islice
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
@@ -144,6 +145,10 @@ class RevocationIndex:
         if self._sorted is None:
             self._sorted = tuple(sorted(self._ids))
         return self._sorted
+
+    def first_ids(self, count: int) -> list[RecordId]:
+        """The ids of the `count` revocations that were admitted first, sorted."""
+        return sorted(islice(self._ids, count))
 
     def exits_of(self, org: bytes, is_replaced: Callable[[int], bool]) -> list[RecordId]:
         """The revocations that end an organisation's membership.

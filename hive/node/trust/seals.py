@@ -140,14 +140,17 @@ def _with_lengths(
 
 def _public(reader: StoreReader, namespaces: set[str]) -> set[str]:
     """The namespaces that every organisation holds, including organisations that join later."""
-    owned: set[tuple[str, ...]] = {(COMMONS,)}
+    candidates = {name for name in namespaces if covers_namespace(COMMONS, name)}
+    if not candidates:  # the scan below also reads every revocation
+        return candidates
+    owned: set[tuple[str, ...]] = set()
     for signed in RecordArchive(reader).authorities():
         if isinstance(signed.record, OrgRecord):
             owned.add(signed.record.namespaces)
     return {
         name
-        for name in namespaces
-        if all(any(covers_namespace(prefix, name) for prefix in each) for each in owned)
+        for name in candidates
+        if all(any(covers_namespace(prefix, name) for prefix in prefixes) for prefixes in owned)
     }
 
 

@@ -123,7 +123,9 @@ class Freshness:
             self.return_count += 1
         is_prompt = before is not None and record.index == before.index + 1
         root = Digest(record.revocation_root)
-        if root == self._trust.revocation_root():
+        # More revocations may have arrived since the issuer signed. While they keep coming, neither
+        # this peer's current root nor a neighbour's list would ever match a statement.
+        if not self.lacks(root) or root == self._trust.revocation_root_at(record.revocation_count):
             self._cover(root)
         self._latest[issuer] = _Received(
             record.index,
@@ -171,7 +173,7 @@ class Freshness:
 
     def lacks(self, root: Digest) -> bool:
         """Whether some revocations under this root may be missing, so the list is needed."""
-        return root != self._trust.revocation_root() and root not in self._covered
+        return root not in self._covered and root != self._trust.revocation_root()
 
     def cover(self, ids: tuple[RecordId, ...]) -> tuple[RecordId, ...]:
         """Returns the revocations to fetch from a list. If there are none, marks its root as held.

@@ -677,6 +677,12 @@ class TrustState:
             self._revocation_root = (self._revocations.count, root)
         return root
 
+    def revocation_root_at(self, count: int) -> Digest:
+        """What `revocation_root` was with `count` revocations; the current one if it has fewer."""
+        if count >= self._revocations.count:
+            return self.revocation_root()
+        return merkle.root(self._revocations.first_ids(count))
+
     def records_of(self, kind: type[Record]) -> tuple[Signed[Record], ...]:
         """The records of one kind in memory, in order of admission. For agents, see `named`.
 

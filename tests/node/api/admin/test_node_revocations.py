@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -48,6 +49,12 @@ def test_a_seal_names_each_log_by_author_writer_and_namespace() -> None:
     assert [entry.last_sequence for entry in entries] == [1, 2, 3]
     names = [chain_digest(h.author, h.writer, h.namespace) for h in heads(3)]
     assert [entry.chain for entry in entries] == names
+
+
+def test_a_seal_of_private_logs_reads_no_trust_records(monkeypatch) -> None:
+    monkeypatch.setattr(MemoryStore, "record_index", lambda *args, **more: pytest.fail("read"))
+    (entry,) = seal_of(MemoryStore(), [replace(heads(1)[0], namespace="acme/users/ann")])
+    assert (entry.last_sequence, entry.head) == (2, bytes(32))
 
 
 def test_too_many_logs_for_a_seal_are_refused_with_a_hint() -> None:

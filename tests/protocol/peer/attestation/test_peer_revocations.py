@@ -9,7 +9,7 @@ import pytest
 from hive.protocol.commands import AdmitRecords, Authored, Declined
 from hive.protocol.config import PeerConfig
 from hive.protocol.events import TrustNews
-from hive.trust.envelope import Signed, sign_record
+from hive.trust.envelope import Signed, parse_untrusted, sign_record
 from hive.trust.identity.issuing import issue_node
 from hive.trust.records import FreshnessRecord, IssuerRecord, NodeRecord, RevocationRecord
 from hive.trust.revocation import COMPROMISED, make_revocation
@@ -159,6 +159,36 @@ def test_one_org_exceeding_its_revocation_limit_does_not_stop_other_orgs_writes(
         request = world.remember(node, agent, "still here")
         world.run(1)
         assert isinstance(node.answers[request], Authored)
+
+
+@pytest.mark.integration
+def test_a_steady_stream_of_revocations_does_not_stop_writes() -> None:
+    """Each statement arrives after further revocations, so no node's current root matches it."""
+    world, federation, nodes, _ = three()
+    agent = federation.orgs["acme"].agent("writer")
+    ordinary = world.add("acme", "acme-2", agents=(agent,))
+    world.join_all(nodes[0], ordinary)
+    world.run(10)
+    signer = federation.orgs["bell"]
+    for number in range(500):
+        record = ended(federation, signer.issuer.id, number.to_bytes(32)).record
+        world.ask(nodes[1], AdmitRecords((sign_record(record, signer.issuer_key).to_bytes(),)))
+        world.run(0.1)
+    request = world.remember(ordinary, agent, "still here")
+    world.run(1)
+    assert ordinary.peer.core.trust.revocation_index == 500
+    assert isinstance(ordinary.answers[request], Authored)
+
+
+def test_only_the_first_revocations_match_an_earlier_root() -> None:
+    world, federation, nodes, _ = three()
+    envelopes = ends_of_nobody(federation, 4)
+    ids = [parse_untrusted(envelope).id for envelope in envelopes]
+    world.ask(nodes[0], AdmitRecords(tuple(envelopes[:3])))
+    world.run(1)
+    trust = nodes[0].peer.core.trust
+    assert trust.revocation_root_at(2) == merkle.root(sorted(ids[:2]))
+    assert trust.revocation_root_at(4) == merkle.root(sorted(ids[:3]))
 
 
 def test_many_revocation_roots_from_one_issuer_displace_none_of_another() -> None:
