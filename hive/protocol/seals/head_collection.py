@@ -87,6 +87,9 @@ SLICE_LOG_COUNT: Final = 1_024
 """The logs that one request for a range lists or reads."""
 LOG_WAIT_US: Final = 5 * MILLISECOND_US
 """Added to the timeout for each known log of the subject, while a holder keeps answering."""
+LINGER_US: Final = 5 * SECOND_US
+"""Streams stay open this long after the last answer about an agent. Agents are often revoked in
+bulk, and each revocation would otherwise cost a TLS handshake with almost every node."""
 WITHHELD_COUNT_MAX: Final = 250_000
 _LOG_COUNT_MAX: Final = 2 * SEAL_ENTRY_COUNT_MAX
 _LENGTH_MAX: Final = 2**63 - 1
@@ -305,6 +308,9 @@ class HeadCollection(Component):
         self._roster = NodeRoster(core, members)
         self._requests = RequestTracker[RequestId](pins, DELAYS)
         self._collections: dict[RequestId, _Collection] = {}
+        self._pins = pins
+        self._lingering: dict[PeerId, None] = {}
+        self._linger_until_us: int | None = None
 
     def cost(self, message: Record) -> Cost:
         if isinstance(message, WantSealRange):
@@ -326,8 +332,16 @@ class HeadCollection(Component):
             holder = collection.holders.get(sender)
             if holder and not holder.state and holder.nonce == message.nonce:
                 effects = self._take(collection, sender, message, following, now)
+                if collection.command.is_agent:
+                    self._linger(sender, now)
                 return [*effects, *self.ticked(now)]
         return []
+
+    def _linger(self, peer: PeerId, now: Now) -> None:
+        self._linger_until_us = now.monotonic_us + LINGER_US
+        if len(self._lingering) < HOLDER_COUNT_MAX:
+            self._lingering[peer] = None
+            self._pins.keep(self, self._lingering)
 
     # Answering.
 
@@ -460,12 +474,12 @@ class HeadCollection(Component):
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        if not self._collections:
+        if not self._collections and self._linger_until_us is None:
             return None
         now_us = self.core.now.monotonic_us if self.core.now else 0
         times = [each.ends_at_us for each in self._collections.values() if each.ends_at_us > now_us]
         times += [now_us + 1 for each in self._collections.values() if each.unread != ABOVE_ALL]
-        return earliest(self._requests.deadline, *times)
+        return earliest(self._requests.deadline, self._linger_until_us, *times)
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
         self._requests.reset(peer)
@@ -477,6 +491,10 @@ class HeadCollection(Component):
         return self.ticked(now)
 
     def ticked(self, now: Now) -> Effects:
+        if self._linger_until_us is not None and now.monotonic_us >= self._linger_until_us:
+            self._linger_until_us = None
+            self._lingering.clear()
+            self._pins.keep(self, ())
         if not self._collections:
             return []
         effects: Effects = []
