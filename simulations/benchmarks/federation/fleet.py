@@ -1,38 +1,44 @@
-"""10^5 agents of three organisations on six node processes in three regions, with governance.
+"""Many agents of several organisations on node processes in three regions, with governance.
 
 Each organisation has an issuer node and, in another region, a node with `issue_agent`. The agents
-are spread evenly over the nodes, and `org_count` adds organisations. Everything goes through the
-public API, with default settings and after `hive upgrade`:
+are spread evenly over the nodes. `active_count` of them make calls, and 0 means all. Each node's
+share of those is drawn at random. Everything goes through the public API, with default settings and
+after `hive upgrade`:
 
 1. The operator issues the agents in batches, each with a token and a namespace of its own. It
    also issues and revokes one more for every thousand, so that the writes follow revocations.
-2. Each agent writes a private memory over HTTP with `quorum:2`, so the call returns only with the
-   second holder's signed receipt. One in a hundred also writes to `commons`.
+2. Each active agent writes a private memory over HTTP with `quorum:2`, so the call returns only
+   with the second holder's signed receipt. One in a hundred also writes to `commons`.
 3. The node with the most agents, an issuer and voter, is killed. Agents of the other nodes go on
-   writing, and then it is started again.
-4. Each agent recalls its memory.
-5. One agent in a thousand is revoked, and its next write must be refused.
+   writing, and then it is started again, and timed until it has answered a recall.
+4. Each active agent recalls its memory.
+5. For every thousand enrolled, an active agent is revoked, and its next write must be refused.
+   One node revokes at a time.
 6. The two nodes of each organisation must hold the same, and all nodes the same `commons`.
+
+If some agents are idle, step 1 pauses at `baseline_count` agents. Up to 5,000 of the idle ones then
+write and recall in the same way, as the baseline. A call's cost is the CPU time of all nodes during
+its phase, background work included. Keep the machine's other load constant between the two.
 
 With `keep`, a later run starts the same nodes again and goes on after the last finished stage.
 
-The run fails unless every agent recalls its memory, every revoked one is refused, and the replicas
-agree. A refusal that a client would retry is retried and counted. All nodes are on loopback, so no
-latency between regions is included. A stage has at most 20,000 agents. The goal is 10^5 agents in
-20 minutes on two cores, and 10^6 in two hours. An `org_count` is refused if its nodes would not fit
-in memory at 100 MB each.
+The run fails unless every active agent recalls its memory, every revoked one is refused, and the
+replicas agree. A refusal that a client would retry is retried and counted. All nodes are on
+loopback, so no latency between regions is included. An `org_count` is refused if its nodes would
+not fit in memory at 100 MB each.
+
+With idle agents, the goals are 1.3 times the baseline's costs, 500 MB resident on every node, and
+an answer within 10 s of the restart. With all active, the goal is 10^5 agents in 20 minutes on two
+cores, and 10^6 in two hours.
 """
 
 from __future__ import annotations
 
-import json
 import os
 import time
-from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
-from dataclasses import asdict, dataclass, field
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -44,12 +50,14 @@ from hive.testbed.federation import COMMONS, ORGS, Federation, enable_governance
 from hive.testbed.member import Member
 
 from ..fixtures import agent_load as load
-from ..fixtures.agent_load import PATIENCE_S, SHARED, Agent, Connection, Restart, say
-from ..fixtures.program import cpu_s
-from .fleet_report import FULL_COUNT, FleetReport, Phase, restart_text, table
+from ..fixtures.agent_load import PATIENCE_S, SHARED, Agent, Connection, say
+from ..fixtures.program import cpu_s, peak_resident_bytes
+from .fleet_plan import Progress, Sizes, draw_callers
+from .fleet_report import FULL_COUNT, CallCost, FleetReport, Phase, restart_text, table
 
-PROGRESS_FILE: Final = "progress.json"
-STAGE_AGENT_COUNT: Final = 20_000
+BASELINE_COUNT: Final = 10_000
+STAGE_AGENT_COUNT: Final = 5_000
+"""Agents that call in one stage. A resumed run repeats the stage that was interrupted."""
 SHARING_STEP: Final = 100
 REVOKED_STEP: Final = 1_000
 CONNECTION_COUNT: Final = 4
@@ -63,77 +71,45 @@ ROWS_WAIT_S: Final = 120
 """The longest wait for equal row counts before the digests are compared anyway."""
 
 
-@dataclass(slots=True)
-class _Progress:
-    """The state after the finished stages. With `keep`, it is saved in `progress.json`."""
-
-    agents: list[tuple[str, str, str]] = field(default_factory=list)
-    """The node, name and token of each agent."""
-    stages: list[str] = field(default_factory=list)
-    phases: dict[str, Phase] = field(default_factory=dict)
-    retries: Counter[str] = field(default_factory=Counter)
-    restart: Restart | None = None
-
-    @classmethod
-    def load(cls, folder: Path, agent_count: int, org_count: int) -> _Progress:
-        file = folder / PROGRESS_FILE
-        if not any(folder.iterdir()):
-            return cls()
-        try:
-            kept = json.loads(file.read_bytes())
-            phases = {name: Phase(**each) for name, each in kept["phases"].items()}
-            restart = Restart(**kept["restart"]) if kept["restart"] else None
-            found = cls(kept["agents"], kept["stages"], phases, Counter(kept["retries"]), restart)
-        except (OSError, ValueError, KeyError, TypeError) as error:
-            message = f"{folder} is not empty, and holds no fleet that can be resumed"
-            raise ConfigError(message, hint="keep an empty directory") from error
-        agents, orgs = len(found.agents), sum(1 for _ in folder.glob("*-founder"))
-        if (agents, orgs) != (agent_count, org_count):
-            raise ConfigError(
-                f"{folder} holds a fleet of {agents:,} agents of {orgs} organisations",
-                hint=f"resume it with --set agent_count={agents} --set org_count={orgs}",
-            )
-        return found
-
-    def save(self, folder: Path) -> None:
-        kept = {
-            "agents": self.agents,
-            "stages": self.stages,
-            "phases": {name: asdict(each) for name, each in self.phases.items()},
-            "retries": self.retries,
-            "restart": self.restart and asdict(self.restart),
-        }
-        draft = folder / f"{PROGRESS_FILE}.new"
-        draft.touch(mode=0o600)
-        draft.write_text(json.dumps(kept), encoding="utf-8")
-        draft.replace(folder / PROGRESS_FILE)
-
-
 class _Meter:
-    """Times phases, and adds up the CPU time of processes that come and go."""
+    """Records the time of phases and the peak memory, over processes that come and go."""
 
-    def __init__(self, federation: Federation, phases: dict[str, Phase]) -> None:
-        self._federation, self._phases = federation, phases
+    def __init__(self, federation: Federation, progress: Progress) -> None:
+        self._federation = federation
+        self._progress = progress
         self._cpu_by_pid: dict[int, float] = {}
 
-    def cpu_s(self) -> float:
-        """The CPU time so far. Call it before killing a node, or that node's time is lost."""
-        running = (m for m in self._federation if m.process and m.process.poll() is None)
-        self._cpu_by_pid |= {each.pid: cpu_s(each.pid) for each in running}
-        return time.process_time() + sum(self._cpu_by_pid.values())
+    def node_cpu_s(self) -> float:
+        for member in self._federation:
+            if member.process and member.process.poll() is None:
+                self._cpu_by_pid[member.pid] = cpu_s(member.pid)
+        return sum(self._cpu_by_pid.values())
+
+    def sample_memory(self) -> None:
+        progress = self._progress
+        for member in self._federation:
+            load.require_running(member)
+            resident_mb = peak_resident_bytes(member.pid) // 10**6
+            progress.peak_resident_mb = max(progress.peak_resident_mb, resident_mb)
+            progress.peak_heap_mb = max(progress.peak_heap_mb, load.heap_mb(member.pid))
 
     @contextmanager
     def phase(self, name: str) -> Iterator[None]:
         """Adds the time of the block to that of the phase."""
-        earlier = self._phases.get(name, Phase(0, 0))
-        began, before = time.perf_counter() - earlier.wall_s, self.cpu_s() - earlier.cpu_s
+        began = time.perf_counter()
+        own_before_s = time.process_time()
+        nodes_before_s = self.node_cpu_s()
         try:
             yield
         finally:
-            done = Phase(round(time.perf_counter() - began, 1), round(self.cpu_s() - before, 1))
-            self._phases[name] = done
-        heap_mb = max(load.heap_mb(each.pid) for each in self._federation)
-        say(f"{name}: done in {done.wall_s} s, {done.cpu_s} s CPU; largest heap {heap_mb} MB")
+            earlier = self._progress.phases.get(name, Phase(0, 0))
+            nodes_s = self.node_cpu_s() - nodes_before_s
+            self._progress.phases[name] = Phase(
+                round(earlier.wall_s + time.perf_counter() - began, 3),
+                round(earlier.cpu_s + time.process_time() - own_before_s + nodes_s, 3),
+                round(earlier.node_cpu_s + nodes_s, 3),
+            )
+        self.sample_memory()
 
 
 def measure(
@@ -141,20 +117,28 @@ def measure(
     connection_count: int = CONNECTION_COUNT,
     keep: Path | None = None,
     org_count: int = len(ORGS),
+    active_count: int = 0,
+    baseline_count: int = BASELINE_COUNT,
 ) -> FleetReport:
     """Runs the six steps above. If it fails or is interrupted, it prints what it has measured."""
-    _check_memory(2 * org_count)
+    if active_count > agent_count:
+        raise ConfigError(
+            f"{active_count:,} agents cannot be active if {agent_count:,} are enrolled",
+            hint="lower active_count or raise agent_count",
+        )
+    sizes = Sizes(agent_count, active_count or agent_count, baseline_count, org_count)
+    _check_memory(sizes.node_count)
     orgs = (*ORGS, *(f"org{number}" for number in range(len(ORGS) + 1, org_count + 1)))
     with ExitStack() as stack:
         folder = keep or Path(stack.enter_context(TemporaryDirectory(prefix="hive-bench-")))
         folder.mkdir(parents=True, exist_ok=True)
         federation = Federation(folder, orgs=orgs)
-        progress = _Progress.load(folder, agent_count, len(orgs))
+        progress = Progress.load(folder, sizes)
         stack.callback(federation.stop)
         try:
-            return _run(federation, progress, agent_count, connection_count)
+            return _Run(federation, progress, connection_count).finish()
         except BaseException:
-            say("\n".join(["stopped after these:", *table(progress.phases, agent_count)]))
+            say("\n".join(["stopped after these:", *table(progress.phases)]))
             raise
 
 
@@ -169,82 +153,191 @@ def _check_memory(node_count: int) -> None:
         )
 
 
-def _run(
-    federation: Federation, progress: _Progress, agent_count: int, connection_count: int
-) -> FleetReport:
-    meter = _Meter(federation, progress.phases)
-    for_each = partial(
-        load.for_each,
-        retries=progress.retries,
-        connection_count=connection_count,
-        used_cpu_s=meter.cpu_s,
-    )
-    if progress.agents:
-        say(f"resume: finished stages: {', '.join(progress.stages) or 'none'}")
-        with meter.phase("resume"):
-            _resume(federation)
-    else:
-        say(f"found: starting {2 * len(federation.orgs)} nodes")
-        with meter.phase("found"):
-            _start(federation)
-        with meter.phase("issue"):
-            issued = _issue(federation.members, agent_count)
-        progress.agents = [(each.member.name, each.name, each.token) for each in issued]
-        progress.save(federation.folder)
-    agents = [Agent(federation[node], name, token) for node, name, token in progress.agents]
-    largest, revoked = federation.members[0], agents[::REVOKED_STEP]
-    others = [each for each in agents[1::SHARING_STEP] if each.member is not largest]
+class _Run:
+    """The steps of one run. They consist of stages, and a finished stage is never repeated."""
 
-    def kill() -> None:
-        meter.cpu_s()
-        largest.kill()
-        for_each(others, _write_during_outage, "outage")
-        progress.restart = load.restart(largest)
-        say(f"kill: {largest.name} was killed; {restart_text(progress.restart)}")
+    def __init__(self, federation: Federation, progress: Progress, connection_count: int) -> None:
+        self._federation = federation
+        self._progress = progress
+        self._sizes = progress.sizes
+        self._callers = draw_callers(progress.sizes)
+        self._meter = _Meter(federation, progress)
+        self._for_each = partial(
+            load.for_each,
+            retries=progress.retries,
+            connection_count=connection_count,
+            used_cpu_s=self._meter.node_cpu_s,
+        )
 
-    def stage(phase: str, title: str, work: Callable[[], None]) -> None:
-        if title not in progress.stages:
-            with meter.phase(phase):
-                work()
-            progress.stages.append(title)
-            progress.save(federation.folder)
+    def finish(self) -> FleetReport:
+        self._start_nodes()
+        enrolled_count = 0
+        if self._callers.baseline:
+            enrolled_count = self._sizes.baseline_count
+            self._enrol(range(enrolled_count))
+            self._measure_baseline()
+        self._enrol(range(enrolled_count, self._sizes.agent_count))
 
-    def in_stages(phase: str, act: Callable[[Connection, Agent], None]) -> None:
+        active = self._agents(self._callers.active)
+        largest = self._federation.members[0]
+        sharing = active[::SHARING_STEP]
+        survivors = [agent for agent in active[1::SHARING_STEP] if agent.member is not largest]
+        revoked = active[: -(-self._sizes.agent_count // REVOKED_STEP)]
+        caller = next(agent for agent in reversed(active) if agent.member is largest)
+        self._stage("revoke", "retire", partial(self._retire, len(revoked)))
+        self._in_stages("write", active, self._write)
+        self._stage("commons", "commons", partial(self._for_each, sharing, _share, "commons"))
+        self._stage("kill", "kill", partial(self._crash, caller, survivors))
+        self._in_stages("recall", active, self._recall)
+        self._stage("revoke", "revoke", partial(self._revoke_all, revoked, "revoke"))
+        writers = active + self._agents(self._callers.warm_up + self._callers.baseline)
+        with self._meter.phase("converge"):
+            status = _converge(self._federation, writers, 2 * len(revoked))
+        return self._report(status, len(sharing) + len(survivors), 2 * len(revoked))
+
+    def _stage(self, phase: str, title: str, work: Callable[[], None]) -> None:
+        progress = self._progress
+        if title in progress.stages:
+            return
+        with self._meter.phase(phase):
+            work()
+        progress.stages.append(title)
+        progress.save(self._federation.folder)
+        used = progress.phases[phase]
+        say(
+            f"{title}: done; {used.wall_s:.1f} s and {used.cpu_s:.1f} s CPU in this phase; "
+            f"at most {progress.peak_resident_mb} MB resident, {progress.peak_heap_mb} MB heap"
+        )
+
+    def _in_stages(
+        self, phase: str, agents: Sequence[Agent], work: Callable[[Sequence[Agent], str], None]
+    ) -> None:
+        by_node = sorted(agents, key=lambda agent: agent.member.name)  # equal shares in each stage
         count = -(-len(agents) // STAGE_AGENT_COUNT)
-        for at in range(count):
-            title = f"{phase} {at + 1}/{count}"
-            stage(phase, title, partial(for_each, agents[at::count], act, title))
+        for number in range(count):
+            title = f"{phase} {number + 1}/{count}"
+            self._stage(phase, title, partial(work, by_node[number::count], title))
 
-    def retire() -> None:
+    def _place(self, number: int) -> tuple[Member, str]:
+        """An agent's node and name."""
+        position, node = divmod(number, self._sizes.node_count)
+        member = self._federation.members[node]
+        return member, load.agent_name(member, position)
+
+    def _agents(self, numbers: Sequence[int]) -> list[Agent]:
+        tokens = self._progress.tokens
+        return [Agent(member, name, tokens[name]) for member, name in map(self._place, numbers)]
+
+    def _start_nodes(self) -> None:
+        stages = self._progress.stages
+        if not stages:
+            say(f"found: starting {self._sizes.node_count} nodes")
+            self._stage("found", "found", partial(_start, self._federation))
+            return
+        say(f"resume: the last finished stage is {stages[-1]}")
+        with self._meter.phase("resume"):
+            _resume(self._federation)
+            if "warm-up" in stages:
+                self._write(self._agents(self._callers.warm_up), "warm-up")
+
+    def _enrol(self, numbers: range) -> None:
+        """Issues these agents, with one batch for each node in a stage."""
+        callers = self._callers.active + self._callers.warm_up + self._callers.baseline
+        wanted = {name for _, name in map(self._place, callers)}
+        stage_size = load.BATCH_COUNT * self._sizes.node_count
+        for first in range(0, len(numbers), stage_size):
+            part = numbers[first : first + stage_size]
+            self._stage("issue", f"issue {part.stop:,}", partial(self._issue_part, part, wanted))
+
+    def _issue_part(self, numbers: range, wanted: set[str]) -> None:
+        members = self._federation.members
+
+        def issue(node: int) -> dict[str, str]:
+            count_before = len(range(node, numbers.start, len(members)))
+            count_after = len(range(node, numbers.stop, len(members)))
+            return load.issue_missing(members[node], range(count_before, count_after), wanted)
+
+        with ThreadPoolExecutor(len(members)) as pool:
+            for tokens in pool.map(issue, range(len(members))):
+                self._progress.tokens |= tokens
+
+    def _measure_baseline(self) -> None:
+        warm_up = self._agents(self._callers.warm_up)
+        self._stage("warm-up", "warm-up", partial(self._write, warm_up, "warm-up"))
+        agents = self._agents(self._callers.baseline)
+        self._in_stages("baseline write", agents, self._write)
+        self._in_stages("baseline recall", agents, self._recall)
+
+    def _write(self, agents: Sequence[Agent], title: str) -> None:
+        """Ends with one recall on each node, so that indexing counts towards the writes."""
+        self._for_each(agents, partial(load.remember, durability="quorum:2"), title)
+        last_writers = {agent.member.name: agent for agent in agents}
+        self._recall(list(last_writers.values()), title)
+
+    def _recall(self, agents: Sequence[Agent], title: str) -> None:
+        self._for_each(agents, load.recall, title)
+
+    def _retire(self, count: int) -> None:
         # A resumed stage needs new agent names, because revoked ones cannot be issued again.
         first = clocks.read().wall_us
-        retired = _issue(federation.members, len(revoked), first)
-        for_each(retired, _revoke, "retire", connection_count=1)
+        self._revoke_all(_issue(self._federation.members, count, first), "retire")
 
-    stage("revoke", "retire", retire)
-    in_stages("write", partial(load.remember, durability="quorum:2"))
-    stage("write", "commons", partial(for_each, agents[::SHARING_STEP], _share, "commons"))
-    stage("kill", "kill", kill)
-    in_stages("recall", load.recall)
-    stage("revoke", "revoke", partial(for_each, revoked, _revoke, "revoke", connection_count=1))
-    with meter.phase("converge"):
-        status = _converge(federation, agents, 2 * len(revoked))
+    def _revoke_all(self, agents: Sequence[Agent], title: str) -> None:
+        """The nodes take turns, as the manual advises for revoking in bulk."""
+        for member in self._federation:
+            own = [agent for agent in agents if agent.member is member]
+            self._for_each(own, _revoke, f"{title} on {member.name}", connection_count=1)
+
+    def _crash(self, caller: Agent, survivors: Sequence[Agent]) -> None:
+        """Kills the caller's node, and starts it again after the survivors have written."""
+        progress = self._progress
+        member = caller.member
+        member.kill()
+        self._for_each(survivors, _write_during_outage, "outage")
+        launched = time.perf_counter()
+        progress.restart = load.restart(member)
+        self._recall([caller], "first answer")
+        progress.first_answer_s = round(time.perf_counter() - launched, 2)
+        say(f"kill: {member.name}; {restart_text(progress.restart, progress.first_answer_s)}")
+
+    def _call_cost(self, call: str) -> CallCost:
+        def cpu_ms(phase: str, callers: Sequence[int]) -> float:
+            return round(1_000 * self._progress.phases[phase].node_cpu_s / len(callers), 3)
+
+        baseline = self._callers.baseline
+        baseline_ms = cpu_ms(f"baseline {call}", baseline) if baseline else None
+        return CallCost(cpu_ms(call, self._callers.active), baseline_ms)
+
+    def _report(
+        self, status: dict[str, Any], sharing_count: int, revoked_count: int
+    ) -> FleetReport:
+        progress = self._progress
+        sizes = self._sizes
+        largest = self._federation.members[0]
         with load.operator(largest) as client:
             entry_count = client.call("governance_status")["index"]
-    assert progress.restart is not None
-    return FleetReport(
-        agent_count=len(agents),
-        sharing_count=len(agents[::SHARING_STEP]) + len(others),
-        revoked_count=2 * len(revoked),
-        phases=progress.phases,
-        retries=dict(progress.retries),
-        largest_agent_count=sum(each.member is largest for each in agents),
-        largest_namespace_count=len(status["store"]["namespaces"]),
-        restart=progress.restart,
-        final_heap_mb=load.heap_mb(largest.pid),
-        store_mb=status["store"]["bytes_used"] // 10**6,
-        governance_entry_count=entry_count,
-    )
+        assert progress.restart is not None
+        return FleetReport(
+            agent_count=sizes.agent_count,
+            sharing_count=sharing_count,
+            revoked_count=revoked_count,
+            phases=progress.phases,
+            retries=dict(progress.retries),
+            largest_agent_count=-(-sizes.agent_count // sizes.node_count),
+            largest_namespace_count=len(status["store"]["namespaces"]),
+            restart=progress.restart,
+            final_heap_mb=load.heap_mb(largest.pid),
+            store_mb=status["store"]["bytes_used"] // 10**6,
+            governance_entry_count=entry_count,
+            active_count=sizes.active_count,
+            node_count=sizes.node_count,
+            baseline_count=sizes.baseline_count,
+            baseline_caller_count=len(self._callers.baseline),
+            call_costs={call: self._call_cost(call) for call in ("write", "recall")},
+            first_answer_s=progress.first_answer_s,
+            peak_heap_mb=progress.peak_heap_mb,
+            peak_resident_mb=progress.peak_resident_mb,
+        )
 
 
 def _resume(federation: Federation) -> None:
@@ -282,7 +375,7 @@ def _is_ready(member: Member) -> bool:
     return bool(status["peers"]["connected"] >= PEER_COUNT_MIN and status["freshness"]["is_fresh"])
 
 
-def _issue(members: Sequence[Member], count: int, first: int = 0) -> list[Agent]:
+def _issue(members: Sequence[Member], count: int, first: int) -> list[Agent]:
     def issue(at: int) -> list[Agent]:
         return list(load.issue(members[at], len(range(at, count, len(members))), first))
 

@@ -11,6 +11,9 @@ FULL_COUNT: Final = 100_000
 WALL_GOAL_S: Final = 20 * 60
 LARGE_COUNT: Final = 1_000_000
 LARGE_WALL_GOAL_S: Final = 2 * 3_600
+COST_RATIO_GOAL: Final = 1.3
+RESIDENT_GOAL_MB: Final = 500
+ANSWER_GOAL_S: Final = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,6 +22,19 @@ class Phase:
 
     wall_s: float
     cpu_s: float
+    node_cpu_s: float = 0
+
+
+@dataclass(frozen=True, slots=True)
+class CallCost:
+    """The CPU time of all nodes for one call, with all agents enrolled and in the baseline."""
+
+    cpu_ms: float
+    baseline_cpu_ms: float | None
+
+    @property
+    def ratio(self) -> float | None:
+        return self.cpu_ms / self.baseline_cpu_ms if self.baseline_cpu_ms else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +52,18 @@ class FleetReport:
     final_heap_mb: int
     store_mb: int
     governance_entry_count: int
+    active_count: int
+    node_count: int
+    baseline_count: int
+    baseline_caller_count: int
+    """Agents that called while `baseline_count` were enrolled. They are not counted as active."""
+    call_costs: dict[str, CallCost]
+    first_answer_s: float
+    """From the launch of the killed node until one of its agents has recalled its memory."""
+    peak_heap_mb: int
+    """The largest heap of any node at the end of any stage."""
+    peak_resident_mb: int
+    """The most that any node has had at any time, including mapped files."""
 
     @property
     def total(self) -> Phase:
@@ -43,48 +71,85 @@ class FleetReport:
 
     @property
     def goal(self) -> tuple[int, int]:
-        """The number of agents and the seconds that this run is compared with."""
+        """The number of agents and the seconds that a run without idle agents is compared with."""
         is_large = self.agent_count >= LARGE_COUNT
         return (LARGE_COUNT, LARGE_WALL_GOAL_S) if is_large else (FULL_COUNT, WALL_GOAL_S)
 
     @property
     def goal_met(self) -> bool:
-        return self.total.wall_s <= self.goal[1]
+        if self.active_count == self.agent_count:
+            return self.total.wall_s <= self.goal[1]
+        return (
+            all((cost.ratio or 0) <= COST_RATIO_GOAL for cost in self.call_costs.values())
+            and self.peak_resident_mb <= RESIDENT_GOAL_MB
+            and self.first_answer_s <= ANSWER_GOAL_S
+        )
 
     def as_dict(self) -> dict[str, object]:
         """Plain values for `--json`."""
-        return {**asdict(self), "total": asdict(self.total), "goal_met": self.goal_met}
+        return {
+            **asdict(self),
+            "cost_ratios": {call: cost.ratio for call, cost in self.call_costs.items()},
+            "total": asdict(self.total),
+            "goal_met": self.goal_met,
+        }
 
     def text(self) -> str:
         """The figures beside their goals."""
-        goal_count, goal_s = self.goal
         return "\n".join(
             [
-                f"{self.agent_count:,} agents; {self.sharing_count:,} wrote to commons, "
-                f"{self.revoked_count:,} were revoked (goal: {goal_count:,} in {goal_s} s)",
-                *table(self.phases, self.agent_count),
+                f"{self.agent_count:,} agents enrolled on {self.node_count} nodes, "
+                f"{self.active_count:,} of them active; {self.sharing_count:,} wrote to commons, "
+                f"{self.revoked_count:,} were revoked",
+                *table(self.phases),
+                *map(self._cost_text, self.call_costs),
                 f"largest node: {self.largest_agent_count:,} agents, "
                 f"{self.largest_namespace_count:,} namespaces, {self.store_mb} MB store, "
                 f"{self.final_heap_mb} MB heap at the end",
-                restart_text(self.restart),
+                restart_text(self.restart, self.first_answer_s),
+                f"most memory on any node: {self.peak_resident_mb} MB resident, "
+                f"{self.peak_heap_mb} MB heap",
                 f"governance log: {self.governance_entry_count:,} entries; "
                 f"retried calls: {self.retries or 'none'}",
+                self._goal_text(),
             ]
+        )
+
+    def _cost_text(self, call: str) -> str:
+        cost = self.call_costs[call]
+        line = f"a {call}: {cost.cpu_ms:.1f} ms CPU on the nodes"
+        if cost.ratio is None:
+            return f"{line}; no baseline"
+        baseline = f"{cost.baseline_cpu_ms:.1f} ms with {self.baseline_count:,} enrolled"
+        return f"{line}, {cost.ratio:.2f} times the {baseline}"
+
+    def _goal_text(self) -> str:
+        if self.active_count == self.agent_count:
+            goal_count, goal_s = self.goal
+            return f"goal: {goal_count:,} in {goal_s} s"
+        return (
+            f"goals: {COST_RATIO_GOAL} times the baseline, {RESIDENT_GOAL_MB} MB resident, "
+            f"a first answer after {ANSWER_GOAL_S} s"
         )
 
 
 def _total(phases: dict[str, Phase]) -> Phase:
-    done = phases.values()
-    return Phase(sum(each.wall_s for each in done), sum(each.cpu_s for each in done))
+    return Phase(
+        sum(phase.wall_s for phase in phases.values()),
+        sum(phase.cpu_s for phase in phases.values()),
+        sum(phase.node_cpu_s for phase in phases.values()),
+    )
 
 
-def table(phases: dict[str, Phase], agent_count: int) -> list[str]:
+def table(phases: dict[str, Phase]) -> list[str]:
     return [
-        f"{name:10}{each.wall_s:8.1f} s{each.cpu_s:8.1f} s CPU "
-        f"{1_000 * each.cpu_s / agent_count:7.2f} ms per agent"
-        for name, each in {**phases, "total": _total(phases)}.items()
+        f"{name:16}{phase.wall_s:8.1f} s{phase.cpu_s:8.1f} s CPU{phase.node_cpu_s:8.1f} s on nodes"
+        for name, phase in {**phases, "total": _total(phases)}.items()
     ]
 
 
-def restart_text(restart: Restart) -> str:
-    return f"its restart: {restart.wall_s} s, {restart.cpu_s} s CPU, {restart.heap_mb} MB heap"
+def restart_text(restart: Restart, first_answer_s: float) -> str:
+    return (
+        f"its restart: {restart.wall_s} s, {restart.cpu_s} s CPU, {restart.heap_mb} MB heap; "
+        f"first answer after {first_answer_s} s"
+    )
