@@ -28,7 +28,7 @@ BENCHES: Final[dict[str, str]] = {
     "context": "Measure how much neighbouring memories improve recall.",
     "custody": "Measure writes with keys in a SoftHSM token beside key files.",
     "durability": "Measure quorum writes beside local ones, and the loss of a region.",
-    "fleet": "Run 10^5 agents of three organisations on six node processes, with governance.",
+    "fleet": "Enrol 10^5 or more agents on real nodes, and let all or some write and recall.",
     "flood": "Measure writes and recalls under another organisation's flood, and under overload.",
     "fuzz": "Fuzz a live node with datagrams and frames, and report uncaught errors.",
     "graph": "Measure link import and graph queries beside recursive SQL in SQLite.",
@@ -106,15 +106,15 @@ _HYPERCORE: Final = click.Option(
     type=click.Path(exists=True, file_okay=False, resolve_path=True, path_type=Path),
     help="Also measure the hypercore that npm installed in this directory. Needs Node 22.",
 )
-_QUESTION_SETS: Final = [
-    click.Option([name], type=click.Path(exists=True, path_type=Path), help=text)
+_QUESTION_SETS: Final = {
+    name: click.Option([name], type=click.Path(exists=True, path_type=Path), help=text)
     for name, text in (
         ("--stores", "Memories with questions: a JSON file, or a folder of them."),
         ("--hotpotqa", "Multi-hop questions: JSON lines with `question` and `paragraphs`."),
         ("--locomo", "Conversations: the file locomo10.json."),
         ("--languages", "NAME.LANGUAGE.json files like XQuAD's, or /usr/share/locale."),
     )
-]
+}
 _KEEP: Final = click.Option(
     ["--keep"],
     type=click.Path(file_okay=False, resolve_path=True, path_type=Path),
@@ -123,9 +123,9 @@ _KEEP: Final = click.Option(
 OPTIONS: Final = {
     "fleet": [_KEEP],
     "postgres": [_KEEP],
-    "quality": _QUESTION_SETS,
+    "quality": list(_QUESTION_SETS.values()),
     "agents": [_BASELINE],
-    "compare": [_BASELINE, _HYPERCORE],
+    "compare": [_BASELINE, _HYPERCORE, _QUESTION_SETS["--locomo"]],
     "flood": [_BASELINE],
     "mcp": [_BASELINE],
     "replication": [_BASELINE, _HYPERCORE],

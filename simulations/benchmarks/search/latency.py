@@ -10,15 +10,11 @@ with one subject search that has 100 matches, while another client keeps calling
 
 from __future__ import annotations
 
-import json
-import os
-import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -26,15 +22,14 @@ from typing import Any, Final
 import numpy as np
 
 from hive.client.client import Client, connect
-from hive.errors import ConfigError, StateError
+from hive.errors import StateError
 from hive.node.home import initialise
-from hive.search.embedders.static import StaticEmbedder
 
 from ..fixtures.homes import running
 from ..fixtures.program import cpu_s, resident_bytes
+from ..fixtures.search_peers import CHROMADB, CHROMADB_PYTHON, search_peer
 from .recall import Latency, memories
 
-CHROMADB_PYTHON: Final = "HIVE_BENCH_CHROMADB_PYTHON"
 P95_GOAL_MS: Final = 10.0
 RATIO_GOAL: Final = 1.5
 RESIDENT_GOAL_BYTES: Final = 350 * 10**6
@@ -45,24 +40,6 @@ BATCH_COUNT: Final = 1_000
 TURN_COUNT: Final = 25
 DOCUMENT_COUNT: Final = 20
 """Memories per source, so that context ranking is part of the cost."""
-
-_CHROMADB: Final = """
-import json, sys, time, chromadb, numpy
-client = chromadb.PersistentClient(sys.argv[1], chromadb.Settings(anonymized_telemetry=False))
-store = client.create_collection("bench", embedding_function=None)
-for line in sys.stdin:
-    action, texts, vectors = json.loads(line)
-    vectors, taken = numpy.array(vectors, dtype="float32"), []
-    if action == "add":
-        first = store.count()
-        store.add([str(first + n) for n in range(len(texts))], vectors, documents=texts)
-    else:
-        for vector in vectors:
-            started = time.perf_counter()
-            store.query([vector], n_results=10)
-            taken.append(1000 * (time.perf_counter() - started))
-    print(json.dumps(taken), flush=True)
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,17 +116,19 @@ def measure(memories_count: int = 6_000, queries_count: int = 300) -> LatencyRep
         with (
             running(home) as pid,
             connect(home) as hive,
-            chromadb_process(f"{folder}/chroma") as chromadb,
+            search_peer(CHROMADB, f"{folder}/chroma") as chromadb,
         ):
             for first in range(0, memories_count, BATCH_COUNT):
                 batch = texts[first : first + BATCH_COUNT]
                 hive.remember_many([numbered_item(*each) for each in enumerate(batch, first)])
-                chromadb("add", batch)
+                if chromadb:
+                    chromadb.add(batch)
             hive.recall(queries[0])
             used_s = 0.0
             for first in range(0, queries_count, TURN_COUNT):
                 turn = queries[first : first + TURN_COUNT]
-                baseline += chromadb("query", turn)
+                if chromadb:
+                    baseline += [chromadb.query(query).wall_ms for query in turn]
                 used_s -= cpu_s(pid)
                 plain += [_recall_ms(hive, query) for query in turn]
                 used_s += cpu_s(pid)
@@ -210,29 +189,3 @@ def _recall_ms(hive: Client, query: str) -> float:
 
 def _summary(times_ms: Sequence[float]) -> Latency:
     return Latency(*np.percentile(times_ms, [50, 95]).tolist())
-
-
-@contextmanager
-def chromadb_process(folder: str) -> Iterator[Callable[[str, Sequence[str]], list[float]]]:
-    """A function that adds or queries texts and returns the query times in milliseconds."""
-    if not (python := os.environ.get(CHROMADB_PYTHON)):
-        yield lambda action, texts: []
-        return
-    failed = ConfigError(f"cannot run chromadb with {python}", hint=f"check {CHROMADB_PYTHON}")
-    if not os.access(python, os.X_OK):
-        raise failed
-    embedder, pipe = StaticEmbedder(), subprocess.PIPE
-    with subprocess.Popen([python, "-c", _CHROMADB, folder], stdin=pipe, stdout=pipe) as child:
-
-        def call(action: str, texts: Sequence[str]) -> list[float]:
-            assert child.stdin is not None
-            assert child.stdout is not None
-            line = json.dumps([action, texts, embedder.embed(texts).tolist()])
-            try:
-                child.stdin.write(f"{line}\n".encode())
-                child.stdin.flush()
-                return list(json.loads(child.stdout.readline()))
-            except (OSError, ValueError) as error:
-                raise failed from error
-
-        yield call

@@ -23,6 +23,17 @@ The peers are optional. For chromadb, install version 1.5.9 in a virtual environ
 `HIVE_BENCH_CHROMADB_PYTHON` to its interpreter. For `--hypercore hypercore`, run `npm install
 --prefix hypercore hypercore@11.39.5` with Node 22 or newer. The help of `hive bench latency` and
 `hive bench replication` says how each peer is measured.
+
+For LanceDB, install version 0.42.1 likewise and set `HIVE_BENCH_LANCEDB_PYTHON`. That or `--locomo`
+adds a table of recall in each installed system, with the same texts, questions and embedding model.
+Up to 100 more recalls each follow a write, which is not timed. With `--locomo`, one store has all
+conversations and is filled up to `memories_count`. The timed answers are then scored too. Only hive
+uses a turn's date and position, and only its time includes a socket.
+
+LanceDB runs its hybrid search with a full-text index. Its manual calls a vector index unnecessary
+up to about 100,000 rows unless latency matters, so it runs both without one and with IVF_HNSW_SQ.
+As advised, `optimize` follows every 20 writes; it is not timed. LanceDB's time includes embedding
+the question. chromadb gets ready vectors and searches no keywords.
 """
 
 from __future__ import annotations
@@ -40,9 +51,11 @@ from typing import Final, Literal
 from ..federation import replication, write_cost
 from ..fixtures.mcp_host import handshake_s
 from ..fixtures.program import init_home, programs
+from ..fixtures.search_peers import CHROMADB, LANCEDB, SearchPeer, search_peer
 from ..fixtures.serving import Sample, ServingNode
-from ..search.latency import BATCH_COUNT, chromadb_process, numbered_item
+from ..search.latency import BATCH_COUNT, numbered_item
 from ..search.recall import memories
+from ..search.side_by_side import SearchComparison, compare_search
 from . import mcp, startup
 
 TURN_COUNT: Final = 25
@@ -111,6 +124,7 @@ class CompareReport:
     """The result of `hive bench compare`."""
 
     rows: Sequence[Row]
+    search: SearchComparison | None = None
 
     @property
     def goal_met(self) -> bool:
@@ -120,7 +134,8 @@ class CompareReport:
     def as_dict(self) -> dict[str, object]:
         """Plain values for `--json`."""
         rows = [{**asdict(row), "result": row.result, "is_met": row.is_met} for row in self.rows]
-        return {"rows": rows, "goal_met": self.goal_met}
+        search = asdict(self.search) if self.search else None
+        return {"rows": rows, "search": search, "goal_met": self.goal_met}
 
     def text(self) -> str:
         """The table, and which of its goals decide the exit status."""
@@ -133,7 +148,10 @@ class CompareReport:
         ]
         if len(checked) < len(required):
             notes.append(f"The other {len(required) - len(checked)} need --baseline.")
-        return "\n".join([f"{'':42}{header}  goal", *(x.text() for x in self.rows), "", *notes])
+        lines = [f"{'':42}{header}  goal", *(row.text() for row in self.rows), "", *notes]
+        if self.search:
+            lines += ["", *self.search.lines()]
+        return "\n".join(lines)
 
 
 def measure(
@@ -144,12 +162,17 @@ def measure(
     *,
     baseline: Path | None = None,
     hypercore: Path | None = None,
+    locomo: Path | None = None,
 ) -> CompareReport:
     """`call_count` is per interface. chromadb takes part as in `hive bench latency`."""
+    compared = programs(baseline)
+    search = None
+    if locomo or LANCEDB.python:
+        search = compare_search(memories_count, call_count, locomo)
     costs = replication.measure(
         call_count, max(1, call_count // 20), 2, None, baseline=baseline, hypercore=hypercore
     ).costs
-    rows = _node_rows(programs(baseline), memories_count, call_count, client_count, round_count)
+    rows = _node_rows(compared, memories_count, call_count, client_count, round_count)
     for phase, by_system in costs.items():
         rates = {name: 1e6 / sum(cost) for name, cost in by_system.items()}
         name = f"{phase} writes replicated per CPU s"
@@ -159,7 +182,7 @@ def measure(
         Row("`hive recall` without a node, CPU s", starts.cpu_s, "baseline", "<=", startup.GOAL),
         Row("`hive up --http`, CPU s", starts.up_cpu_s, "baseline", "<=", startup.UP_GOAL),
     ]
-    return CompareReport(rows + _write_rows(programs(baseline), 4 * call_count, client_count))
+    return CompareReport(rows + _write_rows(compared, 4 * call_count, client_count), search)
 
 
 def _write_rows(compared: Mapping[str, Sequence[str]], count: int, client_count: int) -> list[Row]:
@@ -185,14 +208,15 @@ def _node_rows(
     unwritten, queries = iter(texts[memories_count:]), iter(asked)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hive-bench-")))
-        chromadb = stack.enter_context(chromadb_process(str(folder / "chroma")))
+        chromadb = stack.enter_context(search_peer(CHROMADB, str(folder / "chroma")))
         nodes = {}
         for name, program in compared.items():
             init_home(program, folder / name, "--listen", "127.0.0.1:0")
             nodes[name] = ServingNode(stack, program, folder / name)
         for first in range(0, memories_count, BATCH_COUNT):
             batch = texts[first : min(first + BATCH_COUNT, memories_count)]
-            chromadb("add", batch)
+            if chromadb:
+                chromadb.add(batch)
             for node in nodes.values():
                 node.client.remember_many([numbered_item(*x) for x in enumerate(batch, first)])
         for node in nodes.values():
@@ -231,7 +255,7 @@ def median_samples(
     nodes: Mapping[str, ServingNode],
     call: Call,
     texts: Sequence[str],
-    chromadb: Callable[[str, Sequence[str]], list[float]] | None = None,
+    chromadb: SearchPeer | None = None,
 ) -> dict[str, Sample]:
     """Makes one call for each text to each node, and returns the medians."""
     samples = defaultdict[str, list[Sample]](list)
@@ -240,8 +264,9 @@ def median_samples(
         for name, node in nodes.items():
             samples[name] += [node.timed(call, text) for text in turn]
             node.client.recall(turn[0])  # no indexing is left to disturb the next turn
-        for taken_ms in chromadb("query", turn) if chromadb else ():
-            samples["chromadb"].append(Sample(taken_ms, 0))
+        if chromadb:
+            answers = map(chromadb.query, turn)
+            samples["chromadb"] += [Sample(answer.wall_ms, answer.cpu_ms) for answer in answers]
     return {name: Sample(*map(median, zip(*each, strict=True))) for name, each in samples.items()}
 
 
