@@ -17,11 +17,12 @@ _LEDGERS = []
 
 
 @cache
-def forking_hive(build=None):
+def forking_hive(build=None, prefix=()):
     """The path of a `hive` command that starts quickly, alone in a folder that can go on PATH.
 
     `build` is a folder with another version of hive. The server lives as long as this process.
-    Elsewhere than on Linux, the command is an ordinary one.
+    Elsewhere than on Linux, the command is an ordinary one. `prefix` is a command that runs the
+    server, such as `ip netns exec NAME`.
     """
     folder = Path(tempfile.mkdtemp())
     atexit.register(shutil.rmtree, folder)
@@ -40,8 +41,9 @@ def forking_hive(build=None):
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener:
         listener.bind(f"{folder}/socket")
         listener.listen()
+        arguments = "serve", str(listener.fileno()), interpreter, ledger
         server = subprocess.Popen(
-            [sys.executable, "-P", _SERVER, "serve", str(listener.fileno()), interpreter, ledger],
+            [*prefix, sys.executable, "-P", _SERVER, *arguments],
             # Pipes, so that Python does not take a command's streams for seekable.
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,

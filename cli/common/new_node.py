@@ -75,6 +75,18 @@ def is_loopback(address: str) -> bool:
     return ip_address(host).is_loopback if is_numeric(host) else host == "localhost"
 
 
+def default_host(peers: Sequence[str]) -> str:
+    """Where to listen unless the settings say so: every interface if a peer is remote."""
+    from hive.transport.addresses import is_numeric, parse_seed
+
+    hosts = [parse_seed(peer)[0] for peer in peers]
+    numeric = list(filter(is_numeric, hosts))
+    is_ipv6 = bool(numeric) and all(":" in host for host in numeric)
+    if all(map(is_loopback, peers)):
+        return "::1" if is_ipv6 else "127.0.0.1"
+    return "::" if is_ipv6 else "0.0.0.0"
+
+
 def check_listen(
     session: Session, listen: str, peers: Sequence[str], *, is_up: bool, proxy: str = ""
 ) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Sequence
 from functools import cache
 from typing import Final
 
@@ -14,12 +13,19 @@ from hive.federation.invites import OrgInvite, parse_invite
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.home import Home
 from hive.node.identity.provisioning import federation_of, given_settings, is_complete, provisioning
-from hive.transport.addresses import format_address, is_numeric, parse_seed
+from hive.transport.addresses import format_address, parse_seed
 from hive.trust.capability import ISSUE_AGENT
 
-from ..common.new_node import is_loopback, keyring_passphrase, warn_of_foreign_home
+from ..common.new_node import default_host, keyring_passphrase, warn_of_foreign_home
 from ..common.session import Session
-from .join import _NewNode, _text_of, create_home, require_one_stdin_reader
+from .join import (
+    _NewNode,
+    _text_of,
+    create_home,
+    require_one_stdin_reader,
+    server_listen,
+    server_of,
+)
 
 _RETRIES: Final = delays_s(0.5, 10)
 _PORT: Final = 7440
@@ -61,13 +67,17 @@ def _join(session: Session, text: str) -> Passphrase | None:
     issues_agents = isinstance(invite, OrgInvite) or any(
         each.actions & ISSUE_AGENT for each in invite.capabilities
     )
+    listen = default_host(invite.addresses), _PORT
+    if server := server_of(text):  # it listens before the settings are merged
+        host, port = parse_seed(server_listen(server))
+        listen = given.get("listen", host), given.get("tls_port") or port
     node = _NewNode(
         name=given.get("name"),
         agent=given.get("agent") if issues_agents else None,
         region=None,
         zone="",
         cell=None,
-        listen=format_address((_default_host(invite.addresses), _PORT)),
+        listen=format_address(listen),
         advertise="",
         custody="",
         proxy="",
@@ -88,13 +98,3 @@ def _join(session: Session, text: str) -> Passphrase | None:
     if node.name and node.name != made.name:
         session.say(f"warning: the settings name this node {node.name}; only its log will use that")
     return passphrase
-
-
-def _default_host(inviter: Sequence[str]) -> str:
-    """Where to listen unless the settings say so: every interface if the inviter is remote."""
-    hosts = [parse_seed(each)[0] for each in inviter]
-    numeric = list(filter(is_numeric, hosts))
-    is_ipv6 = bool(numeric) and all(":" in each for each in numeric)
-    if all(map(is_loopback, inviter)):
-        return "::1" if is_ipv6 else "127.0.0.1"
-    return "::" if is_ipv6 else "0.0.0.0"

@@ -27,6 +27,7 @@ from ..common.new_node import (
     UP,
     YES,
     check_listen,
+    default_host,
     finish,
     keyring_passphrase,
     warn_of_foreign_home,
@@ -143,6 +144,9 @@ def join(
     With an organisation's invite, this prints a fingerprint and waits for the root's holders to
     approve it. After an interruption, run the same command again.
 
+    With a server's invite from `hive mcp share NAME --at HOST`, it listens on that address's port
+    and waits for the inviter's node to connect.
+
     With --move, an existing home joins and takes its memories, agents and tokens along.
     It first says who will be able to read them. Old ids and namespace names keep working.
     An organisation moves with an organisation's invite; its other nodes follow with a writer's.
@@ -156,6 +160,9 @@ def join(
     text = _text_of(str(invite))
     if read_token(text)[0] != ORG:
         warn_ignored("with a node's invite, which needs no approval", "--no-wait")
+    if server := server_of(text):
+        refuse_flags("with a server's invite, which needs a new home", "--move")
+        listen = listen if typed_flags("--listen") else server_listen(server)
     node = _NewNode(name, agent, region, zone, cell, listen, advertise, custody, proxy, no_wait)
     if move:
         from .moving import MoveOptions, move_home
@@ -187,7 +194,8 @@ def join(
         try:
             require_vacant(session.home)
         except StateError as error:
-            error.hint += "; to take this home's memories along, add --move"
+            if not server:
+                error.hint += "; to take this home's memories along, add --move"
             raise
     warn_of_foreign_home(session)
     if joined := _enrol(session, text, node, lambda: keyring_passphrase(session), is_up=is_up):
@@ -195,6 +203,24 @@ def join(
         if name != made.name:
             warn_ignored(f"because the invite names the node {made.name}", "--name")
         finish(session, made, passphrase, is_up=is_up, outbox=outbox, **more)
+
+
+def server_of(invite: str) -> str:
+    """The `host:port` at which an invite expects a server; empty for any other invite."""
+    from hive.federation.invites import ORG, OrgInvite, read_token
+    from hive.node.network.servers import server_in
+    from hive.transport.addresses import format_address
+
+    kind, body = read_token(invite)
+    server = server_in(OrgInvite.from_body_untrusted(body).assertions) if kind == ORG else None
+    return format_address(server) if server else ""
+
+
+def server_listen(server: str) -> str:
+    """Every interface, because a rented machine's public address is often not on any."""
+    from hive.transport.addresses import format_address, parse_seed
+
+    return format_address((default_host([server]), parse_seed(server)[1]))
 
 
 def _enrol(
@@ -208,7 +234,8 @@ def _enrol(
     """`create_home`, after a check of the --listen option."""
     from hive.federation.invites import parse_invite
 
-    check_listen(session, node.listen, parse_invite(text).addresses, is_up=is_up, proxy=node.proxy)
+    peers = [server] if (server := server_of(text)) else parse_invite(text).addresses
+    check_listen(session, node.listen, peers, is_up=is_up, proxy=node.proxy)
     return create_home(session, text, node, ask_passphrase)
 
 
@@ -229,6 +256,9 @@ def create_home(
         name, agent = node.name or f"{offer.name[:62]}-1", node.agent or "me"
         settings = first_settings(name, agent, node.listen, node.advertise, offer.addresses)
         settings = replace(settings, proxy=node.proxy)
+        if server := server_of(text):
+            settings = replace(settings, advertise=node.advertise or server, bootstrap=())
+            session.say(f"Waiting for the inviter's node to connect to {server}.")
         region = node.region or next(iter(offer.regions), "local")
         place = NodePlace(region, node.zone or placement.ZONE, node.cell or placement.CELL)
         passphrase = ask_passphrase()

@@ -15,7 +15,7 @@ from ..common.inputs import ADDRESS, INVITE_BYTES_MAX, NAME, NAMESPACE
 from ..common.new_node import ADVERTISE
 from ..common.session import Session
 
-_WITH_A_PARTNER = ("--as", "--listen", "--advertise", "--no-wait")
+_WITH_A_PARTNER = ("--as", "--at", "--listen", "--advertise", "--no-wait")
 
 
 @command("share", example="hive mcp share bob")
@@ -30,6 +30,9 @@ _WITH_A_PARTNER = ("--as", "--listen", "--advertise", "--no-wait")
     "--listen", type=ADDRESS, help="The address of your node.  [default: 0.0.0.0:7440, if free]"
 )
 @ADVERTISE
+@click.option(
+    "--at", metavar="HOST[:PORT]", help="NAME is a new always-on server, at this address."
+)
 @click.option("--no-wait", is_flag=True, help="Exit if you are not approved yet; run again later.")
 @click.option("--dry-run", is_flag=True, help="Show who would receive what, and change nothing.")
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
@@ -45,12 +48,15 @@ def share(
     dry_run: bool,
     yes: bool,
     undo: bool,
+    at: str | None = None,
 ) -> None:
     """Share the memories of this git repository with a colleague or another organisation.
 
     With a NAME for them, it prints an invite. They pass that INVITE, or `-` for stdin, in their
     clone. Both forms first show who will receive what. Personal memories, conversations and other
     projects stay private. Without arguments, it says with whom the project is shared.
+
+    A server needs no clone: it passes its invite to `hive join`.
     """
     from hive.federation.project_invites import ProjectInvite
 
@@ -62,12 +68,16 @@ def share(
 
     if undo and (partner is not None or namespace):
         raise click.UsageError("--undo stops sharing with everybody: give no name or namespace")
-    run = Sharing(session, current_repository(), dry_run, yes)
+    if at == "":
+        raise click.UsageError("--at is empty: give the server's address")
     if partner == "-" or "hive:" in (partner or ""):
-        refuse_flags("with an invite, which names you", "--as")
+        refuse_flags("with an invite, which names you", "--as", "--at")
         text = sys.stdin.read(INVITE_BYTES_MAX) if partner == "-" else str(partner)
-        accept(run, ProjectInvite.from_token(text), namespace, listen, advertise, no_wait=no_wait)
+        offer = ProjectInvite.from_token(text)  # first, because a server has no repository
+        run = Sharing(session, current_repository(), dry_run, yes)
+        accept(run, offer, namespace, listen, advertise, no_wait=no_wait)
         return
+    run = Sharing(session, current_repository(), dry_run, yes)
     if partner is None:
         refuse_flags("without a name or an invite", *_WITH_A_PARTNER)
     elif "/" in partner or not is_namespace(partner.lower()):  # not echoed: it may be a secret
@@ -79,7 +89,7 @@ def share(
         refuse_flags("with a name", "--namespace", "--no-wait")
     ensure_running(session)
     if partner:
-        invite(run, partner.lower(), own_name or "", listen, advertise)
+        invite(run, partner.lower(), own_name or "", listen, advertise, at or "")
     elif namespace:
         run.bind(namespace)
     elif undo:

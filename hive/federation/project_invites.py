@@ -11,6 +11,7 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import is_namespace
 from hive.trust.capability import NAME_BYTES_MAX, NAMESPACE_BYTES_MAX
 from hive.trust.identity.invite import SECRET_BYTES
+from hive.trust.roles import FRESHNESS_SIGNER
 from hive.wire.codec import Array, Octets, Text
 from hive.wire.ids import DIGEST_BYTES
 from hive.wire.schema import Record, record
@@ -48,6 +49,11 @@ class ProjectInvite(Record):
     @property
     def is_for_member(self) -> bool:
         return not (self.org_invite and self._inner.not_after_ms)
+
+    @property
+    def signs_freshness(self) -> bool:
+        """Whether the invitee joins as a member signer."""
+        return bool(self.org_invite) and FRESHNESS_SIGNER in self._inner.assertions
 
     def for_member(self, addresses: tuple[str, ...]) -> ProjectInvite:
         """With an inner invite that was never valid. Release 0.6 would refuse a new field."""

@@ -27,8 +27,10 @@ from hive.node.network.first_catch_up import FirstCatchUp
 from hive.node.network.links import Links, free_port_like
 from hive.node.network.peer_cache import OrgPeers, PeerCache
 from hive.node.network.presets import datagram_config, link_config, stream_config
+from hive.node.network.servers import Servers
 from hive.node.network.sockets import SOCKETS, BoundCarrier
 from hive.node.network.trust_lookup import TrustLookup
+from hive.node.orgs.server_dialler import ServerDialler
 from hive.node.relay.messages import ForwardRequest, RelayPoll
 from hive.node.relay.polling import Poller
 from hive.node.runtime.maintenance.replication_lag import sample_lag
@@ -59,6 +61,8 @@ class NetworkServices:
     listener: Listener
     addresses: AdvertisedAddresses
     peer_cache: PeerCache
+    servers: Servers
+    server_dialler: ServerDialler
     org_peers: OrgPeers
     first_catch_up: FirstCatchUp
 
@@ -133,6 +137,7 @@ class Listener:
                 if seeds.greeted:
                     self.greeted_at_s = trio.current_time()
                 nursery.start_soon(seeds.follow_names, self._reached_addresses, self._greet)
+                nursery.start_soon(node.networking.server_dialler.run)
                 nursery.start_soon(node.workloads.run, bool(node.settings.http))
                 task_status.started()
                 await trio.sleep_forever()
@@ -344,6 +349,10 @@ class Listener:
     async def greet_inviter(self, addresses: list[Address]) -> None:
         """Greets a member's new addresses now, and again while they are unreached."""
         self._node.networking.peer_cache.inviter = addresses
+        await self._bootstrap()
+
+    async def greet_known(self) -> None:
+        """Greets the seeds, the servers and the peers of the last run."""
         await self._bootstrap()
 
     async def _bootstrap(self, *, is_alone: bool = True) -> None:

@@ -64,6 +64,9 @@ class Known(Protocol):
     def freshness_issuers(self) -> tuple[bytes, ...]:
         """The issuers whose freshness statements count."""
 
+    def is_by_member_signer(self, statement: FreshnessRecord) -> bool:
+        """Whether a statement counts through its organisation's role."""
+
     @property
     def own_org(self) -> bytes | None:
         """The organisation whose issuers' statements count for its private namespaces."""

@@ -68,5 +68,8 @@ CATCH_UP_NOTICES: Final = 10
 RELAYED_REQUESTS: Final = 11
 """The first version whose nodes pass requests on to nodes that accept no connections."""
 
+MEMBER_FRESHNESS: Final = 11
+"""The first version whose nodes count the freshness statements of member signers."""
+
 OWN: Final = Versions(4, 11)
 """The versions that this code speaks."""

@@ -7,7 +7,7 @@ from typing import Any
 
 import trio
 
-from hive.federation.invites import OrgInvite, checkpoint_of, read_token
+from hive.federation.invites import OrgInvite, checkpoint_of, parse_invite, read_token
 from hive.node.config import NodeConfig
 from hive.node.home import PLACE_META, first_settings, initialise
 from hive.node.issuer.enrolment import join
@@ -15,6 +15,7 @@ from hive.node.orgs.joining import OrgJoin
 from hive.node.placement import CELL, ZONE
 from hive.protocol.ports import PutMeta
 from hive.trust.identity.issuing import NodePlace
+from hive.trust.roles import server_address
 
 from .machine import Machine
 
@@ -32,18 +33,25 @@ async def found(machine: Machine, org: str) -> None:
 async def enrol_org(founder: Machine, machine: Machine, org: str, **terms: Any) -> dict[str, Any]:
     """`hive invite --kind org`, `hive join --up` and `hive org approve`. Returns the invite."""
     invited = await _call(founder, "org_invite", name=org, **terms)
-    attempt = org_join(machine, invited["invite"])
+    await accept_invite(founder, machine, invited["invite"])
+    return invited
+
+
+async def accept_invite(founder: Machine, machine: Machine, text: str) -> None:
+    """`hive join --up` and `hive org approve`."""
+    org = parse_invite(text).name
+    attempt = org_join(machine, text)
     await attempt.ask()
     await _call(founder, "org_approve", name=org, fingerprint=attempt.fingerprint)
     attempt.finish(await attempt.ask())
     await first_start(machine)
-    return invited
 
 
 def org_join(machine: Machine, text: str) -> OrgJoin:
     """The state of `hive join` with an organisation's invite, before it asks."""
     invite = OrgInvite.from_body_untrusted(read_token(text)[1])
-    settings = first_settings(machine.name, "me", machine.listen, "", invite.addresses)
+    seeds = () if server_address(invite.assertions) else invite.addresses
+    settings = first_settings(machine.name, "me", machine.listen, "", seeds)
     place = NodePlace("local", ZONE, CELL)
     return OrgJoin(machine.home.path, invite, settings, place, checkpoint=checkpoint_of(text))
 

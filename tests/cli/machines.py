@@ -10,9 +10,10 @@ from hive.testbed.loopback import free_addresses
 from tests.forking import forking_hive
 
 # In C, because OpenSSL also reads the clock.
-_SHIFTED_CLOCK = """
+SHIFTED_CLOCK = """
 #define _GNU_SOURCE
 #include <dlfcn.h>
+#include <stdlib.h>
 #include <time.h>
 int clock_gettime(clockid_t id, struct timespec *t) {
     static int (*real)(clockid_t, struct timespec *);
@@ -30,6 +31,11 @@ time_t time(time_t *out) {
 """
 
 
+def compile_library(path, source):
+    compiler = ["cc", "-shared", "-fPIC", "-o", path, "-xc", "-", "-ldl"]
+    subprocess.run(compiler, input=source, text=True, check=True)
+
+
 class Machines:
     """Homes in one folder, by name. As a context manager, it stops their nodes at the end."""
 
@@ -45,13 +51,12 @@ class Machines:
 
     def set_day(self, days):
         """Moves the clock of every process that starts from now on."""
-        self.preload(f"day-{days}", _SHIFTED_CLOCK.replace("DAYS", str(days)))
+        self.preload(f"day-{days}", SHIFTED_CLOCK.replace("DAYS", str(days)))
 
     def preload(self, name, source):
         """Loads this C code into every process that starts from now on."""
         library = self.folder / f"{name}.so"
-        compiler = ["cc", "-shared", "-fPIC", "-o", library, "-xc", "-", "-ldl"]
-        subprocess.run(compiler, input=source, text=True, check=True)
+        compile_library(library, source)
         self._hive = [sys.executable, "-P", "-m", "hive.cli"]
         self._environment["LD_PRELOAD"] = str(library)
 

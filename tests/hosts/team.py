@@ -2,7 +2,10 @@
 
 import shutil
 
+from hive.federation.project_invites import ProjectInvite
+from hive.node import config
 from hive.node.inventory.restoring import stage_backup, swap_in_staged
+from simulations.nodes import operators
 
 PAIR = ("acme-1", "bell-1")
 WITH_DESK = ("acme-1", "acme-2", "bell-1")
@@ -49,6 +52,26 @@ class Clone:
         await other.call("project_bind", namespace=namespace)
         await self.world.settle()
         return namespace
+
+    async def add_colleague(self, name):
+        """A new person, with the outbox that `hive mcp install` turns on."""
+        world = self.world
+        invite = ProjectInvite.from_token((await self.call("project_invite", name=name))["invite"])
+        machine = world.add(f"{name}-1")
+        await operators.accept_invite(world.machines["acme-1"], machine, invite.org_invite)
+        config.amend(machine.home.config_file, outbox=True)
+        await world.stop(machine.name)
+        await world.settle(full_mesh_wait_s=0)
+        colleague = Clone(world, machine.name, self.repository["name"])
+        await colleague.call("project_bind", namespace=invite.namespace)
+        return colleague
+
+    async def gets(self, text):
+        for _ in range(90):
+            if text in await self.texts():
+                return
+            await self.world.advance(1)
+        raise AssertionError(f"{self.node} did not get {text!r}")
 
     async def has_on_disk(self, text):
         await self.call("compact")

@@ -1,7 +1,6 @@
 """`hive mcp share` and `hive mcp off` among real nodes."""
 
 import json
-import time
 
 import pytest
 
@@ -142,24 +141,17 @@ def test_a_team_grows_and_works_while_the_founder_is_away(person):
     ann.gets("blog", post)
 
     ann.ask("down")
+    cora.ask("down")
     eventually(lambda: not bob.call("status")["freshness"]["is_fresh"])
     assert bob.tool("shop", "store", content=REDIS)["queued"]
     assert {SHIP, REDIS} <= set(bob.hook("shop"))
-    cora.store("shop", queued := "A queued note of cora")
-    cora.mcp("shop", "share", "--undo")
-    assert set(cora.hook("shop")) == {queued}
-    cora.mcp("shop", "share", "-n", bob.gets("shop", SHIP)["namespace"], "--yes")
-    ann.ask("up", "--detach")
-    ann.gets("shop", REDIS), cora.gets("shop", REDIS), bob.gets("shop", queued)
+    shared = bob.gets("shop", SHIP)["namespace"]
+    bob.mcp("shop", "share", "--undo")
+    assert set(bob.hook("shop")) == {REDIS}
+    bob.mcp("shop", "share", "-n", shared, "--yes")
 
-    issuers = [f"--issuer={each}" for each in ("home", "bob", "cora")]
-    ann.ask("governance", "enable", *issuers[:2])
-    ann.ask("governance", "voters", "--voter=laptop", *issuers)
-    ann.store("shop", note := "The founder is on leave")
-    bob.gets("shop", note), cora.gets("shop", note)
-    ann.ask("down")
-    time.sleep(45)  # until the founder's last freshness statement has expired
-    bob.ask("down"), bob.ask("up", "--detach")
-    bob.store("shop", later := "Invoices are numbered by year")
-    cora.gets("shop", later)
+    cora.ask("up", "--detach")
+    cora.gets("shop", REDIS)
+    cora.store("shop", later := "Invoices are numbered by year")
+    bob.gets("shop", later)
     assert not texts_on_disk(cora.home, [post])

@@ -161,13 +161,13 @@ class Network:
         """Makes the weather as `weather` says; it is when this returns."""
         self._say({"weather": asdict(self.weather)})
 
-    def move(self, host: Place, address: str) -> None:
-        """The host loses its IPv4 address and gets another, as with a new provider."""
+    def move(self, host: Place, address: str, public: str = "") -> None:
+        """The host gets another IPv4 address, and with `public` another NAT."""
         space, before = self.namespace(host), self._addresses[host.number][0]
         ip("-n", space, "addr", "add", f"{address}/32", "dev", "tun0")
         ip("-n", space, "addr", "delete", f"{before}/32", "dev", "tun0")
         self._addresses[host.number][0] = address
-        self._say({"addresses": self._addresses})
+        self._say({"addresses": self._addresses, "nats": {address: public} if public else {}})
 
     def add(self, host: Place, address: str) -> None:
         """One more IPv4 address of a host."""

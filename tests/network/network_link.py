@@ -68,11 +68,9 @@ class Link:
         self._regions: list[str] = plan["regions"]
         self._hosts: dict[bytes, int] = {}
         self._nats: dict[int, Nat] = {}
-        self._public: dict[str, str] = dict(plan["nats"])
-        for host, (private, *_) in enumerate(plan["addresses"]):
-            if private in self._public:
-                public = packed(self._public[private])
-                self._nats[host] = Nat(packed(private), public, plan["nat_life_us"])
+        self._public: dict[str, str] = {}
+        self._nat_life_us: int = plan["nat_life_us"]
+        self._add_nats(dict(plan["nats"]), plan["addresses"])
         self._move(plan["addresses"])
         self._weather = Weather()
         self._pairs: dict[tuple[int, int], Pair] = {}
@@ -83,6 +81,13 @@ class Link:
         self._count = 0
         self._buffer = b""
         self.counts: Counter[str] = Counter()
+
+    def _add_nats(self, public: dict[str, str], addresses: list[list[str]]) -> None:
+        """Puts each host whose address is a key of `public` behind a new NAT."""
+        self._public |= public
+        for host, (private, *_) in enumerate(addresses):
+            if private in public:
+                self._nats[host] = Nat(packed(private), packed(public[private]), self._nat_life_us)
 
     def _move(self, addresses: list[list[str]]) -> None:
         """Which addresses lead to which host, from now on."""
@@ -247,6 +252,7 @@ class Link:
             if "forget" in wanted:
                 self._forgotten |= self._flows
             if "addresses" in wanted:
+                self._add_nats(wanted.get("nats", {}), wanted["addresses"])
                 self._move(wanted["addresses"])
             say(dict(self.counts))
         return bool(chunk)

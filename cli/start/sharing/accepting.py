@@ -17,7 +17,7 @@ from ..join import _enrol, _NewNode
 from ..moving import MoveOptions, move_home
 from .contact import reconnect
 from .reachability import ensure_running, listen_address
-from .steps import Sharing, Status, people
+from .steps import REVOCATION_COST, Sharing, Status, people
 
 
 def accept(
@@ -52,6 +52,8 @@ def accept(
         f"For that, you join their federation as the organisation {invite.invitee}, and your node "
         f"listens on {listen}."
     )
+    if invite.signs_freshness:
+        lines.append(REVOCATION_COST)
     if status["has_other_nodes"]:
         lines.append(
             "Your other machines follow with `hive invite NAME --writer` here and "

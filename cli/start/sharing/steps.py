@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -14,6 +14,11 @@ from ...common.session import Session
 from .reachability import restart_with
 
 STAYS_PRIVATE: Final = "Not shared: your personal memories, conversations and other projects."
+REVOCATION_COST: Final = (
+    "Members exchange memories without the founder, because they sign freshness statements for "
+    "each other. The cost: members who have not yet heard of a revocation or an expulsion keep "
+    "sharing with that machine."
+)
 
 Status = Mapping[str, Any]
 
@@ -43,7 +48,7 @@ class Sharing:
 
     def status(self) -> dict[str, Any]:
         """Restarts a node of release 0.6, which would not take the memories along."""
-        if "delivery" in (status := self.call("project_status")):
+        if "servers" in (status := self.call("project_status")):
             return status
         self.session.say("Restarting the node, which runs an earlier release.")
         restart_with(self.session, {})
@@ -57,6 +62,8 @@ class Sharing:
         if status["invited"]:
             lines.append(f"Invited: {people(status['invited'], status['founder'])}.")
         lines += _delivery_lines(status["delivery"], status["founder"])
+        if status["partners"]:
+            lines += server_lines(status["servers"], status["partners"])
         lines += filter(None, (status["notice"], status["stall"]))
         if status["pending_count"]:
             lines.append(f"Entries still on their way there: {status['pending_count']:,}.")
@@ -96,9 +103,10 @@ class Sharing:
         others = [*planned["partners"], *planned["invited"]]
         if not (others and set(others) <= set(agreed)):
             receivers = people(others, founder or status["founder"]) or "Your organisation"
-            if not self.agrees(
-                self.describe(planned["preview"], namespace, receivers), "Share it?"
-            ):
+            lines = self.describe(planned["preview"], namespace, receivers)
+            if others:
+                lines += server_lines(status["servers"], others)
+            if not self.agrees(lines, "Share it?"):
                 return
         self.report(self.call("project_bind", namespace=namespace, founder=founder))
 
@@ -144,6 +152,20 @@ def _delivery_lines(delivery: Status, founder: str) -> list[str]:
         since = f", waiting since {iso_time(since_ms)}" if since_ms else ""
         lines.append(f"Writes that no partner has yet: {delivery['waiting_count']:,}{since}.")
     return lines
+
+
+def server_lines(servers: Sequence[str], receivers: Sequence[str]) -> list[str]:
+    """Says which servers can read a project, or that the team's server does not carry it."""
+    if servers and not set(servers) & set(receivers):
+        return [
+            f"The server {servers[0]} does not have this project, so it travels only between "
+            f"machines that reach each other. `hive mcp share {servers[0]}` changes that."
+        ]
+    return [
+        f"{name} is a server: it keeps a copy of this project, and whoever runs it can read that."
+        for name in servers
+        if name in receivers
+    ]
 
 
 def people(orgs: Iterable[str], founder: str) -> str:

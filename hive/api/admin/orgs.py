@@ -111,6 +111,7 @@ async def org_invite(
         not_after_ms=now_ms() + hours * HOUR_MS,
     )
     await ledger.invite(invite)
+    node.networking.server_dialler.invited()
     warn_of_personal_memories(call, name, shared)
     call.warnings += exposure_warnings(node, shared, name)
     return {

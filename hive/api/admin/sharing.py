@@ -22,6 +22,7 @@ from hive.api.hosts.offers import cancel_offers, has_unused_invite, invitees
 from hive.api.hosts.preview import Preview, can_share_in_place, preview_of, private_contents
 from hive.api.hosts.projects import RepositoryId, announce, has_other_nodes, open_entry
 from hive.api.hosts.stalls import Delivery, delivery_of, org_names, stall_notice
+from hive.api.hosts.team_roles import checked_server, roles_for_invitee
 from hive.api.memories.scoping import project_named, require_unambiguous_binding
 from hive.errors import ConfigError, NotPermitted
 from hive.federation.project_invites import ProjectInvite
@@ -50,6 +51,7 @@ from hive.trust.capability import (
 )
 from hive.trust.identity.issuing import renew_agent
 from hive.trust.links import issuable_of
+from hive.trust.roles import FRESHNESS_SIGNER
 
 _AGENT_ACTIONS: Final = ALL_ACTIONS & ~ISSUE_AGENT
 _POLL_S: Final = 0.1
@@ -92,6 +94,7 @@ class ProjectStatus(Binding, total=False):
     federation: str
     org: str
     members: list[str]
+    servers: Annotated[list[str], "The members that are always-on servers."]
     has_other_nodes: bool
 
 
@@ -100,6 +103,8 @@ class Invitation(Binding):
 
     name: str
     is_member: bool
+    server: Annotated[str, "The invitee's address, if it is a server."]
+    signs_freshness: Annotated[bool, "Whether the invite makes it a freshness signer."]
     approvers: list[str]
     fingerprint: NotRequired[str]
     invite: NotRequired[str]
@@ -115,7 +120,12 @@ async def project_status(call: Call, repository: RepositoryId) -> ProjectStatus:
 
 @operation()
 async def project_invite(
-    call: Call, repository: RepositoryId, name: str, dry_run: bool = False, founder: Founder = ""
+    call: Call,
+    repository: RepositoryId,
+    name: str,
+    dry_run: bool = False,
+    founder: Founder = "",
+    at: Annotated[str, "Invite an always-on server, which waits at this HOST[:PORT]."] = "",
 ) -> Invitation:
     """Offer a project's namespace to an organisation, which may be new or a member.
 
@@ -126,6 +136,8 @@ async def project_invite(
     entry = _with_founder(node, await open_entry(call, repository), founder)
     name = _checked_invitee(node, name)
     is_member = name in org_names(node).values()
+    server = checked_server(node, name, at)
+    roles = [] if is_member else roles_for_invitee(node, server)
     namespace = await _namespace_to_offer(call, entry)
     grant = CoOwnership(namespace)
     org = member(ledger.founded, name).record if is_member else None
@@ -137,6 +149,8 @@ async def project_invite(
         "invited": await invitees(node, namespace),
         "name": name,
         "is_member": is_member,
+        "server": server,
+        "signs_freshness": FRESHNESS_SIGNER in roles,
         "approvers": [key.holder for key in ledger.founded.root.record.keys],
     }
     if dry_run or is_member:  # otherwise `org_invite` warns
@@ -152,11 +166,14 @@ async def project_invite(
     await _relocate(call, entry)
     invited: View = {}
     if not is_member:
-        invited = await org_invite(call, name, shared=[namespace])
+        invited = await org_invite(call, name, shared=[namespace], assertions=roles)
     elif needs_grant:
         asked = await open_request(node, replace(ledger.draft(GRANT, name), card=grant.to_body()))
         if asked["state"] == PENDING:
             found["fingerprint"] = asked["fingerprint"]
+    if server:  # it has no clone, so it only joins, and then holds whatever it is granted
+        await node.networking.listener.greet_known()
+        return {**found, "invite": invited.get("invite", ""), "addresses": []}
     invite = ProjectInvite(
         federation=node.federation,
         namespace=namespace,
@@ -390,6 +407,7 @@ async def _status(call: Call, name: str) -> ProjectStatus:
         "federation": node.federation.hex(),
         "org": node.identity.org_requests.ledger.org_name,
         "members": sorted(org_names(node).values()),
+        "servers": sorted(node.networking.servers.by_name()),
         "has_other_nodes": has_other_nodes(call),
     }
 

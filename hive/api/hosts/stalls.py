@@ -8,6 +8,7 @@ from hive.api.calls.call import Call
 from hive.memory.projects import UNNAMED_ORG, Project
 from hive.node.hosts.bindings import chosen_namespace
 from hive.node.node import Node
+from hive.transport.addresses import format_address
 from hive.trust.capability import RECALL
 from hive.trust.records import DAY_MS
 
@@ -96,10 +97,30 @@ def _old_writes(call: Call, project: Project) -> str:
         return ""
     if node.network.is_fresh() and node.deliveries.has_new_contact(namespace, RECONNECTED_MS):
         return ""
+    remedy = _server_remedy(node, contacts) or _remedy(
+        contacts, project.founder, is_queued=waiting.queued_count > 0
+    )
     return (
         f"Sharing has stalled: this project has writes ({waiting.write_count:,}) that no partner "
-        f"has received, the oldest for {days} days. "
-        + _remedy(contacts, project.founder, is_queued=waiting.queued_count > 0)
+        f"has received, the oldest for {days} days. {remedy}"
+    )
+
+
+def _server_remedy(node: Node, contacts: list[PartnerContact]) -> str:
+    """Empty if the team has no server, or a partner is in contact."""
+    servers = node.networking.servers.by_name()
+    if not servers or any(contact["is_in_contact"] for contact in contacts):
+        return ""
+    for contact in contacts:
+        if address := servers.get(contact["org"]):
+            return (
+                f"The server {contact['org']} does not answer at {format_address(address)}. "
+                "Check this machine's connection, and run `hive up --detach` on the server."
+            )
+    name = min(servers)
+    return (
+        f"The server {name} does not have this project. `hive mcp share {name}` in the repository "
+        "lets it carry and read them."
     )
 
 

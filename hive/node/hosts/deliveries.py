@@ -19,13 +19,16 @@ from hive.node.concurrency.committing import commit_in_order
 from hive.node.config import NodeConfig
 from hive.node.hosts.bindings import Binding, chosen_namespace
 from hive.node.hosts.repositories import digest_of
+from hive.node.network.servers import Servers
 from hive.node.reporting.logs import Log
 from hive.node.runtime.driver import Driver
 from hive.node.trust.signing import now_ms
 from hive.protocol.durability.commands import MeasureLag
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import covers_namespace
+from hive.trust.records import FreshnessRecord
 from hive.wire.clock import MILLISECOND_US, Hlc, hlc_wall_us
+from hive.wire.ids import RecordId
 
 META: Final = "deliveries"
 POLL_S: Final = 2
@@ -60,8 +63,9 @@ class Waiting(NamedTuple):
 
 
 class Deliveries:
-    def __init__(self, node: _Node) -> None:
+    def __init__(self, node: _Node, servers: Servers) -> None:
         self._node = node
+        self._servers = servers
         self._lock = trio.Lock()
         self._state = self._load()
         self._saved = self._state
@@ -119,7 +123,19 @@ class Deliveries:
         known = self._state.contact_ms
         names = (org.hex() for org in reached)
         due = (name for name in names if abs(at_ms - known.get(name, 0)) >= CONTACT_STEP_MS)
-        return known | dict.fromkeys(due, at_ms)
+        return known | self._contacts_through_servers() | dict.fromkeys(due, at_ms)
+
+    def _contacts_through_servers(self) -> dict[str, int]:
+        """A partner's freshness statement shows when it last reached the team."""
+        trust = self._node.facades.trust
+        statements = trust.records_of(FreshnessRecord) if self._servers.by_name() else ()
+        return {
+            org.hex(): statement.at_ms
+            for signed in statements
+            if isinstance(statement := signed.record, FreshnessRecord)
+            if (org := trust.org_of(RecordId(statement.issuer_record))) and org != trust.own_org
+            if statement.at_ms - (self.last_contact_ms(org) or 0) >= CONTACT_STEP_MS
+        }
 
     def reached_orgs(self) -> set[bytes]:
         """A contact outlives a suspend, so its record must be valid too."""

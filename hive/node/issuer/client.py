@@ -44,7 +44,7 @@ SEAL_DEADLINE_S: Final = 60
 """For a paged seal, which the issuer first compares with the holders' logs."""
 
 
-class _EmptyTrust:
+class EmptyTrust:
     """A trust lookup that knows no node and no issuer, for anonymous streams."""
 
     def node(self, inception: object, record_id: object) -> None:
@@ -66,7 +66,7 @@ async def anonymous_stream(
     address: str, deadline_s: float, proxy: Proxy | None, version_min: int = 0
 ) -> AsyncIterator[FrameStream]:
     """A stream to an unauthenticated server. Any failure in the block is a `TransportError`."""
-    streams = SOCKETS.get().streams(StreamConfig(), TlsContexts(None, ()), _EmptyTrust(), proxy)
+    streams = SOCKETS.get().streams(StreamConfig(), TlsContexts(None, ()), EmptyTrust(), proxy)
     try:
         with trio.fail_after(deadline_s):
             stream = await streams.dial_unsafe_for_enrolment(parse_seed(address), version_min)

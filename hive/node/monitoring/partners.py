@@ -11,6 +11,7 @@ from hive.node.monitoring import renewals
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.trust.records import DAY_MS, IssuerRecord
+from hive.trust.roles import FRESHNESS_SIGNER
 
 WAY_OUT: Final = (
     "If it is gone for good, `hive init --move` takes an organisation to a new federation."
@@ -77,6 +78,9 @@ def _dependence_advice(node: Node, partners: list[str]) -> list[str]:
     """Names the node without which no shared write works, once two of three could replace it."""
     trust, own = node.trust, node.trust.chain_of(node.own.record)
     if own is None or len(partners) < 2 or len(trust.freshness_issuers) != 1:
+        return []
+    has_signer = any(FRESHNESS_SIGNER in org.record.assertions for org in orgs_of(trust))
+    if has_signer and trust.allows_member_signers:
         return []
     issuers = filter(None, (trust.chain_of(each.id) for each in trust.records_of(IssuerRecord)))
     if not (issuer := next((x for x in issuers if x.identity in trust.freshness_issuers), None)):

@@ -1,7 +1,8 @@
 """Addresses to try at start: bootstrap settings, DNS names and previously seen peers.
 
-Only names from the operator are resolved. They are resolved again periodically, and with back-off
-while a seed is unreached, so seeds can move without a restart. Every address must authenticate.
+Only the operator's names are resolved, and those of servers that the root's holders have approved.
+They are resolved again periodically, and with back-off while a seed is unreached, so seeds can move
+without a restart. Every address must authenticate.
 
 The file `peers` in the home lists one address per line. It may be deleted, edited or copied;
 invalid lines are skipped.
@@ -40,16 +41,27 @@ _FILE_BYTES_MAX: Final = 64 * 1024
 class PeerCache:
     """The addresses that a node contacts when it starts or is isolated."""
 
-    def __init__(self, home: Home, bootstrap: Sequence[str], log: Log) -> None:
+    def __init__(
+        self,
+        home: Home,
+        bootstrap: Sequence[str],
+        log: Log,
+        servers: Callable[[], Sequence[Address]] = tuple,
+    ) -> None:
         self._home = home
         self._log = log
-        self._configured = [parse_seed(text) for text in bootstrap]
+        self._bootstrap = [parse_seed(text) for text in bootstrap]
+        self._servers = servers
         self._resolved: dict[Address, tuple[Address, ...]] = {}
         self._latest: dict[Address, tuple[Address, ...]] = {}
         """Each name's last answer, which may be newer than the one in `seeds`."""
         self._asked_at = 0.0
         self.inviter: Sequence[Address] = ()
         """The addresses in the last invite that this member accepted since it started."""
+
+    @property
+    def _configured(self) -> list[Address]:
+        return list(dict.fromkeys((*self._bootstrap, *self._servers())))
 
     @property
     def seeds(self) -> tuple[Address, ...]:

@@ -27,8 +27,10 @@ from hive.node.first_node import settle_first_node
 from hive.node.home import AGENT_PREFIX, Home, Made, require_org
 from hive.node.issuer.enrolment import joining_keyring, joining_proxy
 from hive.node.issuer.inviter import ask_inviter
+from hive.node.network.servers import server_in
 from hive.node.orgs.ledger import now_ms
 from hive.node.orgs.messages import TO_INVITER, TO_JOINER, JoinMessage
+from hive.node.orgs.server_joining import await_inviter
 from hive.node.placement import require_place, require_region
 from hive.node.relay.routes import invite_routes
 from hive.protocol.consensus.history.checkpoint import start_from
@@ -88,8 +90,12 @@ class OrgJoin:
         nonce = clocks.entropy(NONCE_BYTES)
         message = JoinMessage(seal_message(secret, TO_INVITER, self.request.to_body(), nonce))
         sent_ms = now_ms()
-        routes = invite_routes(self._invite.addresses, secret)
-        sealed = (await ask_inviter(routes, message, self._proxy, self._decrypt)).sealed
+        if server_in(self._invite.assertions):
+            listen = self._settings.listen, self._settings.tls_port
+            sealed = await await_inviter(listen, secret, message)
+        else:
+            routes = invite_routes(self._invite.addresses, secret)
+            sealed = (await ask_inviter(routes, message, self._proxy, self._decrypt)).sealed
         if not sealed:
             raise NotPermitted("the invite is unknown, withdrawn or replaced", hint=_INVITE_AGAIN)
         answer = self._decrypt(sealed)

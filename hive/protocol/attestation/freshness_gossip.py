@@ -6,7 +6,9 @@ neighbour can withhold one. It asks by datagram, to avoid a storm of streams whe
 restarts, and by stream only if that gets no answer. Each answer holds every issuer's statement, so
 the requests back off for as long as any statement is late.
 
-Internal statements go to every connected node of the same organisation, and to no other.
+Internal statements go to every connected node of the same organisation, and to no other. A member
+signer's go to those nodes too, which need them for private writes, and to subscribers that know the
+role.
 
 Statements are not flooded, because that would dominate idle traffic.
 """
@@ -15,6 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import field
+from enum import Enum, auto
 from typing import Final, TypeAlias
 
 from hive.lazy_dataclass import dataclass
@@ -32,7 +35,7 @@ from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import Digest, Inception, PeerId, RecordId
 from hive.wire.schema import Record
-from hive.wire.version import OWN_AUTHORITY
+from hive.wire.version import MEMBER_FRESHNESS, OWN_AUTHORITY
 
 Say: TypeAlias = Callable[[PeerId, bytes], SendFrame | SendDatagram]
 """Builds the effect that sends a payload, on a stream or as a datagram."""
@@ -42,13 +45,23 @@ STATEMENT_BYTES_PER_MESSAGE: Final = SMALL_TALK_BYTES_MAX - 64
 """The room in one datagram, less the message's framing."""
 
 
+class _Audience(Enum):
+    """The peers that are sent a statement."""
+
+    SUBSCRIBERS = auto()
+    OWN_ORG = auto()
+    TEAM = auto()
+    """The subscribers whose release counts member signers."""
+    OWN_ORG_AND_TEAM = auto()
+
+
 @dataclass(slots=True)
 class _Batched:
     """A statement to forward, and the peers that already have it."""
 
     id: RecordId
     envelope: bytes
-    is_internal: bool
+    audience: _Audience
     known_to: dict[PeerId, None] = field(default_factory=dict)
 
 
@@ -215,9 +228,9 @@ class FreshnessGossip(Component):
     ) -> None:
         issuer = statement.record.issuer
         if is_new:
-            is_internal = self.core.freshness.is_internal(statement.record)
-            self._first[issuer] = None if is_internal else sender
-            self._batch[issuer] = _Batched(statement.id, statement.to_bytes(), is_internal)
+            audience = self._audience(statement.record)
+            self._first[issuer] = None if audience is _Audience.OWN_ORG else sender
+            self._batch[issuer] = _Batched(statement.id, statement.to_bytes(), audience)
             if self._forward_at is None:
                 gather_us = self.core.freshness.config.gather_us
                 wait_us = gather_us - self.core.stream.below(gather_us // 2 + 1)
@@ -237,16 +250,34 @@ class FreshnessGossip(Component):
                 continue
             is_subscriber = peer not in self._non_subscribers
             fresh = tuple(
-                each.envelope
-                for each in news
-                if peer not in each.known_to
-                if (self._takes_internal(peer) if each.is_internal else is_subscriber)
+                batched.envelope
+                for batched in news
+                if peer not in batched.known_to
+                if self._is_for(peer, batched.audience, is_subscriber=is_subscriber)
             )
             effects += [
                 small_talk(peer, Records(portion).to_body())
                 for portion in portions(fresh, STATEMENT_BYTES_PER_MESSAGE)
             ]
         return effects
+
+    def _audience(self, statement: FreshnessRecord) -> _Audience:
+        trust = self.core.trust
+        if self.core.freshness.is_internal(statement):
+            return _Audience.OWN_ORG
+        if not trust.is_by_member_signer(statement):
+            return _Audience.SUBSCRIBERS
+        is_own = trust.org_of(RecordId(statement.issuer_record)) == trust.own_org
+        return _Audience.OWN_ORG_AND_TEAM if is_own else _Audience.TEAM
+
+    def _is_for(self, peer: PeerId, audience: _Audience, *, is_subscriber: bool) -> bool:
+        if audience is _Audience.SUBSCRIBERS:
+            return is_subscriber
+        if audience is _Audience.OWN_ORG:
+            return self._takes_internal(peer)
+        if audience is _Audience.OWN_ORG_AND_TEAM and self._takes_internal(peer):
+            return True
+        return is_subscriber and self.core.contacts.speaks(peer, MEMBER_FRESHNESS)
 
     def _takes_internal(self, peer: PeerId) -> bool:
         contacts = self.core.contacts
@@ -324,7 +355,7 @@ class FreshnessGossip(Component):
             signed.to_bytes()
             for signed in self.core.trust.records_of(FreshnessRecord)
             if isinstance(signed.record, FreshnessRecord)
-            if not self.core.freshness.is_internal(signed.record) or self._takes_internal(peer)
+            if self._is_for(peer, self._audience(signed.record), is_subscriber=True)
         ]
         bytes_max = FRAME_BYTES_MAX // 2 if say is SendFrame else STATEMENT_BYTES_PER_MESSAGE
         told = portions(known, bytes_max)

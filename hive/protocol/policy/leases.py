@@ -55,9 +55,10 @@ class Leases:
         trust, newest = self._core.trust, self._core.policies.newest_epoch
         records = (each.record for each in trust.records_of(FreshnessRecord))
         statements = [
-            each
-            for each in records
-            if isinstance(each, FreshnessRecord) and not self._core.freshness.is_internal(each)
+            record
+            for record in records
+            if isinstance(record, FreshnessRecord) and record.issuer in trust.freshness_issuers
+            if not self._core.freshness.is_internal(record)
         ]
         if sum(epoch_in(s.epoch_root) > newest for s in statements) >= trust.freshness_threshold:
             return True

@@ -11,6 +11,9 @@ wall-clock difference and the monotonic time since receipt, so a slow clock gain
 writes are refused beyond `age_us_max`. A statement that directly follows its predecessor is at most
 one interval old; if all such statements look much older, the local clock is ahead.
 
+The statement of a *member signer* (`hive.trust.roles`) counts too, but only in other organisations.
+A laptop that is alone therefore still queues its shared writes. A server also counts its own.
+
 Every other issuer signs *internal* statements, which stay within its organisation. For private
 namespaces, one recent statement of an own issuer is enough (P19).
 """
@@ -23,6 +26,7 @@ from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
 from hive.trust.envelope import Signed
 from hive.trust.records import FreshnessRecord
+from hive.trust.roles import server_address
 from hive.trust.verification.chain import Chain
 from hive.trust.verification.checks import has_begun
 from hive.trust.verification.state import TrustState
@@ -96,6 +100,8 @@ class Freshness:
         self._lacking: dict[Inception, dict[RecordId, None]] = {}  # from each issuer's last list
         self._unstorable: dict[RecordId, RecordId] = {}  # revocation -> the record that it lacks
         self._own_issuers: tuple[Inception, ...] = ()
+        self._member_statements: dict[Inception, FreshnessRecord] = {}
+        """The newest statement of each member signer that can make this node fresh."""
         self.return_count = 0
         """How often an issuer was heard after a long silence, or for the first time. When a long
         partition heals, this rises on every node of at least one side."""
@@ -136,6 +142,10 @@ class Freshness:
             is_prompt,
             self._is_lapsed(record),
         )
+        if self._trust.is_by_member_signer(record) and (
+            self._own_chain(record) is None or server_address(self._trust.signer_assertions(record))
+        ):
+            self._member_statements[issuer] = record
         return True
 
     def _own_chain(self, statement: FreshnessRecord) -> Chain | None:
@@ -150,7 +160,8 @@ class Freshness:
 
     def is_internal(self, statement: FreshnessRecord) -> bool:
         """Whether a statement counts only within this node's organisation."""
-        if statement.issuer in self._trust.freshness_issuers:
+        trust = self._trust
+        if statement.issuer in trust.freshness_issuers or trust.is_by_member_signer(statement):
             return self._is_lapsed(statement)
         return self._own_chain(statement) is not None
 
@@ -219,8 +230,20 @@ class Freshness:
         return any(revocation in listed for listed in self._lacking.values())
 
     def _counting(self) -> list[_Received]:
-        named = map(self._counting_of, map(Inception, self._trust.freshness_issuers))
-        return [heard for heard in named if heard is not None and not heard.is_lapsed]
+        signers = *map(Inception, self._trust.freshness_issuers), *self._member_signers()
+        newest = map(self._counting_of, signers)
+        return [heard for heard in newest if heard is not None and not heard.is_lapsed]
+
+    def _member_signers(self) -> list[Inception]:
+        """Those that were heard, and are still members. An expulsion takes effect at once."""
+        trust = self._trust
+        return [
+            issuer
+            for issuer, statement in self._member_statements.items()
+            if trust.is_by_member_signer(statement)
+            if (chain := trust.chain_of(RecordId(statement.issuer_record)))
+            if statement.at_ms <= chain.not_after_ms and not trust.is_revoked(chain)
+        ]
 
     def _counting_of(self, issuer: Inception) -> _Received | None:
         """The issuer's newest statement, or the previous one while revocations are missing."""
@@ -267,19 +290,34 @@ class Freshness:
 
     def silent_since(self, now: Now) -> MonotonicUs | None:
         """The earliest arrival time among the other issuers' latest statements that are recent."""
-        return min((heard.heard_at for heard in self._recent_of_others(now)), default=None)
+        members = (
+            heard
+            for issuer, heard in self._recent(now).items()
+            if issuer in self._member_statements
+        )
+        awaited = *self._recent_of_others(now), *members
+        return min((heard.heard_at for heard in awaited), default=None)
 
-    def _recent_of_others(self, now: Now) -> list[_Received]:
-        """Recent statements signed on other nodes. Internal ones count only if there is no other,
-        because the nodes of one organisation often share a time source."""
-        recent = {
+    def _recent(self, now: Now) -> dict[Inception, _Received]:
+        """Recent statements signed on other nodes."""
+        return {
             issuer: heard
             for issuer, heard in self._latest.items()
             if issuer not in self._own_issuers
             and now.monotonic_us - heard.heard_at <= self.config.age_us_max
         }
-        named = [recent[each] for each in recent if each in self._trust.freshness_issuers]
-        return named or list(recent.values())
+
+    def _recent_of_others(self, now: Now) -> list[_Received]:
+        """The recent statements that the local clock is compared with.
+
+        Internal ones count only if there is no other, because the nodes of one organisation often
+        share a time source. A member signer's never do: its slow clock would stop private writes.
+        """
+        recent = self._recent(now)
+        named = [recent[issuer] for issuer in recent if issuer in self._trust.freshness_issuers]
+        return named or [
+            recent[issuer] for issuer in recent if issuer not in self._member_statements
+        ]
 
     def last_index(self, issuer: Inception) -> int:
         """The highest statement index received from an issuer, or 0."""

@@ -220,6 +220,22 @@ def leaf_pem(der: bytes, key: SoftwareKey) -> bytes:
     return certificate_pem(der) + private
 
 
+def anonymous_pem(seed: bytes) -> bytes:
+    """A self-signed certificate and its key, for a listener whose clients verify nothing."""
+    from cryptography import x509
+
+    key = Ed25519Key(seed)
+    name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "hive")])
+    builder = (
+        _validity(x509.CertificateBuilder(), 0, 1_000)
+        .subject_name(name)
+        .issuer_name(name)
+        .public_key(_to_library(key.public))
+        .serial_number(1)
+    )
+    return leaf_pem(builder.sign(*_signing(key)).public_bytes(Encoding.DER), key)
+
+
 def certificate_pem(der: bytes) -> bytes:
     """A certificate as PEM."""
     from cryptography import x509

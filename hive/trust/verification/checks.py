@@ -304,16 +304,16 @@ def revokes_beyond(case: Case) -> str | None:
 
 
 def freshness_not_named(case: Case) -> str | None:
-    """A statement is by an issuer that the root names, or by one of this node's organisation."""
+    """A statement is by an issuer that the root names, a member signer or this organisation."""
     record, signer = case.record, case.signer
     if not isinstance(record, FreshnessRecord) or signer is None:
         return None
     if isinstance(signer.record, IssuerRecord) and signer.record.inception != record.issuer:
         return "the statement's issuer is not its signer"
     is_own = case.known.own_org is not None and links.org_of(signer) == case.known.own_org
-    if not is_own and record.issuer not in case.known.freshness_issuers:
-        return "the root does not list its issuer"
-    return None
+    if is_own or record.issuer in case.known.freshness_issuers:
+        return None
+    return None if case.known.is_by_member_signer(record) else "the root does not list its issuer"
 
 
 def signer_revoked(case: Case) -> str | None:

@@ -38,6 +38,7 @@ from hive.trust.records import (
     kind_of,
 )
 from hive.trust.revocation import ROTATED, RevocationIndex, Subject
+from hive.trust.roles import FRESHNESS_SIGNER, issuer_assertions
 from hive.trust.roots import RootHistory
 from hive.trust.seals.paged_seals import SealPage, SealPages
 from hive.trust.verdicts import (
@@ -221,6 +222,24 @@ class TrustState:
         root = self._roots.newest
         needed = root.record.freshness_threshold if root else 1
         return min(needed, len(self._appointed) or needed)
+
+    @property
+    def allows_member_signers(self) -> bool:
+        """False once a charter names the signers, and where several signers must agree: a member
+        could meet that threshold alone, by making more issuers."""
+        return not self._appointed and self.freshness_threshold == 1
+
+    def is_by_member_signer(self, statement: FreshnessRecord) -> bool:
+        """Whether a statement counts through its organisation's role, and not through the root."""
+        if statement.issuer in self.freshness_issuers or not self.allows_member_signers:
+            return False
+        return FRESHNESS_SIGNER in self.signer_assertions(statement)
+
+    def signer_assertions(self, statement: FreshnessRecord) -> list[str]:
+        """The assertions of a statement's issuer."""
+        signer = self._records.get(statement.issuer_record)
+        issuer = signer.record if signer else None
+        return issuer_assertions(issuer) if isinstance(issuer, IssuerRecord) else []
 
     def reign_ends_ms(self, root: RecordId) -> int:
         """The start time of the root's successor; 0 if the root was never in force."""

@@ -1,0 +1,47 @@
+"""Finds the federation's always-on servers in the organisations' records.
+
+The records are in every backup, so even a restored laptop behind NAT knows where to connect.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from hive.errors import ConfigError
+from hive.federation.file import current_orgs
+from hive.transport.addresses import Address, parse_seed
+from hive.trust.roles import server_address
+from hive.trust.verification.state import TrustState
+
+
+def server_in(assertions: Iterable[str]) -> Address | None:
+    """The address in a server's record or invite. Without a valid one, it is not a server's."""
+    address = server_address(assertions)
+    try:
+        return parse_seed(address) if address else None
+    except ConfigError:
+        return None
+
+
+class Servers:
+    """The servers of other organisations that are still members."""
+
+    def __init__(self, trust: TrustState) -> None:
+        self._trust = trust
+        self._version = -1
+        self._by_name: dict[str, Address] = {}
+
+    def by_name(self) -> dict[str, Address]:
+        trust = self._trust
+        if self._version != trust.version:
+            self._version = trust.version
+            self._by_name = {
+                org.record.name: address
+                for org in current_orgs(trust)
+                if (address := server_in(org.record.assertions))
+                if org.record.inception != trust.own_org and not trust.is_signer_revoked(org.id)
+            }
+        return self._by_name
+
+    def addresses(self) -> list[Address]:
+        return list(self.by_name().values())

@@ -1,0 +1,194 @@
+"""An always-on server joins a team whose laptops only dial out."""
+
+from functools import partial
+
+import pytest
+import trio
+
+from hive.errors import ConfigError, NotPermitted, TransportError
+from hive.node.hosts.deliveries import CONTACT_STEP_MS
+from hive.node.issuer.client import exchange
+from hive.node.issuer.messages import EnrolmentReply
+from hive.node.orgs.messages import TO_JOINER, JoinMessage
+from hive.node.orgs.server_joining import POLL
+from hive.trust.crypto.boxes import NONCE_BYTES
+from hive.trust.identity.invite import SECRET_BYTES, seal_message
+from simulations.nodes import operators
+from tests.hosts.team import Clone, come_to_rest
+
+pytestmark = pytest.mark.integration
+
+
+@pytest.fixture
+def with_founder(in_world):
+    return partial(in_world, names=("acme-1",), is_upgraded=False)
+
+
+async def add_server(inviter, name="hub"):
+    world = inviter.world
+    machine = world.add(f"{name}-1")
+    made = await inviter.call("project_invite", name=name, at=machine.listen)
+    await operators.accept_invite(world.machines["acme-1"], machine, made["invite"])
+    return Clone(world, machine.name)
+
+
+async def remote_team(world):
+    """Two people start in one office. The colleague adds a server, and both go home."""
+    ann = Clone(world, "acme-1")
+    await ann.call("upgrade")
+    first = await ann.store("From the start")
+    bob = await ann.add_colleague("bob")
+    hub = await add_server(bob)
+    await hub.gets("From the start")
+    for person in (ann, bob):
+        await world.stop(person.node)
+        await world.hide(person.node)
+    return ann, bob, hub, first
+
+
+def test_laptops_that_are_never_on_together_exchange_memories_and_forgets(with_founder):
+    @with_founder
+    async def _(world):
+        ann, bob, hub, first = await remote_team(world)
+        await world.jump(1)
+        await world.restart(bob.node)
+        await bob.store("From bob")
+        await hub.gets("From bob")
+        await world.stop(bob.node)
+        left_ms = world.now_ms
+        await world.jump(2)
+        await world.advance(12)
+        assert world.node(hub.node).network.is_fresh()
+
+        await world.restart(ann.node)
+        await ann.gets("From bob")
+        contact = (await ann.call("project_status"))["delivery"]["contacts"][0]
+        assert left_ms - CONTACT_STEP_MS < contact["last_contact_ms"] <= left_ms
+        await ann.call("forget", ids=[first])
+        await world.advance(5)
+        for holder in (ann, hub):
+            assert not await holder.has_on_disk("From the start")
+        assert not (await ann.call("forget_status", id=first))["certificate"]["is_complete"]
+        await come_to_rest(world)
+        assert not await bob.has_on_disk("From the start")
+        assert (await ann.call("forget_status", id=first))["certificate"]["is_complete"]
+
+
+@pytest.mark.release
+def test_renewals_reach_a_colleague_who_never_meets_the_founder(with_founder):
+    @with_founder
+    async def _(world):
+        ann, bob, hub, _ = await remote_team(world)
+        for turn, person in enumerate((ann, bob) * 4):
+            await world.jump(14)
+            await world.restart(person.node)
+            await world.advance(70)
+            await person.store(f"Turn {turn}")
+            await hub.gets(f"Turn {turn}")
+            await world.stop(person.node)
+
+
+def test_a_server_gets_only_the_projects_that_it_is_given(with_founder):
+    @with_founder
+    async def _(world):
+        ann, bob, hub, _ = await remote_team(world)
+        await world.settle(full_mesh_wait_s=0)
+        api = Clone(world, ann.node, "api")
+        await api.store("Second project")
+        await api.call("project_invite", name="bob")
+        await ann.call("project_unshare")
+        await ann.store("After the stop")
+        await world.advance(12)
+        await world.jump(4)
+        await world.advance(45)
+        assert "`hive mcp share hub`" in (await api.call("project_status"))["stall"]
+        assert not await hub.has_on_disk("Second project")
+
+        for _ in range(2):
+            made = await api.call("project_invite", name="hub", at=world.machines[hub.node].listen)
+            assert not made["invite"]
+        await bob.gets("Second project")
+        assert not await hub.has_on_disk("After the stop")
+        await ann.call("project_invite", name="hub")
+        await hub.gets("After the stop")
+
+
+def test_a_team_survives_lost_disks_and_replaces_its_server(with_founder):
+    @with_founder
+    async def _(world):
+        ann, bob, hub, first = await remote_team(world)
+        await world.settle(full_mesh_wait_s=0)
+        await hub.back_up()
+        await ann.back_up()
+        await ann.call("forget", ids=[first])
+        await world.settle(full_mesh_wait_s=0)
+        for lost in (hub, ann):
+            await world.stop(lost.node)
+            world.machines[lost.node].home.peers.unlink()
+            await lost.restore(lost_disk=True)
+            await bob.store(f"After the restore of {lost.org}")
+            await ann.gets(f"After the restore of {lost.org}")
+            assert "From the start" not in await lost.texts()
+
+        await ann.call("org_expel", name="hub", wait_s=1)
+        assert (await ann.call("project_status"))["servers"] == []
+        await world.advance(2)
+        await bob.store("After the expulsion")
+        await ann.store("For the new server")
+        second = await add_server(ann, "depot")
+        await second.gets("For the new server")
+        addresses = (await ann.call("project_invite", name="bob"))["addresses"]
+        await world.call(bob.node, "project_reconnect", org="acme", addresses=addresses)
+        await ann.gets("After the expulsion")
+        assert not await hub.has_on_disk("After the expulsion")
+
+
+def test_a_server_joins_although_the_inviter_is_killed_at_each_step(with_founder):
+    @with_founder
+    async def _(world):
+        async def kill():
+            await world.crash(ann.node)
+            await world.restart(ann.node)
+
+        ann = Clone(world, "acme-1")
+        await world.hide(ann.node)
+        await ann.store("From the start")
+        machine = world.add("hub-1")
+        invite = (await ann.call("project_invite", name="hub", at=machine.listen))["invite"]
+        await kill()
+        attempt = operators.org_join(machine, invite)
+        assert (await attempt.ask()).state == "pending"
+        await kill()
+        await ann.call("org_approve", name="hub", fingerprint=attempt.fingerprint)
+        await kill()
+        attempt = operators.org_join(machine, invite)
+        attempt.finish(await attempt.ask())
+        await kill()
+        await operators.first_start(machine)
+        await Clone(world, machine.name).gets("From the start")
+
+
+def test_a_waiting_server_ignores_strangers_and_hears_of_an_undo(with_founder):
+    @with_founder
+    async def _(world):
+        ann = Clone(world, "acme-1")
+        machine = world.add("hub-1")
+        for address in ("0.0.0.0", "http://hub", "hub:0", "h" * 50 + ".example"):
+            with pytest.raises(ConfigError):
+                await ann.call("project_invite", name="hub", at=address)
+        invite = (await ann.call("project_invite", name="hub", at=machine.listen))["invite"]
+        attempt = operators.org_join(machine, invite)
+        await world.stop(ann.node)
+        seal = partial(seal_message, bytes(SECRET_BYTES), body=b"", nonce=bytes(NONCE_BYTES))
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(attempt.ask)
+            await world.advance(1)
+            for message in (JoinMessage(seal(POLL)), EnrolmentReply(seal(TO_JOINER), b"")):
+                with pytest.raises(TransportError, match="closed"):
+                    await exchange(machine.listen, message.to_body())
+            await world.restart(ann.node)
+        await ann.call("project_unshare")
+        with pytest.raises(NotPermitted, match="rejected"):
+            await attempt.ask()
+        with pytest.raises(TransportError, match="did not connect"):
+            await attempt.ask()
