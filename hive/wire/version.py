@@ -71,5 +71,8 @@ RELAYED_REQUESTS: Final = 11
 MEMBER_FRESHNESS: Final = 11
 """The first version whose nodes count the freshness statements of member signers."""
 
+RANKED_TREES: Final = 11
+"""The first version whose nodes shape the broadcast trees by rank, and answer relay probes."""
+
 OWN: Final = Versions(4, 11)
 """The versions that this code speaks."""

@@ -30,7 +30,7 @@ class ViewConfig:
     replaced per shuffle. 0–4."""
     guest_max: int = 8
     """The number of *guests*: peers that use this node as an outlook or a successor. More are
-    declined. 2–32."""
+    declined. Each other region adds a few. 2–32."""
     successor_retry_us: int = 30 * SECOND_US
     """Upper bound of the backoff between requests to a successor (see `successors`). With 0 a view
     has no successors, which suits only a static overlay."""
@@ -104,6 +104,12 @@ class TreeConfig:
     """How long ids are batched into one digest. Higher values delay repair. 1–100 ms."""
     digest_ids_max: int = 4_096
     """Ids queued for one peer. Further ones are dropped and counted, and left to reconciliation."""
+    children_max: int = 10
+    """The peers that may graft this node in one tree. Lower values make the tree deeper. 6–32."""
+    repair_us: int = 5 * SECOND_US
+    """How long a repair edge is kept, whatever duplicates it causes."""
+    probe_interval_us: int = 5 * SECOND_US
+    """The pause between two probes of a relay, while deltas flow."""
     reply_interval_us: int = SECOND_US
     """Shortest time between two prunes for an edge that is already lazy."""
     cache_us: int = 30 * SECOND_US
@@ -117,7 +123,7 @@ class TreeConfig:
     are dropped and left to reconciliation.
     """
     tree_max: int = 1_024
-    """Namespaces with their own tree. The least recently used tree is evicted."""
+    """Trees, one for each first segment of a namespace. The oldest is evicted."""
     failure_max: int = 8
     """Consecutive unanswered grafts after which a neighbour is replaced. 2–64."""
     late_min: int = 8
@@ -183,7 +189,7 @@ class DisseminationConfig:
                 link_timeout_us=20 * SECOND_US,
             ),
             tree=TreeConfig(
-                graft_first_us=500 * MILLISECOND_US,
+                graft_first_us=300 * MILLISECOND_US,
                 graft_next_us=300 * MILLISECOND_US,
                 graft_far_us=800 * MILLISECOND_US,
                 link_burst_bytes=4 * MEBIBYTE,

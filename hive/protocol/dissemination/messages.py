@@ -19,6 +19,8 @@ from hive.wire.schema import Record, record
 ID_BYTES: Final = 16
 DIGEST_COUNT_MAX: Final = 1_024
 HOPS_MAX: Final = 255
+PROBE_HOPS: Final = 1
+ECHO_HOPS: Final = 2
 GATEWAY_BYTES: Final = 8
 NAMED_MAX: Final = 16
 WALK_HOPS_MAX: Final = 16
@@ -39,9 +41,11 @@ _Walk = Annotated[int, Integer(0, WALK_HOPS_MAX)]
 class Push(Record):
     """Delta envelopes pushed along a tree edge, in log order. Each must pass ingress.
 
-    `hops` includes this hop. `is_aside` marks an off-tree push from the author to an outlook.
+    `hops` includes this hop. `is_aside` marks an off-tree push, which only legacy peers send.
     `gateway` identifies the node that brought the deltas into this region, and is empty if they
     were written in it.
+
+    Without envelopes it is a probe (`PROBE_HOPS`) or its echo, and `gateway` is their nonce.
     """
 
     hops: Annotated[int, Integer(1, HOPS_MAX)]
@@ -72,7 +76,7 @@ class Graft(Record):
 @record("prune", 1, bytes_max=512)
 @dataclass(frozen=True, slots=True)
 class Prune(Record):
-    """Makes the edge lazy for a namespace, because the sender gets it sooner on another edge."""
+    """Undoes the sender's graft for a namespace, or else refuses the receiver's."""
 
     namespace: _Namespace
 

@@ -105,6 +105,12 @@ class Missing:
         if peer not in lack.asked:
             lack.announcers.setdefault(peer, hops)
 
+    def hurry(self, peer: PeerId, now_us: MonotonicUs) -> None:
+        """Ends the wait for the ids that a new parent announced, because it will not push them."""
+        for id, lack in self._lacks.items():
+            if peer in lack.announcers:
+                self.announced(id, lack.namespace, peer, lack.announcers[peer], now_us, 0)
+
     def _make_room(self, peer: PeerId) -> bool:
         """Evicts an id of the peer that announced the most, if it announced at least two more than
         `peer`. Returns whether there is room now.

@@ -15,6 +15,9 @@ Members = Mapping[PeerId, Place]
 
 ORGS_COUNTED_MAX = 3
 """An organisation's share of the slots is computed as if at most this many existed."""
+REGION_COUNT_MAX = 32
+"""The other regions to which a view keeps successors."""
+GUESTS_PER_REGION = 3
 
 
 @dataclass(slots=True)
@@ -27,7 +30,7 @@ class Seat:
 
 
 class Places:
-    """The slots of a view: active neighbours, *outlooks* and *successors* (digest-only links that
+    """The slots of a view: active neighbours, *outlooks* and *successors* (further links that
     this node chose), and *guests* (peers that chose this node for such a link).
 
     No organisation may exceed its share of the active slots. Other regions together get at most
@@ -41,6 +44,12 @@ class Places:
         self.outlooks: dict[PeerId, Seat] = {}
         self.successors: dict[PeerId, Seat] = {}
         self.guests: dict[PeerId, Seat] = {}
+        self.guest_max = config.guest_max
+
+    def count_regions(self, members: Members) -> None:
+        """Adds guest slots for the successor links that come from each other region."""
+        count = len({place.region for place in members.values()} - {self._region})
+        self.guest_max = self._config.guest_max + GUESTS_PER_REGION * min(count, REGION_COUNT_MAX)
 
     def groups(self) -> tuple[dict[PeerId, Seat], ...]:
         """The active, outlook, successor and guest slots."""
@@ -62,7 +71,7 @@ class Places:
 
     def admit_guest(self, peer: PeerId, now_us: MonotonicUs, *, is_linked: bool) -> Seat | None:
         """Returns the peer's slot, after giving it a guest slot if it has none and one is free."""
-        if self.find(peer) is None and len(self.guests) < self._config.guest_max:
+        if self.find(peer) is None and len(self.guests) < self.guest_max:
             self.guests[peer] = Seat(now_us, False, is_linked)
         return self.find(peer)
 

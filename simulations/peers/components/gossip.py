@@ -7,7 +7,7 @@ The rest is modelled: deaths are reported after `DETECTION_US`, pushes are store
 from __future__ import annotations
 
 import hashlib
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from hive.protocol.dissemination.config import DisseminationConfig
@@ -145,7 +145,7 @@ class GossipWorld(EngineHarness[GossipNode]):
         if layer is None:
             return
         there = self.nodes[other]
-        place = Place(there.place.org, there.place.region, layer)
+        place = replace(there.place, layer=layer)
         self._post(self._draws.below(200_000), number, number, KNOW, (there.peer, place))
 
     def layer(self, one: GossipNode, other: GossipNode) -> int | None:
@@ -237,10 +237,9 @@ class GossipWorld(EngineHarness[GossipNode]):
         elif kind == STORE:
             self._store(node, what, self.nodes[source].peer)
         elif kind == OPEN:
-            self._opened(node, what)
+            self._open(node, self.nodes[what])
         elif kind == CLOSE:
-            if node.links.pop(what, 0) is None:
-                self._feed(node, LinkClosed(self.nodes[what].peer))
+            self._close(node, self.nodes[what])
         elif kind == KNOW:
             self._feed(node, MemberKnown(*what))
         else:
@@ -261,24 +260,28 @@ class GossipWorld(EngineHarness[GossipNode]):
                 to = self._numbers[effect.peer]
                 if to not in node.links and self.nodes[to].is_up:
                     self._post(DIAL_US, node.number, node.number, OPEN, to)
-                    self._post(DIAL_US, to, node.number, OPEN, node.number)
             case LinkUnwanted():
                 to = self._numbers[effect.peer]
                 self._post(0, node.number, node.number, CLOSE, to)
-                self._post(DIAL_US, to, node.number, CLOSE, node.number)
             case Locate():
                 self._know(node.number, self._numbers[effect.peer])
             case Blamed():
                 self.blamed_count += 1
 
-    def _opened(self, node: GossipNode, other: int) -> None:
-        there = self.nodes[other]
-        layer = self.layer(node, there)
-        if other in node.links or not there.is_up or layer is None:
+    def _open(self, one: GossipNode, other: GossipNode) -> None:
+        """Both ends of a link change in one event, so that no link stays half open."""
+        layer = self.layer(one, other)
+        if other.number in one.links or not other.is_up or layer is None:
             return
-        node.links[other] = None
-        place = Place(there.place.org, there.place.region, layer)
-        self._feed(node, LinkOpened(there.peer, place))
+        for node, there in ((one, other), (other, one)):
+            node.links[there.number] = None
+            self._feed(node, LinkOpened(there.peer, replace(there.place, layer=layer)))
+
+    def _close(self, one: GossipNode, other: GossipNode) -> None:
+        for node, there in ((one, other), (other, one)):
+            if there.number in node.links:
+                del node.links[there.number]
+                self._feed(node, LinkClosed(there.peer))
 
     def _send(self, node: GossipNode, to: int, payload: bytes) -> None:
         if to not in node.links:
