@@ -13,6 +13,18 @@ from hive.wire.ids import PeerId
 
 LATE_WAITS = 4
 
+# Constants of the compiled kernel.
+PAST_THE_TREE = 255
+ASIDE = 8
+LAZY = 3
+SETTLED = 4
+IS_ASIDE = 2
+PAST_TREE = 6
+
+
+def took(c: object, i: int, k: int, d: int) -> None:
+    """Marked an edge of the kernel as settled. Its edges no longer have that state."""
+
 
 def shapes(id: bytes) -> bool:
     """True for one id in 32. The edges that such a *shaping* delta crosses become *settled*:

@@ -10,6 +10,8 @@ import numpy as np
 from hive.errors import ConfigError
 from hive.protocol.dissemination.messages import ID_BYTES, Graft, IHave, Prune, Push
 from hive.protocol.dissemination.plumtree import DIGEST_BURST_US, DIGEST_SPACING_US
+from hive.protocol.dissemination.ranked_trees import LIFE_FACTOR
+from hive.wire.randomness import Stream
 
 from ..engine.network import NetworkConfig
 from ..engine.randomness import Draws, entity_key
@@ -17,15 +19,15 @@ from ..engine.scheduler import digest_of
 from ..peers.components.gossip import INGRESS_US
 from ..peers.components.gossip_figures import IN_ZONE_US
 from ..peers.components.gossip_trace import NAMESPACE, envelope_of
-from ..peers.components.overlay import ORGS, OverlayConfig
+from ..peers.components.overlay import ORGS, OverlayConfig, peer_of
 from . import tree_tables as t
 from .compiled import compiled
 from .events import pop
 from .membership import signed_64
 from .missing import announced, deadline, grafted, ticked
 from .plumtree import pushed, stored
+from .ranked_trees import on_prune
 from .tree_frames import (
-    ASIDE,
     GRAFT,
     IHAVE,
     NODE_BITS,
@@ -101,7 +103,8 @@ def settings_of(config: OverlayConfig) -> list[int]:
         ORGS,
         tree.graft_far_us,
         DIGEST_SPACING_US,
-        DIGEST_BURST_US,
+        tree.repair_us,
+        tree.children_max,
         config.end_us,
     ]
 
@@ -158,6 +161,10 @@ class TreesTwin:
             key = entity_key(number)
             c.m[number, t.LATENCY] = signed_64(Draws(seed, "latency", key).state)
             c.m[number, t.LUCK] = signed_64(Draws(seed, "full outbox", key).state)
+            stream = Stream(seed, "trees", peer_of(number))
+            stream.below(config.tree.crossing_wait_us + 1)  # `PlumTree` draws this first
+            c.m[number, t.DIGEST_BURST] = DIGEST_BURST_US + stream.below(DIGEST_SPACING_US)
+        c.m[:, t.REPAIR_LIFE] = LIFE_FACTOR * config.tree.repair_us
         t.link_neighbours(c, np.array(list(config.neighbours(seed)), np.int64))
         t.link_outlooks(c, np.array(list(config.outlooks(seed)), np.int64))
         for delta, (at_us, author) in enumerate(config.written(seed)):
@@ -189,11 +196,11 @@ def _fresh(c: Tables, i: Any, count: Any) -> Any:
 
 
 @compiled
-def _brought(c: Tables, i: Any, k: Any, count: Any, is_aside: Any) -> None:
+def _brought(c: Tables, i: Any, k: Any, count: Any) -> None:
     """Handles a push: tells the tree who sent it, and then passes the new deltas to ingress."""
     for at in range(count):
         c.copies[c.lists[t.OF_EVENT, at]] += 1
-    pushed(c, i, k, count, is_aside)
+    pushed(c, i, k, count)
     _handled(c, i)
     fresh = _fresh(c, i, count)
     if fresh:
@@ -205,8 +212,8 @@ def _brought(c: Tables, i: Any, k: Any, count: Any, is_aside: Any) -> None:
 def _deliver(c: Tables, i: Any, what: Any, count: Any) -> None:
     """Handles one event at a node, like `TreesWorld._deliver`."""
     kind, k = kind_of(what), slot_of(what)
-    if kind in (PUSH, ASIDE):
-        _brought(c, i, k, count, kind == ASIDE)
+    if kind == PUSH:
+        _brought(c, i, k, count)
         return
     if kind == TICK:
         if c.m[i, t.TICK_AT] != c.g[t.G_NOW]:
@@ -218,7 +225,7 @@ def _deliver(c: Tables, i: Any, what: Any, count: Any) -> None:
     elif kind == GRAFT:
         grafted(c, i, k, count)
     elif kind == PRUNE:
-        c.links[i, k, t.LAZY], c.links[i, k, t.SETTLED] = 1, 0
+        on_prune(c, i, k)
     else:
         count = _fresh(c, i, count)
         if not count:

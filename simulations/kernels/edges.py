@@ -1,8 +1,7 @@
 """Sends payloads, digests and prunes along the edges of a node's broadcast tree.
 
-All nodes are in one region and subscribe to everything, so links differ in only two ways. A `LAZY`
-link carries digests of ids instead of payloads. An outlook is an extra link to another
-organisation, on which a node also pushes its own deltas *aside*, that is, outside the tree.
+All nodes are in one region and subscribe to everything. An eager link carries payloads, and a lazy
+one digests of ids.
 """
 
 from __future__ import annotations
@@ -11,34 +10,23 @@ from typing import Any, Final
 
 from . import tree_tables as t
 from .compiled import compiled
-from .tree_frames import ASIDE, IHAVE, PRUNE, PUSH, send
+from .tree_frames import IHAVE, PRUNE, PUSH, send
 
 Tables = t.Tables
 SECOND_US: Final = 1_000_000
-PAST_THE_TREE: Final = 255
-"""The hop count that a digest gives a delta that arrived outside the tree."""
+
+
+@compiled
+def is_eager(c: Tables, i: Any, k: Any) -> Any:
+    """Whether either end holds the edge."""
+    return c.links[i, k, t.HELD] > 0 or c.links[i, k, t.IS_CHILD] > 0
 
 
 @compiled
 def prune(c: Tables, i: Any, k: Any) -> None:
-    """Makes an edge lazy and sends a prune, unless one was sent recently."""
-    link, now = c.links[i, k], c.g[t.G_NOW]
-    last = link[t.PRUNED_AT]
-    if link[t.LAZY] and last and now < last + c.s[t.S_REPLY]:
-        return
-    link[t.LAZY], link[t.SETTLED], link[t.PRUNED_AT] = 1, 0, now
+    """Sends a prune."""
     c.g[t.G_PRUNES] += 1
     send(c, i, k, PRUNE, 0, 0)
-
-
-@compiled
-def took(c: Tables, i: Any, k: Any, d: Any) -> None:
-    """Marks the edge as settled if it carried a shaping delta, which every 32nd delta is.
-
-    Ordinary duplicates do not prune a settled edge; see `hive.protocol.dissemination.plumtree`.
-    """
-    if d % 32 == 0:
-        c.links[i, k, t.SETTLED] = 1
 
 
 @compiled
@@ -50,13 +38,8 @@ def is_kept(c: Tables, i: Any, d: Any) -> Any:
 
 @compiled
 def spread(c: Tables, i: Any, source: Any, first: Any, count: Any) -> None:
-    """Forwards `count` of the event's deltas to the neighbours that lack them.
-
-    Eager links get the payloads, and lazy links only the ids. A node also sends the payloads of its
-    own writes over its outlooks, the extra links to other organisations.
-    """
+    """Forwards `count` of the event's deltas to the neighbours that lack them."""
     ids, lacking = c.lists[t.OF_EVENT], c.lists[t.OF_MESSAGE]
-    is_aside = c.held[i, ids[first], t.IS_ASIDE]
     for k in range(c.m[i, t.LINK_COUNT]):
         lacks = 0
         for at in range(first, first + count):
@@ -65,12 +48,13 @@ def spread(c: Tables, i: Any, source: Any, first: Any, count: Any) -> None:
                 lacks += 1
         if not lacks or k == source:
             continue
-        if source < 0 and c.links[i, k, t.IS_OUTLOOK] and c.links[i, k, t.LAZY]:
-            carry(c, i, k, lacks, ASIDE)
-        elif is_aside or c.links[i, k, t.LAZY]:
-            announce(c, i, k, 0, lacks)
-        else:
+        if is_eager(c, i, k):
             carry(c, i, k, lacks, PUSH)
+        else:
+            announce(c, i, k, 0, lacks)
+    if not c.m[i, t.HAS_ANNOUNCED]:
+        c.m[i, t.HAS_ANNOUNCED] = 1
+        c.m[i, t.DIGESTS_AT] = c.g[t.G_NOW]
 
 
 @compiled
@@ -79,8 +63,6 @@ def carry(c: Tables, i: Any, k: Any, count: Any, kind: Any) -> None:
     together, sent = c.s[t.S_TOGETHER], 0
     for at in range(count):
         c.lists[t.MESSAGE_HOPS, at] = c.held[i, c.lists[t.OF_MESSAGE, at], t.HOPS]
-        if kind == PUSH:
-            took(c, i, k, c.lists[t.OF_MESSAGE, at])
     while sent < count:
         some = min(together, count - sent)
         if not _affords(c, i, k, some * c.s[t.S_PAYLOAD]):
@@ -112,13 +94,13 @@ def announce(c: Tables, i: Any, k: Any, first: Any, end: Any) -> None:
     for at in range(first, end):
         d = c.lists[t.OF_MESSAGE, at]
         entry, last, is_new = d << 4 | k, m[t.WAITING_COUNT], True
-        for each in range(last):
-            is_new = is_new and waiting[each] & 4_095 != entry
+        for position in range(last):
+            is_new = is_new and waiting[position] != entry
         if is_new:
-            hops = PAST_THE_TREE if c.held[i, d, t.IS_ASIDE] else c.held[i, d, t.HOPS] - 1
-            waiting[last] = hops << 12 | entry
+            waiting[last] = entry
             m[t.WAITING_COUNT] = last + 1
-    due = max(c.g[t.G_NOW] + c.s[t.S_GATHER], m[t.PACED_UNTIL] - c.s[t.S_DIGEST_BURST])
+    c.links[i, k, t.HAS_DIGEST] = 1
+    due = max(c.g[t.G_NOW] + c.s[t.S_GATHER], m[t.PACED_UNTIL] - m[t.DIGEST_BURST])
     if not m[t.DIGESTS_AT] or due < m[t.DIGESTS_AT]:
         m[t.DIGESTS_AT] = due
 
@@ -130,9 +112,23 @@ def flush(c: Tables, i: Any, k: Any) -> None:
     for at in range(c.m[i, t.WAITING_COUNT]):
         entry = c.waiting[i, at]
         if entry & 15 == k:
-            c.lists[t.OF_MESSAGE, count] = entry >> 4 & 255
-            c.lists[t.MESSAGE_HOPS, count] = entry >> 12
+            c.lists[t.OF_MESSAGE, count] = entry >> 4
+            c.lists[t.MESSAGE_HOPS, count] = c.held[i, entry >> 4, t.CAME_HOPS]
             count += 1
+    c.links[i, k, t.HAS_DIGEST] = 0
+    for at in range(count):
+        unqueue(c, i, k, c.lists[t.OF_MESSAGE, at])
     if count:
         c.g[t.G_ANNOUNCED] += count
         send(c, i, k, IHAVE, 0, count)
+
+
+@compiled
+def unqueue(c: Tables, i: Any, k: Any, d: Any) -> None:
+    """Removes a delta from the link's next digest."""
+    kept = 0
+    for at in range(c.m[i, t.WAITING_COUNT]):
+        if c.waiting[i, at] != d << 4 | k:
+            c.waiting[i, kept] = c.waiting[i, at]
+            kept += 1
+    c.m[i, t.WAITING_COUNT] = kept

@@ -1,6 +1,6 @@
 """Tracks deltas that were announced but not received, and requests them with grafts.
 
-Mirrors `hive.protocol.dissemination.missing`, and the handling of edges in `plumtree`.
+Mirrors `hive.protocol.dissemination.missing`, and the handling of grafts in `plumtree`.
 """
 
 from __future__ import annotations
@@ -11,7 +11,8 @@ import numpy as np
 
 from . import tree_tables as t
 from .compiled import Overflow, compiled
-from .edges import PAST_THE_TREE, carry, flush, is_kept
+from .edges import carry, flush, is_eager, is_kept, unqueue
+from .ranked_trees import ask_sooner, attach, hold, on_graft
 from .tree_frames import GRAFT, PUSH, send
 
 Tables = t.Tables
@@ -35,36 +36,43 @@ def ticked(c: Tables, i: Any) -> None:
     m = c.m[i]
     if m[t.DIGESTS_AT] and c.g[t.G_NOW] >= m[t.DIGESTS_AT]:
         m[t.DIGESTS_AT] = 0
-        m[t.PACED_UNTIL] = max(m[t.PACED_UNTIL], c.g[t.G_NOW]) + c.s[t.S_DIGEST_SPACING]
+        now = c.g[t.G_NOW]
+        paced_from = min(max(m[t.PACED_UNTIL], now), now + m[t.DIGEST_BURST])
         for k in range(m[t.LINK_COUNT]):
-            flush(c, i, k)
-        m[t.WAITING_COUNT] = 0
+            if c.links[i, k, t.HAS_DIGEST]:
+                m[t.PACED_UNTIL] = paced_from + c.s[t.S_DIGEST_SPACING]
+                flush(c, i, k)
     _graft_due(c, i)
 
 
 @compiled
 def announced(c: Tables, i: Any, k: Any, count: Any) -> None:
     """Handles a digest: schedules a graft for each announced delta that the node lacks."""
-    ids, hops = c.lists[t.OF_EVENT], c.lists[t.EVENT_HOPS]
+    ids = c.lists[t.OF_EVENT]
+    is_lacking = False
+    for at in range(count):
+        unqueue(c, i, k, ids[at])
+        is_lacking = is_lacking or c.held[i, ids[at], t.HOPS] == 0
+    if not is_lacking:
+        return
+    attach(c, i)
     wait = max(c.m[i, t.PATIENCE], c.s[t.S_GRAFT_FIRST])
+    if c.g[t.G_NOW] < c.links[i, k, t.GRAFTING_UNTIL] and is_eager(c, i, k):
+        wait = 0
     for at in range(count):
         if not c.held[i, ids[at], t.HOPS]:
-            _miss(c, i, k, ids[at], hops[at], c.g[t.G_NOW] + wait)
+            _miss(c, i, k, ids[at], c.g[t.G_NOW] + wait)
 
 
 @compiled
-def _miss(c: Tables, i: Any, k: Any, d: Any, hops: Any, due_at: Any) -> None:
+def _miss(c: Tables, i: Any, k: Any, d: Any, due_at: Any) -> None:
     """Records an announcer of a missing delta. The earliest graft deadline applies."""
     held, runs = c.held[i, d], c.runs[i, d]
     if not c.due[i, d]:
         c.due[i, d], held[t.ANNOUNCED_AT] = due_at, c.g[t.G_NOW]
-        held[t.PAST_TREE] = runs[t.ANNOUNCERS] = runs[t.ASKED] = 0
+        runs[t.ANNOUNCERS] = runs[t.ASKED] = 0
         c.m[i, t.LACK_COUNT] += 1
-    if hops == PAST_THE_TREE and not t.holds(runs[t.ANNOUNCERS], k):
-        held[t.PAST_TREE] |= 1 << k
-    if not runs[t.ASKED] and due_at < c.due[i, d]:
-        c.due[i, d] = due_at
-        runs[t.ANNOUNCERS] = t.without(runs[t.ANNOUNCERS], k) << 4 | (k + 1)
+    ask_sooner(c, i, k, d, due_at)
     if not t.holds(runs[t.ASKED], k):
         runs[t.ANNOUNCERS] = t.appended(runs[t.ANNOUNCERS], k)
 
@@ -142,7 +150,7 @@ def _graft_due(c: Tables, i: Any) -> None:
             if slots[at] == k:
                 c.lists[t.OF_MESSAGE, together], slots[at] = asks[at], -1
                 together += 1
-        c.links[i, k, t.LAZY] = 0
+        hold(c, i, k)
         c.g[t.G_GRAFTS] += together
         send(c, i, k, GRAFT, 0, together)
 
@@ -151,7 +159,10 @@ def _graft_due(c: Tables, i: Any) -> None:
 def grafted(c: Tables, i: Any, k: Any, count: Any) -> None:
     """Handles a graft: makes the edge eager and sends the payloads, grouped by hop count."""
     ids, wanted = c.lists[t.OF_EVENT], c.lists[t.OF_MESSAGE]
-    c.links[i, k, t.LAZY] = c.m[i, t.PACED_UNTIL] = 0
+    if not is_eager(c, i, k):
+        flush(c, i, k)
+    on_graft(c, i, k)
+    c.m[i, t.PACED_UNTIL] = 0
     c.m[i, t.STORED_AT] = c.g[t.G_NOW]
     for first in range(count):
         hops, together = np.int64(0), 0

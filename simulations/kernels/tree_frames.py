@@ -21,11 +21,8 @@ MILLION: Final = 1_000_000
 POSTED_BITS: Final = 23
 NODE_BITS: Final = 20
 
-PUSH, IHAVE, GRAFT, PRUNE, TICK, STORE, WRITE, ASIDE = range(1, 9)
-"""Event kinds, numbered as in `gossip_trace`.
-
-The trace records `WRITE` as `STORE`, and `ASIDE` (a push outside the tree) as `PUSH`.
-"""
+PUSH, IHAVE, GRAFT, PRUNE, TICK, STORE, WRITE = range(1, 8)
+"""Event kinds, numbered as in `gossip_trace`. The trace records `WRITE` as `STORE`."""
 
 
 @compiled
@@ -89,7 +86,7 @@ def opened(c: Tables, what: Any) -> Any:
 def send(c: Tables, i: Any, k: Any, kind: Any, first: Any, count: Any) -> None:
     """Sends some deltas of the outgoing message to a neighbour, unless the frame is dropped."""
     m, s, link = c.m[i], c.s, c.links[i, k]
-    m[t.BYTES] += c.sizes[PUSH if kind == ASIDE else kind, count]
+    m[t.BYTES] += c.sizes[kind, count]
     if s[t.S_LOSS]:
         state = next_state(np.uint64(m[t.LUCK]))
         m[t.LUCK] = np.int64(state)
@@ -119,9 +116,9 @@ def mark_of(c: Tables, i: Any, what: Any, count: Any) -> Any:
     if kind in (STORE, WRITE):
         folded = fold(fold(folded, STORE), _source_of(c, i, slot_of(what)))
         folded = fold(folded, hops[0])
-    elif kind in (PUSH, ASIDE):
+    elif kind == PUSH:
         folded, fields = fold(fold(folded, c.sizes[PUSH, count]), PUSH), 5 + count
-        folded = fold(fold(folded, hops[0]), kind == ASIDE)
+        folded = fold(fold(folded, hops[0]), 0)  # not off the tree
         folded = fold(folded, 0)  # no gateway
     else:
         folded, fields = fold(fold(folded, c.sizes[kind, count]), kind), 2 + count

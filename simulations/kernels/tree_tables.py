@@ -29,8 +29,8 @@ EVENTS_MIN: Final = 1 << 14
 (
     S_DELTAS, S_GATHER, S_GRAFT_FIRST, S_GRAFT_NEXT, S_GRAFT_LONGEST, S_REPLY,
     S_CACHE, S_FAILURES, S_BURST, S_REFILL, S_PAYLOAD, S_TOGETHER, S_ONE_WAY, S_SPREAD, S_LOSS,
-    S_INGRESS, S_ORGS, S_GRAFT_FAR, S_DIGEST_SPACING, S_DIGEST_BURST, S_END,
-) = range(21)  # fmt: skip
+    S_INGRESS, S_ORGS, S_GRAFT_FAR, S_DIGEST_SPACING, S_REPAIR, S_CHILDREN, S_END,
+) = range(22)  # fmt: skip
 
 # Indexes of the cell's counters. The first three have the same positions as in `layout`.
 (
@@ -42,23 +42,25 @@ COUNTER_COUNT: Final = 10
 # Columns of `m`: a node.
 (
     TRACE, POSTED, LATENCY, LUCK, BYTES, LINK_COUNT, TICK_AT, DIGESTS_AT, STORED_AT,
-    PATIENCE, LACK_COUNT, WAITING_COUNT, PACED_UNTIL,
-) = range(13)  # fmt: skip
-NODE_COLUMNS: Final = 13
+    PATIENCE, LACK_COUNT, WAITING_COUNT, PACED_UNTIL, DIGEST_BURST, PARENT, HOLD_COUNT,
+    REPAIR_LIFE, HAS_ANNOUNCED,
+) = range(18)  # fmt: skip
+NODE_COLUMNS: Final = 18
 # `STORED_AT` is when the node last trimmed its payload cache: at its last store or graft.
 
 # Columns of `links`: the neighbour, this node's slot at the neighbour, and the edge's state.
 (
-    PEER, BACK, IS_OUTLOOK, LAZY, SETTLED, PRUNED_AT, SPENT, REFILLED_AT, UNANSWERED, LAST_AT,
-) = range(10)  # fmt: skip
-LINK_COLUMNS: Final = 10
+    PEER, BACK, IS_OUTLOOK, HELD, IS_CHILD, PRUNED_AT, SPENT, REFILLED_AT, UNANSWERED, LAST_AT,
+    NEEDED_AT, GRAFTING_UNTIL, REFUSED_AT, HAS_DIGEST,
+) = range(14)  # fmt: skip
+LINK_COLUMNS: Final = 14
+# `HELD` numbers the edges that the node holds, in the order of their grafts.
 
 # Columns of `held`, which says how a delta reached a node. `HOPS` is its hop count and `SOURCE` the
-# link that delivered it; both are stored plus one. `IS_ASIDE` is set if it arrived outside the
-# broadcast tree. `KEPT_AT` is when it was stored, and `CAME_HOPS` its hop count at that time.
-# `PAST_TREE` is a bit mask of the links whose peers announced that they got it outside the tree.
-HOPS, SOURCE, IS_ASIDE, KEPT_AT, CAME_HOPS, ANNOUNCED_AT, PAST_TREE = range(7)
-DELTA_COLUMNS: Final = 7
+# link that delivered it; both are stored plus one. `KEPT_AT` is when it was stored, and `CAME_HOPS`
+# the hop count itself.
+HOPS, SOURCE, KEPT_AT, CAME_HOPS, ANNOUNCED_AT = range(5)
+DELTA_COLUMNS: Final = 5
 
 # Columns of `runs`: the slots known to have a delta, that announced it, and that were asked.
 WAYS, ANNOUNCERS, ASKED = range(3)
@@ -83,7 +85,7 @@ class Tables(NamedTuple):
     due: Array
     """The time of the next graft, by node and delta; 0 if the delta is not missing."""
     waiting: Array
-    """Each node's queued announcements, packed as hops, delta and slot."""
+    """Each node's queued announcements, packed as delta and slot."""
     copies: Array
     """The number of payloads received, by delta."""
     heap: Array
@@ -201,11 +203,10 @@ def _takes(c: Tables, one: Any, other: Any) -> Any:
 
 @compiled
 def link_outlooks(c: Tables, pairs: Array) -> None:
-    """Opens the outlooks, the extra links to other organisations. They start lazy at both ends."""
+    """Opens the outlooks, the extra links to other organisations."""
     for at in range(pairs.shape[0]):
         one, other = pairs[at, 0], pairs[at, 1]
         if _takes(c, one, other):
-            here, there = c.m[one, LINK_COUNT], c.m[other, LINK_COUNT]
+            here = c.m[one, LINK_COUNT]
             _link(c, one, other)
             c.links[one, here, IS_OUTLOOK] = 1
-            c.links[one, here, LAZY] = c.links[other, there, LAZY] = 1

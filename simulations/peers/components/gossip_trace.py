@@ -1,8 +1,8 @@
 """The reference run that the compiled dissemination kernel must reproduce.
 
 Deltas spread over a stable `overlay`, with streams and ingress modelled as in `gossip`. The trace
-covers each frame's size and fields and every delivery. Shuffles, churn, regions, namespaces and
-reconciliation are left out, and dropping a neighbour ends the run.
+covers each frame's size and fields and every delivery. Shuffles, churn, regions, namespaces, relay
+probes and reconciliation are left out, and dropping a neighbour ends the run.
 """
 
 from __future__ import annotations

@@ -1,14 +1,13 @@
 """Builds a stable dissemination overlay and its workload.
 
-Neighbours are drawn at random, then the shipped machines complete their views. Shuffles are
-scheduled after the end of the run.
+Neighbours are drawn at random, then the shipped machines complete their views. Shuffles and relay
+probes are scheduled after the end of the run.
 """
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from hive.errors import ConfigError
@@ -21,7 +20,7 @@ from hive.protocol.messages import DELTA_COUNT_MAX
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, WallUs
 from hive.wire.ids import PeerId
 
-from ...engine.randomness import Draws, entity_key
+from ...engine.randomness import Draws
 from .gossip import PAYLOAD_BYTES
 
 SECONDS_MAX: Final = 1_800
@@ -111,11 +110,12 @@ class OverlayConfig:
     def neighbours(self, seed: bytes) -> Iterator[tuple[int, int]]:
         """Yields the pairs of neighbours.
 
-        They come from random cycles through all nodes, plus a random matching if `neighbour_count`
-        is odd. A pair may repeat, and then counts once.
+        They come from the cycle of successors and from random cycles, plus a random matching if
+        `neighbour_count` is odd. A pair may repeat, and then counts once.
         """
         draws, order = Draws(seed, "neighbours"), list(range(self.peer_count))
-        for _ in range(self.neighbour_count // 2):
+        yield from zip(order, order[1:] + order[:1], strict=True)
+        for _ in range(self.neighbour_count // 2 - 1):
             yield from _ring(order, draws)
         if self.neighbour_count % 2:
             pairs = list(_ring(order, draws))
@@ -141,7 +141,7 @@ class OverlayConfig:
             fill_rest_us=NEVER_US,
             successor_retry_us=0,
         )
-        return DisseminationConfig(cell=cell, tree=self.tree)
+        return DisseminationConfig(cell=cell, tree=replace(self.tree, probe_interval_us=NEVER_US))
 
 
 def _ring(order: list[int], draws: Draws) -> Iterator[tuple[int, int]]:
@@ -172,7 +172,7 @@ def build_overlay(config: OverlayConfig, seed: bytes) -> Overlay:
     linked: list[dict[int, None]] = [{} for _ in range(count)]
     for one, other in config.neighbours(seed):
         linked[one][other] = linked[other][one] = None
-    peers = [PeerId(hashlib.sha256(seed + entity_key(n)).digest()[:20]) for n in range(count)]
+    peers = list(map(peer_of, range(count)))
     made = Overlay(peers, [_machine(config, peers, n, linked[n], seed) for n in range(count)])
     _link_outlooks(made, _choose_outlooks(config, linked, seed))
     for age_us in AGES_US[1:]:
@@ -180,6 +180,11 @@ def build_overlay(config: OverlayConfig, seed: bytes) -> Overlay:
             said = machine.handle(Ticked(), clock(age_us - AGES_US[-1]))
             assert not said, "views at rest say nothing"
     return made
+
+
+def peer_of(number: int) -> PeerId:
+    """A node's id. Its rank rises with its number."""
+    return PeerId((number + 1).to_bytes(len(STRANGER), "big"))
 
 
 def place_of(number: int) -> Place:

@@ -14,7 +14,7 @@ from ...peers.components.gossip_figures import HOPS_GOALS, REDUNDANCY_GOALS
 from ...peers.components.gossip_trace import TreesWorld
 from ...peers.components.overlay import OverlayConfig
 
-LEAVES_OUT: Final = "shuffles, churn, several regions or namespaces, reconciliation"
+LEAVES_OUT: Final = "shuffles, churn, several regions or namespaces, relay probes, reconciliation"
 _EVERY_MS: Final = OverlayConfig().interval_us // 1_000
 """The default interval between writes. A result row omits the setting if it has this value."""
 _SMALLEST: Final = OverlayConfig(peer_count=10, warm_count=0, delta_count=1)

@@ -42,6 +42,8 @@ RASH = TreeConfig(
     link_burst_bytes=5_000,
     link_refill_bytes_per_s=20_000,
     failure_max=64,
+    children_max=3,
+    repair_us=10 * MILLISECOND_US,
 )
 SMALL = OverlayConfig(
     peer_count=24,
@@ -133,16 +135,16 @@ KERNELS = "simulations/kernels"
 MACHINES = "hive/protocol/dissemination"
 CHANGES = (
     Change(f"{KERNELS}/plumtree.py", "if 2 * late_us > patience:", "if late_us > patience:"),
-    Change(f"{KERNELS}/edges.py", "elif is_aside or c.links", "elif c.links"),
-    Change(f"{KERNELS}/edges.py", "link[t.LAZY] and last and", "last and"),
-    Change(f"{KERNELS}/edges.py", "t.IS_OUTLOOK] and c.links[i, k, t.LAZY]", "t.IS_OUTLOOK]"),
-    Change(f"{KERNELS}/plumtree.py", "if d % 32 and c.links", "if c.links"),
-    Change(f"{KERNELS}/plumtree.py", "t.SETTLED] and not is_late", "t.SETTLED]"),
-    Change(f"{KERNELS}/plumtree.py", "held[t.PAST_TREE] >> announcer & 1", "False"),
-    Change(f"{KERNELS}/missing.py", "t.without(runs[t.ANNOUNCERS], k) << 4 | (k + 1)", "k + 1"),
-    Change(f"{MACHINES}/missing.py", "late_us > self.patience_us", "late_us >= self.patience_us"),
-    Change(f"{MACHINES}/edges.py", "self.is_settled and is_eager", "self.is_settled"),
-    Change(f"{MACHINES}/plumtree.py", "if hops < HOPS_MAX:", "if hops <= HOPS_MAX:"),
+    Change(f"{KERNELS}/edges.py", "if not c.m[i, t.HAS_ANNOUNCED]:", "if False:"),
+    Change(f"{KERNELS}/missing.py", "unqueue(c, i, k, ids[at])", "pass"),
+    Change(f"{KERNELS}/missing.py", "wait = 0", "pass"),
+    Change(f"{KERNELS}/ranked_trees.py", "count > c.s[t.S_CHILDREN]", "False"),
+    Change(f"{KERNELS}/ranked_trees.py", "-link[t.REFUSED_AT],", "0,"),
+    Change(f"{KERNELS}/ranked_trees.py", "elif first >= 0 and", "elif False and"),
+    Change(f"{KERNELS}/ranked_trees.py", "t.without(runs[t.ANNOUNCERS], k) << 4 | ", ""),
+    Change(f"{MACHINES}/missing.py", "2 * late_us > self.patience_us", "False"),
+    Change(f"{MACHINES}/ranked_trees.py", "LIFE_FACTOR * tree.", "tree."),
+    Change(f"{MACHINES}/plumtree.py", "if hops < HOPS_MAX:", "if False:"),
 )
 PROGRAM = f"""
 from hive.protocol.dissemination.config import TreeConfig
@@ -206,14 +208,6 @@ def test_a_delta_from_too_far_ends_the_run_of_trees() -> None:
     c = half()
     c.arena[:, 1] = tables.HOPS_MAX + 1
     with pytest.raises(Overflow, match="hop count"):
-        run_trees(c, SECOND_US)
-
-
-@pytest.mark.release
-def test_a_delta_that_comes_both_ways_at_once_ends_the_run_of_trees() -> None:
-    c = half()
-    c.runs[:, 0, tables.WAYS] = c.held[:, 0, tables.IS_ASIDE] = 1
-    with pytest.raises(Overflow, match="at the same time"):
         run_trees(c, SECOND_US)
 
 
