@@ -16,6 +16,7 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US
 from .runs.statistics import number, percentile
 
 INTERVAL_COUNT_MAX: Final = 60
+KINDS_SHOWN: Final = 6
 NODE_DOWN: Final = "node_down"
 """The reason for a write whose node was not running, or stopped before it answered."""
 
@@ -64,6 +65,10 @@ class Measurements:
     """By node name, what it sent during `duration_us`. The signatures cover the same time."""
     signatures_made_per_node: Mapping[str, int] | None = None
     signatures_verified_per_node: Mapping[str, int] | None = None
+    bytes_by_kind: Mapping[str, int] | None = None
+    """What all nodes together sent, by kind of frame or datagram."""
+    copies_per_delivery: float | None = None
+    """How often a node that stored a write received it, on average."""
 
     def to_plain(self) -> dict[str, Any]:
         """The summary for JSON."""
@@ -78,6 +83,12 @@ class Measurements:
         for key in _PER_NODE:
             if self.duration_us and (counts := getattr(self, key)):
                 data[key] = _rates(counts, data["duration_s"])
+        if self.duration_us and self.bytes_by_kind and self.bytes_per_node:
+            node_seconds = len(self.bytes_per_node) * data["duration_s"]
+            kinds = Counter(self.bytes_by_kind).most_common()
+            data["bytes_by_kind_per_s"] = {kind: size / node_seconds for kind, size in kinds}
+        if self.copies_per_delivery is not None:
+            data["copies_per_delivery"] = self.copies_per_delivery
         return data | {"timeline": self._timeline()}
 
     def _timeline(self) -> dict[str, Any]:
@@ -160,3 +171,8 @@ def text_rows(data: Mapping[str, Any]) -> Iterable[tuple[str, str]]:
         if rates := data.get(key):
             busiest = f"busiest: {rates['busiest']} with {number(rates['max_per_s'])}/s"
             yield label, f"{number(rates['mean_per_s'])}/s per node; {busiest}"
+    if kinds := data.get("bytes_by_kind_per_s"):
+        largest = Counter(kinds).most_common(KINDS_SHOWN)
+        yield "bytes by kind", ", ".join(f"{kind} {number(rate)}/s" for kind, rate in largest)
+    if "copies_per_delivery" in data:
+        yield "copies per delivery", f"{data['copies_per_delivery']:.2f}"

@@ -54,6 +54,10 @@ class WriteTracker:
     def has_reached(self, id: bytes, node: int) -> bool:
         return node in self._arrivals_us[id]
 
+    def delivery_count(self, write: TrackedWrite) -> int:
+        """How many other nodes have stored the write."""
+        return sum(node != write.node for node in self._arrivals_us[write.last_id])
+
     def was_stored_before(self, id: bytes, at_us: int) -> bool:
         return any(stored_us <= at_us for stored_us in self._arrivals_us[id].values())
 

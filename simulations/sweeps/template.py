@@ -90,6 +90,8 @@ COMMENTS: Final[dict[str, str]] = {
     "users.authors": "If above 0, at most this many nodes write, in turn.",
     "users.shared_percent": "The share of writes that go to all organisations. The others are "
     "private.",
+    "users.new_agent_percent": "The share of writes that are the first of a new agent.",
+    "users.shared_namespaces": "The shared writes take this many namespaces in turn.",
     "users.batch_count_max": "Most memories in one write.",
     "users.forgets": "Commands that forget one of the agent's own memories.",
     "users.recalls": "Local recalls.",

@@ -71,7 +71,13 @@ from ..peers.world.livelock import StormError
 from ..peers.world.meter import Meter
 from ..peers.world.nodes import Identity
 from ..peers.world.simulation import PeerFactory, World
-from ..peers.world.workload import Remember, Revoke, UserAction, draw_user_actions
+from ..peers.world.workload import (
+    Remember,
+    RememberAsNewAgent,
+    Revoke,
+    UserAction,
+    draw_user_actions,
+)
 from ..peers.years.workload import YearsWorkload
 from .agents import AgentWorkload, region_loss
 from .capacity import require_room
@@ -569,6 +575,8 @@ class Trial:
                 if isinstance(deed, Remember):
                     self.meter.missed_write(node)
                 return
+            if isinstance(deed, RememberAsNewAgent):
+                self.promises.truth.learn_agent(deed.agent(self.world, node), node)
             try:
                 deed.do(self.world, node)
             except StoreError:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from hive.memory.deltas.delta import Delta
-from hive.trust.envelope import parse_untrusted
+from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.records import AgentRecord, NodeRecord, RevocationRecord
 from hive.wire.ids import DeltaId, Digest, Inception
 
@@ -46,8 +46,12 @@ class GroundTruth:
         self.nodes[node.identity.record.id] = node.identity.record.record
         self.orgs[node.identity.record.id] = node.identity.org  # the author of its read logs
         for agent in node.identity.agents:
-            self.agents[agent.id] = agent.record
-            self.orgs[agent.id] = node.identity.org
+            self.learn_agent(agent, node)
+
+    def learn_agent(self, agent: Signed[AgentRecord], node: Node) -> None:
+        """Registers an agent of the node's organisation as genuine."""
+        self.agents[agent.id] = agent.record
+        self.orgs[agent.id] = node.identity.org
 
     def kept(self, node: Node, delta: Delta) -> None:
         """Records that an honest node has stored a delta."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
@@ -10,11 +11,13 @@ from hive.protocol import events as ev
 from hive.protocol.commands import Answer, Author, Authored, Command, Declined
 from hive.protocol.peer import Peer
 from hive.protocol.ports import Write
+from hive.wire.ids import PeerId
 
 from ...engine.measurements import NODE_DOWN, FaultSpan, Measurements
 from ...engine.write_tracker import TrackedWrite, WriteTracker
 from .nodes import Node
 from .simulation import World
+from .traffic import OTHER, delta_ids_in
 
 
 class _Totals(NamedTuple):
@@ -24,6 +27,7 @@ class _Totals(NamedTuple):
     sent_bytes: list[int]
     signed: list[int]
     verified: list[int]
+    bytes_by_kind: Counter[str]
 
 
 class Meter:
@@ -37,6 +41,8 @@ class Meter:
         """By node number and request."""
         self._first: _Totals | None = None
         self._last: _Totals | None = None
+        self._copies: Counter[bytes] = Counter()
+        world.listeners.append(self)
         world.watchers.append(self)
         world.on_start.append(self._started)
         world.on_ask.append(self._asked)
@@ -68,15 +74,26 @@ class Meter:
             bytes_per_node=self._by_name(first.sent_bytes, last.sent_bytes),
             signatures_made_per_node=self._by_name(first.signed, last.signed),
             signatures_verified_per_node=self._by_name(first.verified, last.verified),
+            bytes_by_kind=last.bytes_by_kind - first.bytes_by_kind,
+            copies_per_delivery=self._copies_per_delivery(),
         )
+
+    def _copies_per_delivery(self) -> float | None:
+        writes = self.tracker.writes
+        delivery_count = sum(map(self.tracker.delivery_count, writes))
+        copy_count = sum(self._copies[write.last_id] for write in writes)
+        return copy_count / delivery_count if delivery_count else None
 
     def _totals(self) -> _Totals:
         world = self._world
+        by_kind = world.bytes_by_kind.copy()
+        by_kind[OTHER] += sum(world.network.sent_bytes.values()) - by_kind.total()
         return _Totals(
             world.now_us,
             [world.network.sent_bytes[node.number] for node in world.nodes],
             [node.signed_count for node in world.nodes],
             [node.verified_count for node in world.nodes],
+            by_kind,
         )
 
     def _by_name(self, first: list[int], last: list[int]) -> dict[str, int]:
@@ -105,6 +122,11 @@ class Meter:
             write = TrackedWrite(self._world.now_us, node.number, command.agent, command.namespace)
             self.tracker.writes.append(write)
             self._unanswered.setdefault(node.number, {})[request] = write
+
+    def delivered(self, node: Node, sender: PeerId, payload: bytes) -> None:
+        """See `Listener`."""
+        if self._first and (ids := delta_ids_in(payload)):
+            self._copies.update(ids)
 
     def answered(self, node: Node, request: int, answer: Answer) -> None:
         """See `Watcher`."""

@@ -9,6 +9,7 @@ A watcher sees durable writes, replies, reports and exceptions. A node that rais
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
@@ -40,6 +41,7 @@ from .livelock import StormDetector
 from .nodes import Custody, Identity, Machine, Node
 from .recall import answer_recall
 from .signatures import InlineChecks, SignatureCache
+from .traffic import kind_of
 
 VERIFY_US: Final = 60
 SIGN_US: Final = 25
@@ -115,6 +117,7 @@ class World:
         self.inline_checks = InlineChecks()
         self.watchers: list[Watcher] = []
         self.listeners: list[Listener] = []
+        self.bytes_by_kind: Counter[str] = Counter()
         self.wraps: dict[int, Wrap] = {}
         self.on_start: list[Callable[[Peer, Node], None]] = []
         """Called with each new peer before it recovers."""
@@ -423,9 +426,16 @@ class World:
                     watcher.answered(node, effect.request, effect.answer)
             case ev.IssuersChanged():
                 pass
-            case _ if not self.links.perform(node, effect):
+            case _ if not self._perform_on_links(node, effect):
                 for watcher in self.watchers:
                     watcher.told(node, effect)
+
+    def _perform_on_links(self, node: Node, effect: ev.Effect) -> bool:
+        before = self.network.sent_bytes[node.number]
+        is_performed = self.links.perform(node, effect)
+        if size := self.network.sent_bytes[node.number] - before:
+            self.bytes_by_kind[kind_of(effect)] += size
+        return is_performed
 
     # User requests.
 

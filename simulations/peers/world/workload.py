@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
-from dataclasses import dataclass, fields, replace
+from dataclasses import asdict, dataclass, fields, replace
 from fractions import Fraction
 from itertools import cycle
 from typing import Any, Final
@@ -14,6 +14,8 @@ from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import ForgetBody, MemoryBody
 from hive.memory.deltas.delta import Kind
 from hive.protocol.commands import AdmitRecords, Author, Authored, Recall
+from hive.trust.envelope import Signed
+from hive.trust.records import AgentRecord
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
 from hive.wire.randomness import Stream
@@ -51,6 +53,9 @@ class Remember(UserAction):
     """If set, this namespace is used, whatever `is_common` says."""
 
     def do(self, world: World, node: Node) -> None:
+        self._write(world, node, _agent(node))
+
+    def _write(self, world: World, node: Node, agent: Inception) -> None:
         texts = [
             f"{WORDS[(self.number + n) % len(WORDS)]} note {self.number}.{n}"
             for n in range(self.count)
@@ -59,7 +64,22 @@ class Remember(UserAction):
             Draft(Kind.MEMORY, MemoryBody(_salt(text), text, "test", (), 0, 0)) for text in texts
         )
         namespace = self.namespace or _namespace(node, self.is_common)
-        world.ask(node, Author(_agent(node), namespace, drafts))
+        world.ask(node, Author(agent, namespace, drafts))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RememberAsNewAgent(Remember):
+    """An agent that no other node knows yet makes its first write."""
+
+    def agent(self, world: World, node: Node) -> Signed[AgentRecord]:
+        return world.federation.orgs[node.identity.org].agent(f"newcomer-{self.number}")
+
+    def do(self, world: World, node: Node) -> None:
+        agent = self.agent(world, node)
+        key = world.federation.orgs[node.identity.org].key(agent.record.name)
+        node.custody.by_digest[key.public.digest] = key
+        world.ask(node, AdmitRecords((agent.to_bytes(),)))
+        self._write(world, node, Inception(agent.record.inception))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -144,6 +164,10 @@ class UserConfig:
     """If above 0, this many nodes write in turn. Otherwise each write draws its node."""
     shared_percent: int = 50
     """The share of writes that go to the commons. The others stay within their organisation."""
+    new_agent_percent: int = 0
+    """The share of writes that are the first of a new agent."""
+    shared_namespaces: int = 1
+    """The writes to the commons take this many namespaces in turn."""
     batch_count_max: int = 4
     """The most texts in one command."""
     forget_count: int = 3
@@ -167,8 +191,11 @@ class UserConfig:
             raise ConfigError(f"write_rate must be between 0 and {WRITE_RATE_MAX}", hint=hint)
         if self.authors < 0:
             raise ConfigError("authors must not be negative", hint="0 lets every node write")
-        if not 0 <= self.shared_percent <= 100:
-            raise ConfigError("shared_percent must be between 0 and 100")
+        for name in ("shared_percent", "new_agent_percent"):
+            if not 0 <= getattr(self, name) <= 100:
+                raise ConfigError(f"{name} must be between 0 and 100")
+        if self.shared_namespaces < 1:
+            raise ConfigError("shared_namespaces must be at least 1")
 
     def writes_in(self, span_us: int) -> int:
         """The number of write commands in an inject phase of this length."""
@@ -197,7 +224,7 @@ def draw_user_actions(
     def when() -> int:
         return first_us + stream.below(last_us - first_us)
 
-    deeds: list[UserAction] = [
+    writes = [
         Remember(
             at_us=when(),
             node=stream.below(node_count),
@@ -207,6 +234,7 @@ def draw_user_actions(
         )
         for number in range(config.writes_in(last_us - first_us))
     ]
+    deeds: list[UserAction] = [_varied(write, config) for write in writes]
     if config.authors:
         authors = cycle(Stream(seed, "authors").sample(range(node_count), config.authors))
         deeds.sort(key=lambda deed: deed.at_us)
@@ -224,13 +252,23 @@ def draw_user_actions(
     return tuple(sorted(deeds, key=lambda deed: (deed.at_us, deed.node, repr(deed))))
 
 
+def _varied(write: Remember, config: UserConfig) -> Remember:
+    """Spreads namespaces and new agents evenly over the writes, whose times are random."""
+    if write.is_common and (turn := write.number % config.shared_namespaces):
+        write = replace(write, namespace=f"{COMMONS}/notes-{turn}")
+    is_new = write.number * config.new_agent_percent % 100 < config.new_agent_percent
+    return RememberAsNewAgent(**asdict(write)) if is_new else write
+
+
 def _restricted(deed: UserAction, number: int, bound: tuple[str, ...]) -> UserAction:
     if number % 2 or not isinstance(deed, Remember | ForgetOwn):
         return deed
     return replace(deed, namespace=f"{bound[number // 2 % len(bound)]}/notes")
 
 
-_BY_NAME: Final = {cls.__name__: cls for cls in (Remember, ForgetOwn, RecallText, Revoke)}
+_BY_NAME: Final = {
+    cls.__name__: cls for cls in (Remember, RememberAsNewAgent, ForgetOwn, RecallText, Revoke)
+}
 
 
 def plain(deed: UserAction) -> dict[str, Any]:
