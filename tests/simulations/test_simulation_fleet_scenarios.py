@@ -111,3 +111,16 @@ def test_a_fleet_survives_every_drawn_fault_that_it_accepts():
     outcome = run(case(inject_s="30", **{f"faults.{name}": "1" for name in FAULTS}))
     assert outcome.violations == ()
     assert set(outcome.faults) == set(FAULTS)
+
+
+@pytest.mark.integration
+def test_first_writes_of_new_agents_cross_once_and_no_relay_fetches_records():
+    settings = {"nodes": "12", "warm_s": "20", "inject_s": "3", "write_rate": "3"}
+    figures = measured(run(case(new_agent_percent="100", shared_namespaces="3", **settings)))
+    assert figures["delivery"]["first"]["timed"] == 9
+    assert figures["delivery"]["max_ms"] < 80  # the link between the regions takes 42 ms
+    assert 1 <= figures["copies_per_delivery"] <= 1.05
+    by_kind = figures["bytes_by_kind_per_s"]
+    assert {"push", "records", "membership"} <= set(by_kind)
+    assert "want-records" not in by_kind
+    assert sum(by_kind.values()) == pytest.approx(figures["bytes_per_node"]["mean_per_s"])

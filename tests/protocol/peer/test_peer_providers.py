@@ -347,3 +347,24 @@ def test_a_provider_that_did_not_help_ranks_after_an_untried_one() -> None:
 def test_prefixes_are_whole_segments() -> None:
     assert prefixes_of("acme/research/x") == ["acme/research/x", "acme/research", "acme"]
     assert ProviderConfig().look_interval_us == 10 * SECOND_US
+
+
+@pytest.mark.integration
+def test_few_holders_publish_a_common_name_and_others_take_over_when_they_are_lost() -> None:
+    federation = found("acme")
+    world = World(federation)
+    agent = federation.orgs["acme"].agent("ann")
+    writer = world.add("acme", "writer", agents=(agent,), is_issuer=True)
+    nodes = [writer, *(world.add("acme", f"holder {number}") for number in range(7))]
+    world.join_all(*nodes)
+    world.run(15)
+    world.remember(writer, agent, "otters hold hands", namespace=SPACE)
+    for _ in range(2):
+        world.run(30)
+        publishers = [
+            node for node in nodes if node.peer.directories.main.providers.provided.get(SPACE)
+        ]
+        assert len(publishers) == 2
+        for node in publishers:
+            world.stop(node)
+            nodes.remove(node)
