@@ -142,6 +142,21 @@ def test_a_reachable_node_that_expired_is_renewed_by_its_hidden_issuer(in_world)
 
 
 @pytest.mark.integration
+def test_a_node_whose_hidden_issuer_is_off_is_told_so_and_not_refused(in_world):
+    async def scenario(world):
+        await hide_all_but_relay(world)
+        flow = flows.Enrol(world, 1)
+        await flow.prepare()
+        await flow.attempt()
+        await settle(world)
+        await world.stop("cora-1")
+        with pytest.raises(TransportError, match="the issuer's node did not answer this relay"):
+            await world.call("cora-2", "rotate", name="node")
+
+    in_world(scenario, names=THREE)
+
+
+@pytest.mark.integration
 def test_a_second_node_rotates_syncs_and_is_restored_through_a_relay(in_world):
     @in_world
     async def scenario(world):

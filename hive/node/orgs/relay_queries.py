@@ -44,6 +44,7 @@ class RelayQueries:
     log: Log
     _source: PeerId | None = None
     """The relay that last supplied organisations. While it stays linked, gossip suffices."""
+    _catch_up_count: int = 0
 
     def answer(self, query: RelayQuery) -> RelayAnswer:
         """Records that do not fit are left for the next query."""
@@ -87,7 +88,9 @@ class RelayQueries:
         if best == self._source and not after_suspend:
             return
         self._source = best
-        while best and best == self._source and not self.facades.departure.own:
+        self._catch_up_count += 1
+        number = self._catch_up_count
+        while best and number == self._catch_up_count and not self.facades.departure.own:
             if await self._query(Route.to_node("", best), self.router.exchange) is not None:
                 return
             await trio.sleep(RETRY_S)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Final
 
 import trio
@@ -52,9 +53,16 @@ class Router:
         routes = [*addresses, *(str(Route.to_issuer(relay, org)) for relay in relays)]
         hidden = [target.org for target in self.forwarder.polling.targets()]
         contacts = filter(self.relays.is_behind_nat, self.relays.contacts())
-        if org in (*hidden, *(contact.chain.org for contact in contacts)):
+        hidden += [contact.chain.org for contact in contacts]
+        if org in hidden:
             routes.insert(0, str(Route.to_issuer("", org)))
-        return sorted(dict.fromkeys(routes), key=self._has_failed)
+        partners = {relay.address for relay in self.relays.known() if relay.org != org}
+        useful = dict.fromkeys(route for route in routes if route not in partners)
+        found = sorted(useful, key=self._has_failed)
+        if not self.relays.live():
+            # A partner among the seeds only refuses, but with any revocation that gossip missed.
+            found += [address for address in addresses if address in partners]
+        return found
 
     async def exchange(self, route: str, payload: bytes, deadline_s: float = DEADLINE_S) -> bytes:
         """The untrusted answer. Raises `TransportError`. The deadline is for each way."""
@@ -74,9 +82,9 @@ class Router:
         try:
             return await self.dial(route, payload, deadline_s)
         except TransportError:
-            if self._contact_at(parsed) is None:
-                raise
-            return await self._over_link(link, payload, deadline_s)
+            with suppress(TransportError):  # the dial's error says more, as about a proxy
+                return await self._over_link(link, payload, deadline_s)
+            raise
 
     def _has_failed(self, route: str) -> bool:
         return self._dial_worked.get(route) is False
