@@ -119,7 +119,7 @@ class TlsStreams:
         """
         tls = await self._connect(address, self._contexts.unsafe_client)
         async with _closed_on_failure(tls):
-            older = (f"{ALPN_PREFIX}{version}" for version in range(version_min))
+            older = [f"{ALPN_PREFIX}{version}" for version in range(version_min)]
             if tls.selected_alpn_protocol() in older:
                 raise TransportError(f"that node must be upgraded to protocol {version_min}")
             stream = FrameStream(tls, self._config, address, None)
