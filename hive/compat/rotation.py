@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from hive.node.identity.agents import Agents
 from hive.node.identity.services import IdentityServices
-from hive.node.issuer.client import exchange
 from hive.node.issuer.head_collector import HeadCollector
+from hive.node.relay.dialling import exchange
 
 _RELEASED_NAMES: Final = {
     "issuer_service": "desk",

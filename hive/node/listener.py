@@ -21,15 +21,17 @@ from hive.node.identity.records import has_stale_datagram_key
 from hive.node.identity.renewal import CHECK_INTERVAL_S, RENEWAL_RETRIES
 from hive.node.identity.renewer import Renewer, Renewing
 from hive.node.identity.restore import Copy, await_new_identity
+from hive.node.issuer import messages as issuer
 from hive.node.issuer.server import IssuerServer
 from hive.node.network.fallback import FallbackDatagrams
 from hive.node.network.first_catch_up import FirstCatchUp
-from hive.node.network.links import Links, free_port_like
+from hive.node.network.links import Link, Links, free_port_like
 from hive.node.network.peer_cache import OrgPeers, PeerCache
 from hive.node.network.presets import datagram_config, link_config, stream_config
 from hive.node.network.servers import Servers
 from hive.node.network.sockets import SOCKETS, BoundCarrier
 from hive.node.network.trust_lookup import TrustLookup
+from hive.node.orgs.messages import JoinMessage, MemberMessage
 from hive.node.orgs.server_dialler import ServerDialler
 from hive.node.relay.messages import ForwardRequest, RelayPoll
 from hive.node.relay.polling import Poller
@@ -53,6 +55,17 @@ from hive.wire.schema import label_of_untrusted
 
 SEED_BYTES: Final = 32
 GOODBYE_S: Final = 1.5
+RELAYED_LABELS: Final = (
+    JoinMessage.LABEL,
+    MemberMessage.LABEL,
+    WorkloadRequest.LABEL,
+    issuer.EnrolmentLetter.LABEL,
+    issuer.RenewalLetter.LABEL,
+    issuer.RenewalWithChain.LABEL,
+    issuer.RotationLetter.LABEL,
+    issuer.PageUpload.LABEL,
+)
+"""The requests that a relay passes on. Each must be safe to receive twice, and from anybody."""
 
 
 class NetworkServices:
@@ -313,7 +326,7 @@ class Listener:
         node = self._node
         watch = clocks.Watch()
         is_alone = True
-        linked: list[PeerId] = []
+        linked: dict[PeerId, Link] = {}
         while True:
             await trio.sleep(WATCH_INTERVAL_S)
             was_alone = is_alone
@@ -321,28 +334,33 @@ class Listener:
             has_jumped = watch.has_jumped()
             if has_jumped or (was_alone and not is_alone):
                 self._maintenance_due.set()
-            was_linked = linked
+            was_linked = {} if has_jumped else linked
             linked = self._complete_links(links)
-            if has_jumped or linked != was_linked:
-                nursery.start_soon(self._follow_relays, has_jumped)
+            if linked != was_linked:
+                new = [peer for peer, link in linked.items() if link is not was_linked.get(peer)]
+                nursery.start_soon(self._follow_relays, new)
             try:
                 if await node.networking.addresses.announce_changes(node.driver.ask):
                     links.close_all()
             except (HiveError, OSError) as error:  # such as an unreadable key; the loop retries
                 node.log.write("error", "address_not_followed", reason=str(error))
 
-    def _complete_links(self, links: Links) -> list[PeerId]:
+    def _complete_links(self, links: Links) -> dict[PeerId, Link]:
         """A link can open before its peer's addresses have arrived."""
         contacts = filter(None, map(self._node.network.contact, links.peers))
-        return [contact.peer for contact in contacts if contact.record and not contact.is_dead]
+        return {
+            contact.peer: links.link_to(contact.peer)
+            for contact in contacts
+            if contact.record and contact.is_reached and not contact.is_dead
+        }
 
-    async def _follow_relays(self, after_suspend: bool) -> None:
+    async def _follow_relays(self, newly_linked: list[PeerId]) -> None:
         """Saves new relays at once, because this node depends on them if it expires."""
         node = self._node
         try:
             await node.identity.relays.save()
             if queries := node.identity.org_requests.relay_queries:
-                await queries.catch_up(after_suspend)
+                await queries.catch_up(newly_linked)
         except HiveError as error:
             node.log.write("warning", "relays_not_followed", reason=str(error))
 

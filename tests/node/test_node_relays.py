@@ -157,6 +157,26 @@ def test_a_node_whose_hidden_issuer_is_off_is_told_so_and_not_refused(in_world):
 
 
 @pytest.mark.integration
+def test_a_grant_that_was_signed_while_the_relay_was_off_reaches_a_member_that_is_on_later(
+    in_world,
+):
+    async def scenario(world):
+        await hide_all_but_relay(world)
+        await world.stop("cora-1")
+        await world.stop("bell-1")
+        await world.call("acme-1", "org_grant", name="cora", assertions=["auditor"])
+        await world.restart("bell-1")
+        await world.advance(30)
+        await world.stop("acme-1")
+        await world.restart("cora-1")
+        await world.advance(15)
+        listed = (await world.call("cora-1", "org_list"))["organisations"]
+        assert [org["assertions"] for org in listed if org["name"] == "cora"] == [["auditor"]]
+
+    in_world(scenario, names=THREE)
+
+
+@pytest.mark.integration
 def test_a_second_node_rotates_syncs_and_is_restored_through_a_relay(in_world):
     @in_world
     async def scenario(world):

@@ -48,8 +48,8 @@ from hive.node.hosts.privacy import exposure_warnings
 from hive.node.issuer.service import HOUR_MS, INVITE_HOURS_MAX
 from hive.node.monitoring.membership import departure_view
 from hive.node.node import Node
-from hive.node.orgs.exchange import Located
 from hive.node.orgs.ledger import now_ms
+from hive.node.orgs.survey import Located
 from hive.node.placement import CELL, ZONE, require_place
 from hive.node.presentation.views import View
 from hive.node.trust import signing

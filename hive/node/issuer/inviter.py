@@ -8,8 +8,9 @@ from typing import Final
 import trio
 
 from hive.errors import HiveError, MalformedFrame, TransportError
-from hive.node.issuer.client import exchange, proxy_hint
+from hive.node.issuer.client import proxy_hint
 from hive.node.issuer.messages import EnrolmentReply
+from hive.node.relay.dialling import exchange
 from hive.node.relay.routes import Route
 from hive.transport.tls.proxy import Proxy
 from hive.wire.schema import Record

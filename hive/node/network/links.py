@@ -586,6 +586,10 @@ class Links:
         """The identities at the other ends of the links, from their certificates."""
         return [link.end for link in self._links.values()]
 
+    def link_to(self, peer: PeerId) -> Link:
+        """The link to one of `peers`. It is a new object whenever frames may have been lost."""
+        return self._links[peer]
+
     def is_dialled(self, peer: PeerId) -> bool:
         """Whether this node opened its link to the peer, which therefore accepts connections."""
         link = self._links.get(peer)

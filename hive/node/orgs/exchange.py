@@ -14,10 +14,8 @@ from hive.custody.signer import Signer
 from hive.errors import HiveError, MalformedFrame, NotPermitted, TransportError
 from hive.federation.file import what_rests_under
 from hive.federation.requests import APPROVED, CLOCK_SKEW_MS_MAX, Request, Vote
-from hive.lazy_dataclass import dataclass
 from hive.node.concurrency.waiting import until
 from hive.node.facades.all import Facades
-from hive.node.issuer.client import Exchange, exchange
 from hive.node.issuer.messages import EnrolmentReply
 from hive.node.orgs.addresses import MemberAddresses
 from hive.node.orgs.ledger import RequestLedger, now_ms
@@ -32,7 +30,8 @@ from hive.node.orgs.messages import (
     message_subject,
 )
 from hive.node.orgs.relay_queries import RelayQueries
-from hive.node.orgs.survey import Survey
+from hive.node.orgs.survey import Located, Survey
+from hive.node.relay.dialling import Exchange, exchange
 from hive.node.relay.messages import RelayQuery
 from hive.node.relay.relays import address_of
 from hive.node.relay.router import Router
@@ -52,15 +51,6 @@ GOSSIP_WAIT_S: Final = 3
 POLL_S: Final = 0.1
 SEEN_VOTE_COUNT_MAX: Final = 1_024
 _UNSIGNED: Final = "the message was not recently signed by a node of this federation"
-
-
-@dataclass(frozen=True, slots=True)
-class Located:
-    """A request, its sponsoring organisation, and the route to its node ("" for this node)."""
-
-    request: Request
-    sponsor: str
-    address: str = ""
 
 
 class RequestExchange:
@@ -117,7 +107,7 @@ class RequestExchange:
                 query = RenewalQuery.from_body_untrusted(asked.body)
                 return await self._answer_renewal(query, signer)
             case RelayQuery.LABEL if self.relay_queries:
-                return self.relay_queries.answer(RelayQuery.from_body_untrusted(asked.body))
+                return await self.relay_queries.answer(RelayQuery.from_body_untrusted(asked.body))
         sender = self._member(signer, asked)
         if asked.body:  # a relay could undo a voter's later vote by repeating an earlier one
             subject = message_subject(asked.at_ms, asked.body, signer.identity)

@@ -1,7 +1,8 @@
-"""Asks relays which nodes they reach, and for the organisations that this node has missed.
+"""Asks relays which nodes they reach, and exchanges the roots and organisations that either missed.
 
-A node learns of an organisation from gossip while it is on, or by meeting one of its nodes. Two
-nodes behind NATs never meet, so each asks its best relay whenever that link is new.
+A node learns of an organisation's record from gossip while it is on, or by meeting one of its
+nodes. Two nodes behind NATs never meet, so each compares records with its best relay whenever that
+link is new. This also delivers what a root holder signed while the relay was off.
 """
 
 from __future__ import annotations
@@ -16,9 +17,9 @@ from hive.errors import HiveError
 from hive.federation.file import newest, orgs_of, what_rests_under
 from hive.lazy_dataclass import dataclass
 from hive.node.facades.all import Facades
-from hive.node.issuer.client import Exchange
 from hive.node.orgs.ledger import now_ms
 from hive.node.relay import messages
+from hive.node.relay.dialling import Exchange
 from hive.node.relay.messages import LISTED_COUNT_MAX, RelayAnswer, RelayQuery, Target
 from hive.node.relay.relays import Relay
 from hive.node.relay.router import Router
@@ -46,14 +47,14 @@ class RelayQueries:
     """The relay that last supplied organisations. While it stays linked, gossip suffices."""
     _catch_up_count: int = 0
 
-    def answer(self, query: RelayQuery) -> RelayAnswer:
-        """Records that do not fit are left for the next query."""
-        known = set(query.org_records)
-        missing = [id for id in self._org_records() if id not in known]
-        records = what_rests_under(self.facades.trust, missing) if missing else ()
-        count = sum(size <= messages.RECORDS_BYTES_MAX for size in accumulate(map(len, records)))
-        targets = self.router.forwarder.targets()[:LISTED_COUNT_MAX]
-        return RelayAnswer(tuple(targets), records[: min(count, messages.RECORD_COUNT_MAX)])
+    async def answer(self, query: RelayQuery) -> RelayAnswer:
+        await self.admit(query.records)
+        known = set(query.known)
+        return RelayAnswer(
+            targets=tuple(self.router.forwarder.targets()[:LISTED_COUNT_MAX]),
+            records=self._envelopes([id for id in self._known() if id not in known]),
+            wanted=tuple(id for id in query.known if self.facades.trust.signed(id) is None),
+        )
 
     async def routes(
         self, orgs: Collection[bytes] | None, *, with_unlinked: bool
@@ -76,7 +77,7 @@ class RelayQueries:
                 found.setdefault(target.peer, []).append(str(Route.to_node(address, target.peer)))
         return {peer: found[peer][:ROUTES_PER_NODE] for peer in list(found)[:LISTED_COUNT_MAX]}
 
-    async def catch_up(self, after_suspend: bool) -> None:
+    async def catch_up(self, newly_linked: Collection[PeerId]) -> None:
         """Call it when the links have changed. It retries until a later call takes over."""
         relays = self.router.relays
         linked = (
@@ -85,7 +86,7 @@ class RelayQueries:
             if self.facades.network.is_connected(relay.peer) and relays.is_elsewhere(relay.address)
         )
         best = next(linked, None)
-        if best == self._source and not after_suspend:
+        if best == self._source and best not in newly_linked:
             return
         self._source = best
         self._catch_up_count += 1
@@ -96,18 +97,28 @@ class RelayQueries:
             await trio.sleep(RETRY_S)
 
     async def _query(self, route: Route, send: Exchange) -> tuple[Target, ...] | None:
-        """Admits the relay's records and returns its targets; None if it did not answer."""
+        """Exchanges records and returns the relay's targets; None if it did not answer."""
         try:
-            query = RelayQuery(tuple(self._org_records()[: messages.RECORD_COUNT_MAX]))
-            untrusted = await self.ask(str(route), query.to_body(), send)
+            untrusted = await self.ask(str(route), RelayQuery(self._known()).to_body(), send)
             answer = RelayAnswer.from_body_untrusted(untrusted)
             await self.admit(answer.records)
+            wanted = set(answer.wanted)
+            if records := self._envelopes([id for id in self._known() if id in wanted]):
+                await self.ask(str(route), RelayQuery(self._known(), records).to_body(), send)
         except (HiveError, OSError) as error:
             self.log.write("debug", "relay_unanswered", reason=str(error))
             return None
         return answer.targets
 
-    def _org_records(self) -> list[RecordId]:
+    def _known(self) -> tuple[RecordId, ...]:
         trust = self.facades.trust
         orgs = newest(orgs_of(trust), now_ms())
-        return [org.id for org in orgs if not trust.is_signer_revoked(org.id)]
+        ids = [trust.root.id] if trust.root else []
+        ids += [org.id for org in orgs if not trust.is_signer_revoked(org.id)]
+        return tuple(ids[: messages.RECORD_COUNT_MAX])
+
+    def _envelopes(self, ids: Sequence[RecordId]) -> tuple[bytes, ...]:
+        """These records, after their signers'. What does not fit is left for the next query."""
+        records = what_rests_under(self.facades.trust, ids) if ids else ()
+        count = sum(size <= messages.RECORDS_BYTES_MAX for size in accumulate(map(len, records)))
+        return records[: min(count, messages.RECORD_COUNT_MAX)]

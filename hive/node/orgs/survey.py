@@ -3,21 +3,22 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 import trio
 
 from hive.errors import HiveError
 from hive.federation.file import newest
+from hive.federation.requests import Request
+from hive.lazy_dataclass import dataclass
 from hive.node.facades.all import Facades
-from hive.node.orgs.ledger import now_ms
+from hive.node.orgs.addresses import MemberAddresses
+from hive.node.orgs.ledger import RequestLedger, now_ms
 from hive.node.relay.routes import Route
 from hive.node.reporting.logs import Log
+from hive.protocol.connections.handshake import KnownPeer
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import PeerId, peer_id
-
-if TYPE_CHECKING:
-    from hive.node.orgs.exchange import Located, RequestExchange
 
 ASKED_AT_ONCE_MAX: Final = 32
 RELAYED_AT_ONCE_MAX: Final = 6
@@ -26,10 +27,32 @@ SURVEY_DEADLINE_S: Final = 15
 """For each of the two steps."""
 
 
+@dataclass(frozen=True, slots=True)
+class Located:
+    """A request, its sponsoring organisation, and the route to its node ("" for this node)."""
+
+    request: Request
+    sponsor: str
+    address: str = ""
+
+
+class Asking(Protocol):
+    """The parts of `RequestExchange` that a survey needs."""
+
+    addresses: MemberAddresses
+    ledger: RequestLedger
+
+    def route_to(self, contact: KnownPeer) -> str: ...
+
+    async def relayed_routes(self, *, with_unlinked: bool) -> dict[PeerId, list[str]]: ...
+
+    async def listing_at(self, address: str) -> tuple[Chain, list[Located]]: ...
+
+
 class Survey:
     """One search. Each node's requests count once, however many routes lead to it."""
 
-    def __init__(self, exchange: RequestExchange, facades: Facades, log: Log) -> None:
+    def __init__(self, exchange: Asking, facades: Facades, log: Log) -> None:
         self._exchange = exchange
         self._facades = facades
         self._log = log

@@ -7,19 +7,16 @@ choice or store anything, and its requests are limited by kind, size and rate.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from typing import Final
 
 from hive.errors import HiveError
 from hive.node import clocks
-from hive.node.issuer import messages as issuer
-from hive.node.orgs.messages import JoinMessage, MemberMessage
 from hive.node.relay import messages
 from hive.node.relay.messages import ForwardRefusal, ForwardRequest, Target
 from hive.node.relay.polling import PollingNodes
 from hive.node.relay.relays import Relays
 from hive.node.runtime.driver import Driver
-from hive.node.workloads.messages import WorkloadRequest
 from hive.protocol.connections.link_requests import (
     AnswerOverLink,
     AskOverLink,
@@ -34,16 +31,6 @@ from hive.wire.ids import PeerId
 from hive.wire.schema import label_of_untrusted
 from hive.wire.version import RELAYED_REQUESTS
 
-RELAYED_LABELS: Final = (
-    JoinMessage.LABEL,
-    MemberMessage.LABEL,
-    WorkloadRequest.LABEL,
-    issuer.EnrolmentLetter.LABEL,
-    issuer.RenewalLetter.LABEL,
-    issuer.RenewalWithChain.LABEL,
-    issuer.RotationLetter.LABEL,
-    issuer.PageUpload.LABEL,
-)
 TOKEN_BYTES: Final = 32 * 1_024
 """A request costs one token, and one more for each of this many bytes."""
 SUBNET_BURST: Final = 512
@@ -65,10 +52,13 @@ class Forwarder:
         self,
         driver: Driver,
         relays: Relays,
+        labels: Collection[str],
         answer: Callable[[bytes], Awaitable[bytes]],
         is_issuer: Callable[[], bool],
         spawn: Callable[..., None],
     ) -> None:
+        """It passes on only the requests that have one of the `labels`."""
+        self._labels = labels
         self._driver = driver
         self._facades = driver.facades
         self._relays = relays
@@ -95,7 +85,7 @@ class Forwarder:
 
     async def forward(self, request: ForwardRequest, subnet: bytes = b"") -> bytes:
         """The target's answer, or a `ForwardRefusal`. This node's own requests have no `subnet`."""
-        if label_of_untrusted(request.payload) not in RELAYED_LABELS:
+        if label_of_untrusted(request.payload) not in self._labels:
             return ForwardRefusal(messages.NOT_RELAYED).to_body()
         now_us = clocks.read().monotonic_us
         cost = 1 + len(request.payload) // TOKEN_BYTES

@@ -9,7 +9,7 @@ from hive.node.relay.routes import TARGET_BYTES
 from hive.protocol.connections.link_requests import REQUEST_BYTES_MAX
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
 from hive.wire.codec import Array, Flag, Octets, Text
-from hive.wire.ids import DIGEST_BYTES, PEER_ID_BYTES, PeerId
+from hive.wire.ids import DIGEST_BYTES, PEER_ID_BYTES, PeerId, RecordId
 from hive.wire.schema import Many, Part, Record, part, record
 
 LISTED_COUNT_MAX: Final = 128
@@ -26,6 +26,9 @@ _REASONS: Final = {
     TOO_OLD: "{} needs hive 0.7 or later to be reached through a relay",
     BUSY: "this relay is busy; try again",
 }
+
+_Ids = Annotated[tuple[RecordId, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), RECORD_COUNT_MAX)]
+_Records = Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), RECORD_COUNT_MAX)]
 
 
 @record("forward-request", 1, bytes_max=REQUEST_BYTES_MAX + 64)
@@ -50,15 +53,15 @@ class ForwardRefusal(Record):
         return text.format("the issuer's node" if is_to_issuer else "the node")
 
 
-@record("relay-query", 1, bytes_max=RECORDS_BYTES_MAX)
+@record("relay-query", 1, bytes_max=2 * RECORDS_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class RelayQuery(Record):
     """The body of a `MemberMessage` that asks for a `RelayAnswer`."""
 
-    org_records: Annotated[
-        tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), RECORD_COUNT_MAX)
-    ]
-    """The ids of the newest organisation records that the sender has."""
+    known: _Ids
+    """The sender's current root, and its newest record of each organisation."""
+    records: _Records = ()
+    """Those that the previous answer wanted."""
 
 
 @part
@@ -74,7 +77,9 @@ class RelayAnswer(Record):
     """The nodes to which the sender can pass requests, and the records that the query lacked."""
 
     targets: Annotated[tuple[Target, ...], Many(LISTED_COUNT_MAX)]
-    records: Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), RECORD_COUNT_MAX)]
+    records: _Records
+    wanted: _Ids
+    """The query's `known` records that the sender lacks."""
 
 
 @record("relay-poll", 1, bytes_max=REQUEST_BYTES_MAX)

@@ -21,7 +21,7 @@ from hive.federation.file import newest, orgs_of
 from hive.lazy_dataclass import dataclass
 from hive.node.concurrency.waiting import until
 from hive.node.facades.all import Facades
-from hive.node.issuer.client import anonymous_stream
+from hive.node.relay.dialling import anonymous_stream
 from hive.node.relay.messages import RelayPoll, Target
 from hive.node.relay.relays import USED_COUNT, Relay, Relays
 from hive.node.reporting.logs import Log

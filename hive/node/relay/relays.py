@@ -8,11 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from ipaddress import ip_address
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.facades.all import Facades
-from hive.node.identity.addresses import AdvertisedAddresses
 from hive.node.network.peer_cache import PeerCache
 from hive.node.relay.routes import InviteAddresses
 from hive.protocol.connections.handshake import KnownPeer
@@ -31,6 +30,16 @@ USED_COUNT: Final = 3
 """The relays in one invite, or for one renewal."""
 _ID: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)
 _STORED: Final = Array(Fields((Text(255), _ID, _ID)), SAVED_COUNT_MAX)
+
+
+class OwnAddresses(Protocol):
+    """The parts of `AdvertisedAddresses` that the choice needs."""
+
+    @property
+    def tls(self) -> tuple[str, int] | None: ...
+
+    @property
+    def invite_addresses(self) -> tuple[str, ...]: ...
 
 
 class Relay(NamedTuple):
@@ -56,7 +65,7 @@ class Relays:
         self,
         facades: Facades,
         store: LmdbStore,
-        own: AdvertisedAddresses,
+        own: OwnAddresses,
         peers: PeerCache,
         is_dialled: Callable[[PeerId], bool],
     ) -> None:

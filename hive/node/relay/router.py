@@ -10,7 +10,7 @@ import trio
 
 from hive.errors import TransportError
 from hive.node.facades.all import Facades
-from hive.node.issuer.client import DEADLINE_S, exchange
+from hive.node.relay.dialling import DEADLINE_S, exchange
 from hive.node.relay.forwarder import Forwarder
 from hive.node.relay.messages import ForwardRefusal, ForwardRequest
 from hive.node.relay.relays import USED_COUNT, Relays, address_of

@@ -16,8 +16,8 @@ from hive.errors import (
 )
 from hive.node import clocks
 from hive.node.facades.records import Records
-from hive.node.issuer.client import Exchange, exchange
 from hive.node.issuer.service import DEVICE_UNAVAILABLE, IssuerService
+from hive.node.relay.dialling import Exchange, exchange
 from hive.node.trust.signers import Signers
 from hive.node.workloads.messages import AgentCapReached, RuleSet, WorkloadReply, WorkloadRequest
 from hive.node.workloads.rule_store import RuleStore

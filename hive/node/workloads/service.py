@@ -17,8 +17,8 @@ from hive.custody.file import FileKeyring
 from hive.errors import HiveError, TransportError
 from hive.node.facades.records import Records
 from hive.node.identity.agents import Agents
-from hive.node.issuer.client import Exchange, exchange
 from hive.node.issuer.service import IssuerService
+from hive.node.relay.dialling import Exchange, exchange
 from hive.node.reporting.logs import Log
 from hive.node.trust import signing
 from hive.node.trust.signers import Signers
