@@ -146,9 +146,12 @@ def test_a_delta_crosses_between_two_regions_twice_at_most(node_count: int) -> N
 def test_bursts_leave_a_tree_as_it_is() -> None:
     config = OverlayConfig(peer_count=100, delta_count=60, at_once=20)
     world = TreesWorld(config, bytes(7) + b"\2")
+    world.engine.run(config.warm_us)  # the first delta's grafts build the tree
+    built = [node.machine.tree.counts.grafts for node in world.nodes]
     world.run()
     assert all(len(node.arrived) == config.written_count for node in world.nodes)
-    assert sum(node.machine.tree.counts.grafts for node in world.nodes) == 0
+    assert [node.machine.tree.counts.grafts for node in world.nodes] == built
+    assert set(world.copies[config.warm_count :]) == {config.peer_count - 1}
 
 
 class PartedWorld(GossipWorld):
