@@ -168,7 +168,7 @@ def test_a_start_waits_for_a_command_that_has_the_store(tmp_path, monkeypatch):
     ],
 )
 def test_without_settings_a_node_listens_where_it_can_reach_the_inviter(inviter, host):
-    assert first_start._default_host([inviter]) == host
+    assert first_start.default_host([inviter]) == host
 
 
 @pytest.mark.parametrize("flag", ["", "--upgraded"])
