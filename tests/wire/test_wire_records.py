@@ -18,6 +18,7 @@ import hive.node
 import hive.trust
 from hive.errors import MalformedFrame
 from hive.protocol.aggregates.messages import Charge, Voucher
+from hive.protocol.connections.link_requests import LinkRequests
 from hive.protocol.consensus.charter import Charter
 from hive.protocol.consensus.entries import Certified, Entry
 from hive.protocol.consensus.roster import FormerNode
@@ -60,6 +61,7 @@ SIGNED_MESSAGES = (
     FormerNode,
     *Coordination.frames,
     *ReceiptRelay.frames,
+    *LinkRequests.frames,
 )
 
 
