@@ -123,7 +123,7 @@ class TreeConfig:
     are dropped and left to reconciliation.
     """
     tree_max: int = 1_024
-    """Trees, one for each first segment of a namespace. The oldest is evicted."""
+    """Trees, up to two for each first segment of a namespace. The oldest is evicted."""
     failure_max: int = 8
     """Consecutive unanswered grafts after which a neighbour is replaced. 2–64."""
     late_min: int = 8

@@ -3,7 +3,8 @@
 A late delta does not show which hop delayed it. So while deltas flow, a node probes the relays that
 it depends on: its parents and, at a root, the entries to other regions. A probe and its echo are
 pushes without deltas, which wait in the same queues as deltas do. The echo is also held back for
-the time that ingress currently takes.
+the time that ingress currently takes. A node that stores nothing, for example because its quota is
+used up, sends no echo to the peers whose deltas it has dropped.
 
 If a relay's echo is late, the next rounds probe all neighbours. A neighbour that is late in
 `STRIKES_MAX` of them is *demoted*, until it has been on time as often. Late means well behind the
@@ -47,6 +48,11 @@ class _Echo(NamedTuple):
     nonce: bytes
 
 
+class _Span(NamedTuple):
+    first_us: int
+    last_us: int
+
+
 class RelayProbes:
     """Probes one node's relays, and answers its neighbours' probes."""
 
@@ -70,6 +76,9 @@ class RelayProbes:
         self._due_us: int | None = None
         """When the running round ends, or else the next one begins."""
         self._ingress_us: deque[int] = deque([0], INGRESS_SAMPLES)
+        self._unstored: BoundedMap[PeerId, _Span] = BoundedMap(config.link_max)
+        """When each peer has pushed new deltas since the last one that passed ingress. It is
+        kept by peer, so that one peer's invalid deltas cannot stop the echoes to others."""
         self._echoes: dict[PeerId, _Echo] = {}
 
     @property
@@ -88,15 +97,26 @@ class RelayProbes:
         if self._due_us is None:
             self._due_us = now_us + self._config.probe_interval_us
 
+    def ingress_began(self, sender: PeerId, now_us: int) -> None:
+        span = self._unstored.get(sender)
+        self._unstored.put(sender, _Span(span.first_us if span else now_us, now_us))
+
     def ingress_took(self, duration_us: int) -> None:
+        self._unstored.clear()
         self._ingress_us.append(min(duration_us, ROUND_US))
 
     def received(self, push: Pushed, now_us: int) -> None:
         """Handles a probe or an echo from a linked peer."""
         if push.hops == PROBE_HOPS:
-            self._echoes[push.sender] = _Echo(now_us + min(self._ingress_us), push.gateway)
+            if not self._is_dropping(push.sender):
+                self._echoes[push.sender] = _Echo(now_us + min(self._ingress_us), push.gateway)
         elif push.gateway == self._nonce and push.sender in self._round:
             self._round[push.sender] = now_us - self._began_us
+
+    def _is_dropping(self, sender: PeerId) -> bool:
+        """One refused batch before a pause in the writes does not count."""
+        span = self._unstored.get(sender)
+        return span is not None and span.last_us - span.first_us > ROUND_US
 
     @property
     def _nonce(self) -> bytes:

@@ -53,7 +53,10 @@ class Hold(NamedTuple):
 
 @dataclass(slots=True)
 class Tree:
-    """The eager edges of all namespaces with the same first segment."""
+    """The eager edges of the shared, or of the private, namespaces with one first segment.
+
+    The two kinds rank nodes differently, so their edges together would form cycles.
+    """
 
     repair_life_us: int
     parent: PeerId | None = None
@@ -87,15 +90,15 @@ class RankedTrees:
         self._probes = probes
         self._missing = missing
         self._send = send
-        self._trees: BoundedMap[str, Tree] = BoundedMap(config.tree_max)
+        self._trees: BoundedMap[tuple[str, bool], Tree] = BoundedMap(config.tree_max)
 
     def of(self, namespace: str) -> Tree:
         """The namespace's tree, which is created if needed."""
-        segment = namespace.partition("/")[0]
-        tree = self._trees.get(segment)
+        key = (namespace.partition("/")[0], self._views.is_shared(namespace))
+        tree = self._trees.get(key)
         if tree is None:
             tree = Tree(LIFE_FACTOR * self._config.repair_us)
-            self._trees.put(segment, tree)
+            self._trees.put(key, tree)
         return tree
 
     def is_eager(self, namespace: str, link: Link) -> bool:

@@ -49,6 +49,8 @@ class World(CellsWorld):
         is_sent = kind == gossip.FRAME and source in self.bad
         if self.fault == "unreachable" and kind == gossip.OPEN and {to, what} & set(self.bad):
             return
+        if self.fault == "stores nothing" and kind == gossip.STORE and to in self.bad:
+            return
         if self.fault == "slow link" and is_sent:
             delay_us += DELAY_US
         if self.fault == "slow ingress" and kind == gossip.STORE and to in self.bad:
@@ -108,6 +110,25 @@ def test_bad_nodes_with_the_top_ids_lose_their_place_within_a_minute(fault):
     assert max(world.times_ms(world.write(8, 0.1))) < 100
     relays = {node.machine.tree.trees.of("commons").parent for node in world.good}
     assert relays.isdisjoint(node.peer for node in world.bad.values())
+
+
+def test_a_root_that_stores_nothing_loses_its_place_until_it_recovers():
+    world = World(5, fault="stores nothing", bad_count=1)
+    (root,) = world.bad.values()
+    world.write(45, 1)
+    assert max(world.times_ms(world.write(14, 0.1))) < WIRE_MS
+    assert any(root.peer in node.machine.tree.probes.demoted for node in world.good)
+    world.fault = ""
+    world.write(10, 3)
+    assert not any(node.machine.tree.probes.demoted for node in world.good)
+
+
+def test_a_private_namespace_adds_no_edges_to_the_tree_of_its_shared_siblings():
+    world = World(5)
+    for node in world.nodes:
+        node.machine.is_shared = lambda namespace: namespace != "commons/1"
+    shared = [id for id in world.write(18, 0.5) if world.fates[id].namespace != "commons/1"]
+    assert world.redundancy(shared) == 0
 
 
 def test_a_root_on_a_narrow_line_does_not_set_the_rate_of_bulk_writes(monkeypatch):
