@@ -8,7 +8,10 @@ from itertools import chain, islice
 from typing import Any, Final
 
 from hive.errors import ConfigError
-from hive.importers import (
+from hive.importers.formats import records
+from hive.importers.formats.json_values import InvalidJson, values_of
+from hive.importers.model import Document, Edits, UnknownFormat, located
+from hive.importers.products import (
     ai_memory,
     chatgpt,
     claude,
@@ -17,11 +20,8 @@ from hive.importers import (
     letta,
     mcp_memory,
     mem0,
-    records,
     transcripts,
 )
-from hive.importers.json_values import InvalidJson, values_of
-from hive.importers.model import Document, Edits, UnknownFormat, located
 
 _READERS: Final = (mem0, records, letta, chatgpt, claude, claude_projects, ai_memory, mcp_memory)
 _REWRITTEN: Final = (mcp_memory, claude_projects)

@@ -18,9 +18,9 @@ from typing import Final, Literal
 
 from hive.errors import ConfigError, LocalError
 from hive.graph.model import OPEN_END, OPEN_START, Fact, checked_fact, format_time, is_ambiguous_ms
-from hive.importers import ai_memory, mcp_memory
 from hive.importers.dates import DateReader, Period
-from hive.importers.json_values import InvalidJson, values_of
+from hive.importers.formats.json_values import InvalidJson, values_of
+from hive.importers.products import ai_memory, mcp_memory
 from hive.importers.text import lines_with_ends, unfenced
 
 FILE_BYTES_MAX: Final = 512 * 1_024 * 1_024

@@ -12,7 +12,7 @@ from typing import Final, TypeVar
 from hive.wire.randomness import Stream
 
 from .features import FAULTS, FEATURES, SHARING, ClientSettings
-from .rare_pairs import draw_ending
+from .life_cycle.rare_pairs import draw_ending
 from .script import BACKED_UP, CHOICES, COMMON, DAY_S, FOUNDER, GRANTED, NODES, VERBS, Step
 from .sharing.generator import draw_sharing_script
 

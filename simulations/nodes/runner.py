@@ -14,23 +14,23 @@ from typing import Final
 from hive.errors import HiveError
 
 from ..peers.invariants.guarantees import Violation
-from . import properties
-from .absence import Absences
-from .backups import Backups
-from .churn import CHURN_VERBS, Churn
-from .claims import Claims
-from .clients import Clients
 from .features import FAULTS
-from .model import Write
-from .moves import Moves, check_inventory
-from .operator_steps import OPERATOR_VERBS, OperatorSteps
-from .outboxes import Outboxes
-from .policies import Policy
-from .proofs import check_files, check_proofs
-from .reads import Reader, compare_replicas
+from .life_cycle import properties
+from .life_cycle.absence import Absences
+from .life_cycle.backups import Backups
+from .life_cycle.churn import CHURN_VERBS, Churn
+from .life_cycle.claims import Claims
+from .life_cycle.clients import Clients
+from .life_cycle.moves import Moves, check_inventory
+from .life_cycle.operator_steps import OPERATOR_VERBS, OperatorSteps
+from .life_cycle.outboxes import Outboxes
+from .life_cycle.proofs import check_files, check_proofs
+from .life_cycle.reads import Reader, compare_replicas
+from .life_cycle.settling import SWEEP_S, Settler
+from .reference.model import Write
+from .reference.policies import Policy
 from .script import FOUNDER, GRANTED, NODES, Step, agent_name
 from .session import Mismatch, Report, Session
-from .settling import SWEEP_S, Settler
 from .unattended import UnattendedRunner
 from .world import NotSettled, Scenario, World, run_world
 

@@ -10,16 +10,16 @@ from dataclasses import dataclass, field
 from hashlib import sha256
 from typing import Any, Final
 
-from hive.protocol.consensus.members import EXPIRED_KEPT_MS
+from hive.protocol.consensus.nodes.members import EXPIRED_KEPT_MS
 
 from ..engine.measurements import Measurements
 from ..peers.invariants.guarantees import Violation
 from .features import pairs_of
 from .meter import WRITE_OPERATIONS, Meter
-from .model import Holdings, Model, Write
-from .observer import Observer
-from .ordered_keys import OrderedKeys
-from .policies import Policies
+from .reference.model import Holdings, Model, Write
+from .reference.observer import Observer
+from .reference.ordered_keys import OrderedKeys
+from .reference.policies import Policies
 from .world import World
 
 SHOWN_MAX: Final = 600

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from . import operators
-from .absence import Absences
+from .life_cycle.absence import Absences
 from .script import COMMON, DAY_S, NODES, Step
 from .session import Session
 

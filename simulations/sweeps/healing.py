@@ -14,8 +14,8 @@ from functools import partial
 from typing import Final
 
 from hive.protocol.commands import Authored, Declined
-from hive.protocol.consensus.anchors import ANCHOR
-from hive.protocol.consensus.roots.table import REPORT
+from hive.protocol.consensus.final_past.anchors import ANCHOR
+from hive.protocol.consensus.final_past.roots.table import REPORT
 from hive.protocol.core import Effects
 from hive.protocol.membership.place import Level
 from hive.protocol.peer import Peer

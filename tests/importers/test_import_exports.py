@@ -7,8 +7,9 @@ import pytest
 
 from hive import connect, initialise
 from hive.errors import ConfigError, NotPermitted, Refused
-from hive.importers import json_values, model
+from hive.importers import model
 from hive.importers.files import files_of, read_all
+from hive.importers.formats import json_values
 from hive.importers.marks import Marks
 from hive.importers.model import Item
 from hive.importers.writing import Importer

@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from cli.main import main
-from hive.importers.numbers import NumberColumn
+from hive.importers.formats.numbers import NumberColumn
 from tests.importers.spaces import Space, run, write
 
 CASES = Path(__file__).parents[3] / "shared" / "cases" / "input"

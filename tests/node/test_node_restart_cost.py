@@ -6,8 +6,8 @@ import pytest
 
 from hive.node.runtime.maintenance.replication_lag import replication_status
 from hive.node.runtime.maintenance.scrubber import Scrubber
-from hive.protocol.consensus.anchors import LogCatalogue
-from hive.protocol.consensus.finality import Finality
+from hive.protocol.consensus.final_past.anchors import LogCatalogue
+from hive.protocol.consensus.final_past.finality import Finality
 from hive.protocol.durability.lag import LagMonitor
 from hive.protocol.ports import DropMeta, Truncate
 from hive.protocol.state import marks

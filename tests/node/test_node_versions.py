@@ -9,7 +9,7 @@ import trio
 from hive import NotFound, StateError
 from hive.graph.index import GraphIndex
 from hive.graph.model import format_time
-from hive.importers.records import record_of
+from hive.importers.formats.records import record_of
 from hive.protocol.recovery.catch_up import CatchUp
 
 KEY = {"key": "code", "namespace": "commons"}

@@ -10,7 +10,7 @@ from hive.node.trust.seals import heads_signed_by, seal_of
 from hive.policy.actions import VOTE
 from hive.policy.rules import CapabilityRules
 from hive.protocol.commands import AdmitRecords
-from hive.protocol.consensus.finality import Past
+from hive.protocol.consensus.final_past.finality import Past
 from hive.protocol.consensus.service import Propose, RequestClose
 from hive.protocol.events import FrameReceived, Stored
 from hive.protocol.messages import Deltas

@@ -7,7 +7,7 @@ import pytest
 
 from hive.policy.epochs import FIRST_EPOCH, UNKNOWN_EPOCH
 from hive.protocol.commands import AdmitRecords
-from hive.protocol.consensus.members import Roster
+from hive.protocol.consensus.nodes.members import Roster
 from hive.protocol.policy.vouching import Vouching, vouched_epoch
 from tests.policy.policy_world import Governed
 from tests.policy.test_policy_enforcement import FROZEN, PLACE, code, revoke

@@ -4,7 +4,7 @@ from types import SimpleNamespace as Stub
 
 import pytest
 
-from hive.protocol.consensus.roster import Removal, RosterEntry
+from hive.protocol.consensus.nodes.roster import Removal, RosterEntry
 from hive.protocol.policy.activation import Activation
 
 NOW_MS = 1_000

@@ -9,7 +9,7 @@ from cli.memory.verify import verify
 from hive.api.erasure.certificates import FORMAT, FORMAT_WITH_RETIRED, verify_certificate
 from hive.errors import MalformedFrame, Refused
 from simulations.nodes.operators import enrol_node
-from simulations.nodes.policies import Policy
+from simulations.nodes.reference.policies import Policy
 
 NAMESPACE = "commons/notes"
 

@@ -13,7 +13,6 @@ from hive.errors import ConfigError
 from hive.memory.life_cycle import Life
 from hive.memory.reissue import reissue_draft
 from hive.protocol.state.confirmed_clock import ConfirmedClock
-from simulations.nodes import rare_pairs
 from simulations.nodes.features import (
     CANNOT_MEET,
     FEATURES,
@@ -21,8 +20,9 @@ from simulations.nodes.features import (
     pairs_of,
     pairs_report,
 )
-from simulations.nodes.model import Holdings, Model, Write
-from simulations.nodes.reads import Reader
+from simulations.nodes.life_cycle import rare_pairs
+from simulations.nodes.life_cycle.reads import Reader
+from simulations.nodes.reference.model import Holdings, Model, Write
 from simulations.nodes.script import EXITS, REVOCATION_VERBS, VERBS, parse_script, without
 from simulations.nodes.world import World
 from simulations.sweeps.scenario import load, with_settings

@@ -3,7 +3,7 @@
 import pytest
 
 from hive.api.registry import TOPICS, operations
-from simulations.nodes.operations import LEFT_OUT, TOPICS_WITHOUT_MEMORIES
+from simulations.nodes.life_cycle.operations import LEFT_OUT, TOPICS_WITHOUT_MEMORIES
 from simulations.nodes.runner import run_script
 from simulations.nodes.script import parse_script
 from simulations.nodes.sharing.runner import run_sharing
@@ -75,7 +75,7 @@ def is_left_out(operation):
 def test_every_operation_has_a_step_or_a_reason(called):
     missing = [name for name, x in operations().items() if not (name in called or is_left_out(x))]
     assert missing == [], (
-        "add a step to the scenario, or a reason to simulations/nodes/operations.py"
+        "add a step to the scenario, or a reason to simulations/nodes/life_cycle/operations.py"
     )
 
 

@@ -21,7 +21,7 @@ from hive.protocol.aggregates.messages import Charge, Voucher
 from hive.protocol.connections.link_requests import LinkRequests
 from hive.protocol.consensus.charter import Charter
 from hive.protocol.consensus.entries import Certified, Entry
-from hive.protocol.consensus.roster import FormerNode
+from hive.protocol.consensus.nodes.roster import FormerNode
 from hive.protocol.coordination.leases import Lease
 from hive.protocol.coordination.service import Coordination
 from hive.protocol.discovery.records import PeerRecord, ProviderRecord

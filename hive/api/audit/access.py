@@ -13,7 +13,7 @@ from hive.api.charters import org_names
 from hive.api.roster_gaps import warn_of_roster_gaps
 from hive.errors import StateError
 from hive.node.identity.agent_table import AgentFilter
-from hive.protocol.consensus.members import Member
+from hive.protocol.consensus.nodes.members import Member
 from hive.trust.capability import covers_namespace
 from hive.trust.identity.departures import departures
 from hive.trust.records import AgentRecord

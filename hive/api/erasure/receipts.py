@@ -43,8 +43,8 @@ from hive.node.erasure.former_holders import former_holder_labels, former_holder
 from hive.node.erasure.remains import remains_of, versions_of
 from hive.node.presentation.labels import NodeLabels
 from hive.node.presentation.views import View
-from hive.protocol.consensus.members import Member
-from hive.protocol.consensus.roster import RosterEntry
+from hive.protocol.consensus.nodes.members import Member
+from hive.protocol.consensus.nodes.roster import RosterEntry
 from hive.protocol.erasure.receipts import NOT_A_HOLDER, AskHolder, HolderAnswer, erasable
 from hive.protocol.ports import PutMeta, StoreReader, is_dropped, noted
 from hive.trust.identity.departures import departures

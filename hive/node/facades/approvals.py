@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hive.node import clocks
 from hive.policy.actions import Action, Proposal, Vote
-from hive.protocol.consensus.members import Member
+from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.peer import Peer
 from hive.protocol.policy.held_outcomes import HeldOutcome
 from hive.protocol.policy.held_writes import HeldWrites

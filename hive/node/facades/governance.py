@@ -14,9 +14,9 @@ from hive.node.facades.driving import Driving
 from hive.node.presentation.labels import listed_names
 from hive.protocol.consensus.archive import next_page
 from hive.protocol.consensus.entries import Certified, Voter
-from hive.protocol.consensus.finality import Past
+from hive.protocol.consensus.final_past.finality import Past
 from hive.protocol.consensus.history.checkpoint import TrustedCheckpoint
-from hive.protocol.consensus.members import Member
+from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.consensus.quorum import Configuration
 from hive.protocol.consensus.reconfiguration import Target
 from hive.protocol.consensus.service import RequestClose

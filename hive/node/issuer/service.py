@@ -43,7 +43,7 @@ from hive.node.issuer.use_tags import is_exposed, last_use, with_use
 from hive.node.placement import ZONE, cell_for, require_place
 from hive.node.trust import signing
 from hive.node.trust.signers import Signers
-from hive.protocol.consensus.roster import NodeRoster
+from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.core import OwnNode
 from hive.protocol.policy.vouching import Vouching
 from hive.protocol.ports import PutMeta, StoreReader, noted

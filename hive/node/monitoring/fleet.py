@@ -17,7 +17,7 @@ from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.presentation.views import View
 from hive.protocol.consensus.entries import Voter
-from hive.protocol.consensus.roster import RosterEntry
+from hive.protocol.consensus.nodes.roster import RosterEntry
 from hive.protocol.membership.place import Place
 from hive.trust.records import NodeRecord
 from hive.wire.clock import SECOND_US

@@ -10,8 +10,8 @@ from collections.abc import Iterable
 from typing import Final
 
 from hive.errors import StoreError
+from hive.protocol.consensus.final_past.roots.branches import BranchHeads, WantBranches
 from hive.protocol.consensus.messages import Submit, WantClose
-from hive.protocol.consensus.roots.branches import BranchHeads, WantBranches
 from hive.protocol.core import Core
 from hive.protocol.dissemination.messages import IHave, Push
 from hive.protocol.messages import MESSAGE_BYTES, Deltas

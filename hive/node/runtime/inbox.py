@@ -37,8 +37,8 @@ from hive.node.network.origins import (
 )
 from hive.node.runtime.scheduling import Flow
 from hive.protocol.consensus.config import GovernanceConfig
+from hive.protocol.consensus.final_past.roots.branches import WantBranches
 from hive.protocol.consensus.messages import Fetch, Read, Submit
-from hive.protocol.consensus.roots.branches import WantBranches
 from hive.protocol.discovery.messages import is_request_untrusted
 from hive.protocol.events import (
     DISCOVERY,

@@ -15,8 +15,8 @@ from typing import Final
 
 from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.consensus.log import GovernanceLog
-from hive.protocol.consensus.members import EXPIRED_KEPT_MS
-from hive.protocol.consensus.roster import FORMER_META, NO_RECORD, FormerNode, RosterEntry
+from hive.protocol.consensus.nodes.members import EXPIRED_KEPT_MS
+from hive.protocol.consensus.nodes.roster import FORMER_META, NO_RECORD, FormerNode, RosterEntry
 from hive.protocol.core import Effects
 from hive.protocol.messages import Records
 from hive.protocol.persistence.write_queue import WriteQueue

@@ -18,11 +18,11 @@ from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.history.pruning import Pruner
 from hive.protocol.consensus.history.transfer import Chunk, WantChunk
 from hive.protocol.consensus.ledger import Ledger
-from hive.protocol.consensus.members import Members
+from hive.protocol.consensus.nodes.members import Members
+from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.consensus.raft import Role
 from hive.protocol.consensus.reconfiguration import Reconfiguration
 from hive.protocol.consensus.requests import Requests
-from hive.protocol.consensus.roster import NodeRoster
 from hive.protocol.consensus.schedule import AnchorSchedule
 from hive.protocol.consensus.storage import Output, SignRequest, Storage
 from hive.protocol.consensus.sync import Sync

@@ -23,9 +23,9 @@ from hive.memory.deltas.log import Head
 from hive.protocol.consensus.application import Outcome
 from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.ledger import Ledger
-from hive.protocol.consensus.members import Member
+from hive.protocol.consensus.nodes.members import Member
+from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.consensus.requests import Requests
-from hive.protocol.consensus.roster import NodeRoster
 from hive.protocol.core import Core
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import PeerId

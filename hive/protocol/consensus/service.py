@@ -11,14 +11,14 @@ from hive.protocol.commands import Answer, Command
 from hive.protocol.component import Component, Cost
 from hive.protocol.connections.pins import StreamPins
 from hive.protocol.consensus import messages as m
-from hive.protocol.consensus.anchoring import Anchoring
 from hive.protocol.consensus.application import Done, Outcome
 from hive.protocol.consensus.archive import restore_page
 from hive.protocol.consensus.charter import UPGRADE_ACTION, VOTERS, SignedCharter
 from hive.protocol.consensus.config import GovernanceConfig
+from hive.protocol.consensus.final_past.anchoring import Anchoring
+from hive.protocol.consensus.final_past.roots.branches import BranchHeads, WantBranches
 from hive.protocol.consensus.history.transfer import Chunk, WantChunk
 from hive.protocol.consensus.log import GovernanceLog
-from hive.protocol.consensus.roots.branches import BranchHeads, WantBranches
 from hive.protocol.consensus.storage import SignRequest
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, Store

@@ -31,7 +31,6 @@ from hive.protocol.consensus.entries import (
     verify_cached,
 )
 from hive.protocol.consensus.ledger import COMMAND_LIFE_ENTRIES, Ledger
-from hive.protocol.consensus.members import Members
 from hive.protocol.consensus.messages import (
     EVIDENCE_BYTES_MAX,
     EVIDENCE_COUNT_MAX,
@@ -44,6 +43,7 @@ from hive.protocol.consensus.messages import (
     Submit,
     VoterMessage,
 )
+from hive.protocol.consensus.nodes.members import Members
 from hive.protocol.consensus.raft import HardState, Raft, Role
 from hive.protocol.consensus.reconfiguration import Reconfiguration
 from hive.protocol.consensus.schedule import AnchorSchedule

@@ -12,8 +12,8 @@ from hive.policy.regions import admits
 from hive.protocol.consensus.application import Application, Applied, Validation
 from hive.protocol.consensus.entries import Command, Number
 from hive.protocol.consensus.ledger import STATE_BYTES_MAX
-from hive.protocol.consensus.members import Member, Members
-from hive.protocol.consensus.roster import NodeRoster
+from hive.protocol.consensus.nodes.members import Member, Members
+from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.coordination.messages import Prefix
 from hive.protocol.core import Core
 from hive.wire.ids import PeerId, peer_id

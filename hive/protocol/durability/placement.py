@@ -8,8 +8,8 @@ from typing import Final
 from hive.memory.durability import LMDB, LOCAL, Copy
 from hive.policy.regions import admits
 from hive.protocol.connections.handshake import Handshakes
-from hive.protocol.consensus.members import Member, Members
-from hive.protocol.consensus.roster import NodeRoster
+from hive.protocol.consensus.nodes.members import Member, Members
+from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.core import Core
 from hive.protocol.limits.bounded import BoundedMap
 from hive.trust.records import NodeRecord

@@ -39,8 +39,8 @@ from hive.policy.actions import ACTIVATE, CONFIRM, Action
 from hive.policy.approvals import Approvals
 from hive.protocol.consensus.application import Validation
 from hive.protocol.consensus.log import GovernanceLog
-from hive.protocol.consensus.members import Member
-from hive.protocol.consensus.roster import RosterEntry
+from hive.protocol.consensus.nodes.members import Member
+from hive.protocol.consensus.nodes.roster import RosterEntry
 from hive.protocol.core import Core
 from hive.protocol.policy.leases import LEASE_WAIT_US
 from hive.protocol.policy.proposals import binding, newest_orgs

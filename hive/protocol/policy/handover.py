@@ -16,8 +16,8 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.log import Head, Held, State
 from hive.policy.regions import admits
 from hive.protocol.component import Component, Cost
-from hive.protocol.consensus.members import Member, Members
-from hive.protocol.consensus.roster import NodeRoster
+from hive.protocol.consensus.nodes.members import Member, Members
+from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.core import Core, Effects
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.machine import Token

@@ -20,7 +20,7 @@ from typing import Final
 
 from hive.protocol.component import Component
 from hive.protocol.connections.handshake import Handshakes
-from hive.protocol.consensus.members import Member
+from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.core import Core, Effects
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.messages import ID_COUNT_MAX, WantRecords

@@ -16,8 +16,8 @@ from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import Answer, BackgroundCommand, Command
 from hive.protocol.component import Component, Cost
 from hive.protocol.connections.pins import StreamPins
-from hive.protocol.consensus.members import EXPIRED_KEPT_MS, Member, Members
-from hive.protocol.consensus.roster import NodeRoster
+from hive.protocol.consensus.nodes.members import EXPIRED_KEPT_MS, Member, Members
+from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId
 from hive.protocol.limits.backoff import Delays

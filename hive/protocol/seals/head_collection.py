@@ -46,8 +46,8 @@ from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.memory.proofs.evidence import header_fault
 from hive.protocol.commands import Answer, BackgroundCommand, Command
 from hive.protocol.component import Component, Cost
-from hive.protocol.consensus.members import Member, Members
-from hive.protocol.consensus.roster import NodeRoster
+from hive.protocol.consensus.nodes.members import Member, Members
+from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, SendFrame
 from hive.protocol.limits.backoff import Delays

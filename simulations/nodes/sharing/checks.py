@@ -8,8 +8,8 @@ from typing import Any
 from hive.api.erasure.certificates import verify_certificate
 from hive.errors import NotFound
 
-from ..proofs import markers_in, markers_on_disk
-from ..reads import PAGE_COUNT
+from ..life_cycle.proofs import markers_in, markers_on_disk
+from ..life_cycle.reads import PAGE_COUNT
 from ..session import Session
 from .hosts import Host
 from .model import PERSONAL, PRIVATE, Memory, SharingModel

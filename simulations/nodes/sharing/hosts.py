@@ -13,9 +13,9 @@ from hive.importers.unchanged import unchanged_files
 from hive.importers.writing import Importer
 from hive.node.hosts.repositories import digest_of
 
-from ..observer import REQUESTS
-from ..properties import WorldLink
-from ..reads import PAGE_COUNT
+from ..life_cycle.properties import WorldLink
+from ..life_cycle.reads import PAGE_COUNT
+from ..reference.observer import REQUESTS
 from ..script import agent_name
 from ..session import Session
 from ..world import World

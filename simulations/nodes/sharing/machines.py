@@ -14,10 +14,10 @@ from hive.node.concurrency.waiting import until
 from hive.node.inventory.files import backing_up_files, restore_missing_files
 
 from .. import homes
+from ..life_cycle.settling import SWEEP_S
 from ..operators import enrol_node
 from ..script import BACKED_UP, FOUNDER, Step
 from ..session import Session
-from ..settling import SWEEP_S
 from ..world import NotSettled
 from .hosts import install_host
 from .model import SharingModel

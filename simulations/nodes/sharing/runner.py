@@ -11,12 +11,12 @@ from collections.abc import Awaitable, Callable, Iterable
 from hive.errors import Refused
 
 from .. import homes
-from ..clients import UNAVAILABLE
-from ..moves import check_inventory
+from ..life_cycle.clients import UNAVAILABLE
+from ..life_cycle.moves import check_inventory
+from ..life_cycle.settling import SWEEP_S
 from ..runner import STEP_S, run_checked
 from ..script import CHOICES, NODES, Step
 from ..session import Report, Session
-from ..settling import SWEEP_S
 from ..world import World
 from .checks import Checks
 from .hosts import Host, install_host

@@ -6,8 +6,9 @@ import pytest
 from consensus_world import Governed
 
 from hive.protocol.commands import AdmitRecords
-from hive.protocol.consensus import unanchored
-from hive.protocol.consensus.anchors import (
+from hive.protocol.consensus.charter import ENABLE
+from hive.protocol.consensus.final_past import unanchored
+from hive.protocol.consensus.final_past.anchors import (
     Anchor,
     AnchoredHead,
     Anchors,
@@ -15,8 +16,7 @@ from hive.protocol.consensus.anchors import (
     blinded,
     path_of,
 )
-from hive.protocol.consensus.charter import ENABLE
-from hive.protocol.consensus.finality import Past
+from hive.protocol.consensus.final_past.finality import Past
 from hive.protocol.consensus.service import Propose, RequestClose
 from hive.trust.records import chain_digest
 from simulations.peers.governance.past import backdate

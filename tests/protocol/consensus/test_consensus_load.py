@@ -6,10 +6,10 @@ import pytest
 from consensus_world import Governed
 
 from hive.protocol.commands import Authored
-from hive.protocol.consensus.anchors import ANCHOR
-from hive.protocol.consensus.finality import Past
-from hive.protocol.consensus.members import Roster
-from hive.protocol.consensus.roots.table import REPORT, Report
+from hive.protocol.consensus.final_past.anchors import ANCHOR
+from hive.protocol.consensus.final_past.finality import Past
+from hive.protocol.consensus.final_past.roots.table import REPORT, Report
+from hive.protocol.consensus.nodes.members import Roster
 from hive.protocol.consensus.service import Propose, RequestClose
 from hive.protocol.consensus.upgrades import UPGRADE
 from hive.wire.clock import SECOND_US

@@ -7,14 +7,14 @@ from consensus_world import Governed
 
 from hive.errors import ProtocolViolation
 from hive.protocol.commands import AdmitRecords
-from hive.protocol.consensus import finality
 from hive.protocol.consensus.charter import RESET, VOTERS
-from hive.protocol.consensus.finality import Past
+from hive.protocol.consensus.final_past import finality
+from hive.protocol.consensus.final_past.finality import Past
+from hive.protocol.consensus.final_past.roots import reports
+from hive.protocol.consensus.final_past.roots.branches import BranchHeads
+from hive.protocol.consensus.final_past.roots.table import REPORT, Report, ScopeRoot
 from hive.protocol.consensus.history import transfer
 from hive.protocol.consensus.history.checkpoint import TrustedCheckpoint
-from hive.protocol.consensus.roots import reports
-from hive.protocol.consensus.roots.branches import BranchHeads
-from hive.protocol.consensus.roots.table import REPORT, Report, ScopeRoot
 from hive.protocol.consensus.service import Propose, RequestClose
 from hive.protocol.consensus.upgrades import UPGRADE
 from hive.trust.records import SealEntry

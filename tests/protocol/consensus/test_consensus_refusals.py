@@ -6,13 +6,13 @@ import pytest
 from consensus_world import Governed
 
 from hive.errors import ConfigError, ProtocolViolation, StateError
-from hive.protocol.consensus import anchors
 from hive.protocol.consensus.certificates import verify_certificate
 from hive.protocol.consensus.charter import RESET, verify_charter
 from hive.protocol.consensus.entries import Endorsement, Entry
+from hive.protocol.consensus.final_past import anchors
 from hive.protocol.consensus.ledger import Ledger, Snapshot
-from hive.protocol.consensus.members import Roster
 from hive.protocol.consensus.messages import Slot, Update
+from hive.protocol.consensus.nodes.members import Roster
 from hive.protocol.consensus.reconfiguration import VoterKey
 from hive.protocol.consensus.service import Propose
 from hive.protocol.consensus.storage import Storage

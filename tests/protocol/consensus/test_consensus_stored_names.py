@@ -2,8 +2,8 @@
 
 from unittest import mock
 
-from hive.protocol.consensus.anchors import path_of
-from hive.protocol.consensus.stored_names import NAMES_PER_ROW, StoredNames
+from hive.protocol.consensus.final_past.anchors import path_of
+from hive.protocol.consensus.final_past.stored_names import NAMES_PER_ROW, StoredNames
 from tests.protocol.peer.peer_federation import found
 from tests.protocol.peer.peer_world import World
 

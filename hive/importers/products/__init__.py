@@ -1,0 +1,1 @@
+"""Readers of other products' exports and transcripts."""

@@ -1,0 +1,329 @@
+"""Anchors new heads of author logs in the governance log and, as leader, moves the frontier.
+
+The *frontier* is the time up to which as-of answers are final (see `finality`). A writer anchors
+its own logs in its turn. One other owner of the namespace anchors what stays unanchored, which
+covers writers that are gone or run an older release (see `schedule`). An idle log adds no entries:
+its frontier moves when a query asks for it.
+
+Until the log is upgraded, a command lists each anchor. After that it holds only their root (see
+`roots`), and the frontier waits until every node has reported its logs again.
+
+When a node is revoked or leaves the roster, another owner anchors its logs. The leader drops its
+branches at least a minute later, so the snapshot grows with the live nodes only.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Annotated, Final
+
+from hive.lazy_dataclass import dataclass
+from hive.protocol.consensus.application import Application, Applied, Outcome, Validation
+from hive.protocol.consensus.entries import Command, Number
+from hive.protocol.consensus.final_past.anchors import (
+    ANCHOR,
+    CLOSE,
+    AnchoredHead,
+    AnchorIndex,
+    Anchors,
+    AuthorLog,
+    Close,
+    owned_prefixes,
+)
+from hive.protocol.consensus.final_past.finality import Finality
+from hive.protocol.consensus.final_past.roots.application import AnchorRoots
+from hive.protocol.consensus.final_past.roots.branches import Branches
+from hive.protocol.consensus.final_past.roots.index import RootIndex
+from hive.protocol.consensus.final_past.roots.reports import NEW_HEAD_COUNT_MAX
+from hive.protocol.consensus.final_past.roots.table import CLOSE_ROOTS, REPORT, CloseRoots
+from hive.protocol.consensus.final_past.unanchored import UnanchoredLogs
+from hive.protocol.consensus.ledger import STATE_BYTES_MAX
+from hive.protocol.consensus.log import GovernanceLog
+from hive.protocol.consensus.messages import WantClose
+from hive.protocol.consensus.nodes.members import Member
+from hive.protocol.consensus.storage import PREFIX
+from hive.protocol.messages import WantRecords
+from hive.protocol.state.marks import Marker, may_have_marks
+from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now
+from hive.wire.codec import Array, Octets
+from hive.wire.ids import DIGEST_BYTES, Digest
+from hive.wire.schema import Record, record
+
+RECORD_SOURCE_COUNT: Final = 3
+MARK: Final = "anchored-mark"
+
+
+@record("governance-frontier", 1, bytes_max=STATE_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class _State(Record):
+    frontier_ms: Number = 0
+    anchored_ms: Number = 0
+    reported: Annotated[tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), 2**20)] = ()
+
+
+class Anchoring(Application):
+    """The replicated frontier, and this node's proposals that anchor logs and move it."""
+
+    name = "anchors"
+    kinds = idempotent_kinds = (ANCHOR, CLOSE)
+    background_kinds = (ANCHOR,)
+    _closed_ms: int
+    _reported: dict[bytes, None]
+
+    def __init__(self, log: GovernanceLog) -> None:
+        self._log, self._core, self._config = log, log.core, log.config
+        self._schedule = log.schedule
+        self.index = AnchorIndex(log.storage, log.ledger, log.core.federation)
+        self.branches = Branches(log.core, log.storage)
+        root_index = RootIndex(log.core, log.storage, self.branches, self._stored_chain)
+        self.roots = AnchorRoots(
+            log, self.branches, root_index, lambda: self._closed_ms, self._uncovered
+        )
+        self.finality = Finality(log.core, self.index, log.members, self.roots)
+        self._basis: tuple[object, ...] = ()
+        """What `_unanchored` was built for. A change makes it check every log again."""
+        self._marker: Marker
+        self._may_resume = True
+        self._due_us = self._wanted_ms = 0
+        self._is_proposing = False
+        self.restore(b"")
+
+    def _stored_chain(self, log: AuthorLog, head: AnchoredHead) -> Digest | None:
+        return self.finality.stored_chain(log, head)
+
+    @property
+    def frontier_ms(self) -> int:
+        """The latest closed time."""
+        return max(self._closed_ms, self.roots.table.frontier_ms)
+
+    def reads_history(self) -> bool:
+        """Whether the index of per-log anchors still needs entries that this node holds."""
+        cursor, table = self.index.cursor, self.roots.table
+        is_done = table.is_started and cursor.frontier_ms >= table.start_ms
+        return not is_done and not self.index.is_stalled
+
+    # Replicated state.
+
+    def validate(self, command: Command, check: Validation) -> str:
+        if self.roots.is_enabled:
+            return "the upgraded log takes anchor roots instead"
+        if command.kind == ANCHOR:
+            owned = owned_prefixes(check.trust, command.record)
+            anchors = Anchors.from_body_untrusted(command.payload).anchors
+            is_owner = all(each.log.scope in owned and each.head.sequence for each in anchors)
+            return "" if is_owner else "an anchor lies outside the organisation's namespaces"
+        if not any(each.node == command.node for each in self._log.ledger.voters.members):
+            return "only a voter moves the frontier"
+        is_past = Close.from_body_untrusted(command.payload).at_ms <= check.at_ms - HLC_AHEAD_MS_MAX
+        return "" if is_past else "the frontier must lie in the past"
+
+    def apply(self, command: Command, at: Applied) -> str:
+        if self.roots.table.is_started:
+            return "the upgraded log takes anchor roots instead"
+        if command.kind == CLOSE:
+            closed_ms = Close.from_body_untrusted(command.payload).at_ms
+            self._closed_ms, self._reported = max(self._closed_ms, closed_ms), {}
+            return ""
+        self._anchored_ms = at.at_ms
+        if not self.frontier_ms and Anchors.from_body_untrusted(command.payload).is_complete:
+            self._reported[command.node] = None
+        return ""
+
+    def snapshot(self) -> bytes:
+        return _State(self._closed_ms, self._anchored_ms, tuple(self._reported)).to_body()
+
+    def restore(self, state: bytes) -> None:
+        kept = _State.from_body_untrusted(state) if state else _State()
+        self._closed_ms = kept.frontier_ms
+        self._anchored_ms = kept.anchored_ms
+        self._reported = dict.fromkeys(kept.reported)
+        self._unanchored: UnanchoredLogs | None = None
+
+    def snapshot_installed(self) -> None:
+        self._drop_mark()
+
+    @property
+    def _first_reports(self) -> dict[bytes, None] | None:
+        """The nodes that have anchored their existing history; None once the frontier has moved."""
+        if self.roots.is_enabled:
+            return None if self.roots.table.has_closed else self.roots.table.reported
+        return None if self._closed_ms else self._reported
+
+    def awaited(self, now: Now) -> list[Member]:
+        """The nodes that must anchor their existing history before the frontier first moves."""
+        now_ms, reported = now.wall_us // MILLISECOND_US, self._first_reports
+        if reported is None:
+            return []
+        listed = map(self._log.roster.entry_of, self._log.members.nodes.values())
+        active = (each.member for each in listed if each.state(now_ms) == "active")
+        return [each for each in active if each.node not in reported]
+
+    # This node's proposals.
+
+    def is_closable(self, at_ms: int, now: Now) -> bool:
+        """Whether `at_ms` is after the frontier but old enough for the frontier to pass it."""
+        return self.frontier_ms < at_ms <= (now.wall_us - self._schedule.grace_us) // MILLISECOND_US
+
+    def request_close(self, at_ms: int, now: Now) -> None:
+        """Asks the leader to move the frontier past `at_ms`."""
+        self.close_wanted(at_ms, now)
+        for peer in self._log.ledger.voters.configuration.electorate:
+            self._log.storage.send(peer, WantClose(at_ms))
+
+    def close_wanted(self, at_ms: int, now: Now) -> None:
+        """Records that a query waits for the frontier to pass `at_ms`."""
+        if self.is_closable(at_ms, now):
+            soon_us = now.monotonic_us + self._config.heartbeat_us // 4
+            self.deadline = self._due_us = min(self._due_us, soon_us)
+            self._wanted_ms = max(self._wanted_ms, at_ms)
+
+    def poll(self, now: Now) -> None:
+        is_due = now.monotonic_us >= self._due_us
+        if is_due:
+            self._schedule.advance(now)
+            self._due_us = min(now.monotonic_us + self._config.anchor_us, self._schedule.turn_at_us)
+            held = self._core.access.holders.prefixes(self._core.own.org)
+            self.index.cover((*held, *owned_prefixes(self._core.trust, self._core.own.record)))
+        is_stale = self.index.cursor.rollbacks != self._log.ledger.position.rollbacks
+        has_more = self.index.purge(self._core.federation, self._core.policies.retired)
+        has_more |= (is_stale or self.reads_history()) and self.index.advance()
+        self.deadline = now.monotonic_us + MILLISECOND_US if has_more else self._due_us
+        if not is_due or self._is_proposing or self._log.is_catching_up:
+            return
+        self._fetch_records()
+        is_indexed = self.index.cursor.index == self._log.index
+        if self.roots.is_enabled:
+            is_indexed = not self.roots.reports.is_indexing(self.roots.table)
+        if is_indexed and not self._may_be_reverted():
+            self._anchor(now)
+
+    def _may_be_reverted(self) -> bool:
+        """True if this node is the sole voter and may be running from a reverted disk snapshot.
+
+        Its next entry would then fork the log. So after a start it proposes no anchor until a peer
+        has reported its log position, or a query waits for the frontier.
+        """
+        log = self._log
+        is_alone = log.voter is not None and log.voter.raft.is_alone
+        if not is_alone or len(log.members.nodes) < 2 or self._wanted_ms > self.frontier_ms:
+            return False
+        return not log.sync.has_heard
+
+    def _anchored(self, began: Now, is_complete: bool, outcome: Outcome) -> None:
+        self._is_proposing = False
+        if self.roots.is_enabled and not outcome.is_unavailable:
+            self.roots.reports.discard()
+        if outcome.ok and is_complete:
+            self._close(began)
+            return
+        self._schedule.is_turn = True
+        if outcome.ok:
+            self.deadline = self._due_us = 0
+
+    def _close(self, now: Now) -> None:
+        """Proposes a new frontier if one is due. This node has taken its last turn."""
+        if self._should_close(now):
+            at_ms = (now.wall_us - self._schedule.grace_us) // MILLISECOND_US
+            self._is_proposing = True
+            kind, payload = CLOSE, Close(at_ms).to_body()
+            if self.roots.is_enabled:
+                kind, payload = CLOSE_ROOTS, CloseRoots(at_ms, self.roots.retirable(now)).to_body()
+            self._log.propose(kind, payload, now, self._closed)
+
+    def _closed(self, outcome: Outcome) -> None:
+        self._is_proposing = False
+
+    def _should_close(self, now: Now) -> bool:
+        log, frontier_ms = self._log, self.frontier_ms
+        if log.voter is None or not log.is_leader:
+            return False
+        # After an outage, writers get the grace period to anchor what they wrote meanwhile.
+        is_new = now.monotonic_us - log.voter.raft.led_since_us < self._config.grace_us
+        is_new |= log.voter.was_paused_within(self._config.anchor_us)
+        now_ms = now.wall_us // MILLISECOND_US
+        writer_count = sum(each.not_after_ms >= now_ms for each in log.members.nodes.values())
+        if (is_new and writer_count > 1) or self.awaited(now):
+            return False
+        if self._first_reports is not None and not log.members.is_complete(now):
+            return False
+        step_ms = self._schedule.grace_us // MILLISECOND_US // 2
+        has_news = max(self._anchored_ms, self.roots.table.anchored_ms) > frontier_ms
+        has_news |= bool(self.roots.retirable(now))
+        is_due = has_news and self.is_closable(frontier_ms + step_ms, now)
+        return is_due or self.is_closable(self._wanted_ms, now)
+
+    def _anchor(self, now: Now) -> None:
+        roots = self.roots
+        if roots.is_enabled and (report := roots.reports.pending(roots.table)):
+            self._propose(REPORT, report, now, is_complete=False)
+            return
+        logs, reported = self._unanchored_logs(), self._first_reports
+        is_first = reported is not None and self._core.own.inception not in reported
+        awaited = {each.node for each in self.awaited(now)} if roots.is_enabled else set()
+        must_report = is_first or bool(roots.reports.lost(roots.table))
+        self._schedule.is_turn |= must_report
+        due, is_complete = logs.due(
+            now.monotonic_us,
+            self._schedule.round_us,
+            is_first=is_first,
+            count_max=NEW_HEAD_COUNT_MAX if roots.is_enabled else 0,
+            is_awaited=awaited.__contains__,
+        )
+        self._schedule.is_turn &= not is_complete
+        if not is_first and (mark := logs.next_mark(self._marker)):
+            self._log.storage.put(MARK, mark)
+        described = (self.finality.describe(x, logs.scope_of(x.namespace) or "") for x in due)
+        anchors = tuple(filter(None, described))
+        if not due and not is_complete:
+            self.deadline = self._due_us = now.monotonic_us + MILLISECOND_US
+        elif not anchors and not must_report:
+            self._close(now)
+        elif roots.is_enabled:
+            report = roots.reports.build(roots.table, anchors, is_complete=is_complete)
+            self._propose(REPORT, report, now, is_complete=is_complete)
+        else:
+            self._propose(ANCHOR, Anchors(anchors, is_complete), now, is_complete=is_complete)
+
+    def _propose(self, kind: str, payload: Record, now: Now, *, is_complete: bool) -> None:
+        self._is_proposing = True
+        self._log.propose(kind, payload.to_body(), now, partial(self._anchored, now, is_complete))
+
+    def _unanchored_logs(self) -> UnanchoredLogs:
+        core, roots = self._core, self.roots
+        owned = owned_prefixes(core.trust, core.own.record)
+        basis = owned, roots.is_enabled, tuple(roots.departed)
+        if self._unanchored is None or basis != self._basis:
+            self._unanchored = UnanchoredLogs(core, self.finality, owned, self._schedule)
+            self._basis = basis
+            inputs = (
+                owned,
+                roots.is_enabled,
+                sorted(roots.departed),
+                self._log.ledger.position.rollbacks,
+            )
+            self._marker = Marker(core.reader, core.own.inception, inputs)
+            if self._may_resume and (mark := self._marker.load(PREFIX + MARK)):
+                self._unanchored.resume(mark)
+                self._may_resume = False
+            else:
+                self._drop_mark()
+        return self._unanchored
+
+    def _uncovered(self) -> None:
+        """Adds logs that lost an anchor to the mark, in the same commit as the index's change."""
+        chains = self.roots.index.uncovered
+        self._unanchored_logs().recheck(chains)
+        if (last := self._marker.last).row:
+            self._log.storage.put(MARK, self._marker.make(last.row, (*last.pending, *chains)))
+        chains.clear()
+
+    def _drop_mark(self) -> None:
+        self._may_resume = False
+        if may_have_marks(self._core.reader):
+            self._log.storage.drop(MARK)
+
+    def _fetch_records(self) -> None:
+        wanted, self.finality.wanted = tuple(self.finality.wanted), {}
+        if wanted:
+            for peer in self._core.stream.sample(list(self._core.connected), RECORD_SOURCE_COUNT):
+                self._log.storage.send(peer, WantRecords(wanted))

@@ -1,0 +1,94 @@
+"""Copies of a node's data that return later: backups, which `hive restore` puts back in place, and
+evidence bundles, which a node imports. Neither may revive what was erased meanwhile."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+from hive.node.inventory.restoring import stage_backup, swap_in_staged
+from hive.wire.ids import DeltaId
+
+from ..reference.model import Write
+from ..script import Step
+from ..session import Session
+from .clients import Answer, answer_of
+from .properties import logged_target
+from .reads import Reader
+
+
+class Backups:
+    def __init__(self, session: Session) -> None:
+        self._session, self._world, self._observer = session, session.world, session.observer
+        self._bundle = ""
+        self.reverted_forgets: set[Write] = set()
+        """Forgets that a revert destroyed. Nobody withdrew them, so a backup may return them."""
+
+    async def pass_bundle(self, step: Step) -> str:
+        """Imports the bundle of the previous such step, and exports the target's namespace."""
+        session, node = self._session, step.node
+        if self._bundle:
+            answer = await answer_of(session, node, "take_bundle", bundle=self._bundle)
+            self._expect_done(step, answer)
+            await Reader(session, node).check_listing()
+        if (target := logged_target(session, step)) is None:
+            return "skipped"
+        answer = await answer_of(session, node, "bundle", namespace=target.namespace)
+        self._expect_done(step, answer)
+        self._bundle = answer.result.get("bundle", "")
+        return answer.outcome
+
+    def _expect_done(self, step: Step, answer: Answer) -> None:
+        if self._session.is_calm or answer.outcome != "unavailable":
+            check = f"outcome of bundle: {answer.detail}"
+            self._session.expect("L1", step.node, check, answer.outcome, "done")
+
+    def _folder(self, node: str) -> Path:
+        return self._world.machines[node].home.path.with_name(f"{node}-backup")
+
+    def has_backup(self, node: str) -> bool:
+        return self._folder(node).exists()
+
+    def discard(self, node: str) -> None:
+        shutil.rmtree(self._folder(node), ignore_errors=True)
+
+    async def back_up(self, node: str) -> None:
+        """Replaces the node's last backup."""
+        self.discard(node)
+        await self._session.call(node, "backup", path=str(self._folder(node)))
+
+    async def restore(self, node: str) -> None:
+        """Ends the other faults first, because the restored node needs its issuer. What the node
+        had forgotten, or had queued a forget of, must stay forgotten."""
+        world, home = self._world, self._world.machines[node].home.path
+        before = self._observer.model(node).seen_by(None)
+        known = set(self._observer.writes.values())
+        self._session.note_lost(node)
+        self._observer.expired_before_restore[node] = self._expired_and_removed(node)
+        await world.stop(node)
+        world.heal()
+        for other in (each for each in world.names if each != node):
+            await world.restart(other)
+        stage_backup(home, self._folder(node), lambda message: None)
+        if previous := swap_in_staged(home):
+            shutil.rmtree(previous)  # no forget reaches it
+        await world.restart(node)
+        await world.snapshot(node)  # an older image has the node's former identity
+        after = self._observer.model(node).seen_by(None)
+        revived = sorted(each.id for each in before.forgotten & after.readable)
+        self._session.expect("P11", node, "forgotten writes after a restore", revived, [])
+        # A write that was sent since the backup is queued again, until a peer returns it.
+        sent = {id for each in before.stored.kept for id in each.origins}
+        again = after.holdings.outbox & known - before.holdings.outbox - self.reverted_forgets
+        returned = sorted(each.id for each in again if each.id not in sent)
+        self._session.expect("P11", node, "erased queued writes after a restore", returned, [])
+        await Reader(self._session, node).check_listing()
+
+    def _expired_and_removed(self, node: str) -> set[Write]:
+        """The expired writes whose bodies the node has removed. A restore keeps these erased."""
+        model, found = self._observer.model(node), set[Write]()
+        for each in sorted(model.expired & model.holdings.logged):
+            held = self._world.node(node).store.delta(DeltaId(bytes.fromhex(each.id)))
+            if held and not held.delta.body:
+                found.add(each)
+        return found

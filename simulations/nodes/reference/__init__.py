@@ -1,0 +1,1 @@
+"""The reference model of what a node must answer, and what feeds it."""
