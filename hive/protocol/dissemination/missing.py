@@ -58,7 +58,7 @@ class Missing:
         self._due: list[tuple[MonotonicUs, bytes]] = []
         self._holds: BoundedMap[str, _Hold] = BoundedMap(config.tree_max)
         self.to_reconcile: dict[PeerId, None] = {}
-        """The announcers of the ids that were given up during a hold. The caller clears it."""
+        """The announcers of the ids that were given up. The caller clears it."""
         self.dropped_count = 0
         self.patience_us = 0
         """The shortest wait before a first graft. It adapts to how late pushed payloads arrive."""
