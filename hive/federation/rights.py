@@ -21,6 +21,7 @@ from hive.trust.capability import (
 )
 from hive.trust.envelope import Signed
 from hive.trust.records import RECORD_BYTES_MAX, IssuerRecord, OrgRecord
+from hive.trust.roles import SERVER_PREFIX
 from hive.wire.codec import Array, Integer, Text
 from hive.wire.schema import Record, label_of_untrusted, record
 
@@ -38,7 +39,10 @@ class Rights(Record):
 
     def added_to(self, org: OrgRecord) -> OrgRecord:
         """The record with these rights too. Raises `ConfigError` if they do not fit."""
-        assertions = _union(org.assertions, self.assertions)
+        # A server's last address counts, so one that is granted again moves to the end.
+        addresses = [name for name in self.assertions if name.startswith(SERVER_PREFIX)]
+        others = (name for name in _union(org.assertions, self.assertions) if name not in addresses)
+        assertions = _union(tuple(others), addresses)
         regions = _more_regions(org.regions, self.regions)
         if len(assertions) > ASSERTION_COUNT_MAX or len(regions) > REGION_COUNT_MAX:
             raise ConfigError(

@@ -106,6 +106,7 @@ class Listener:
         )
         self.datagrams: FallbackDatagrams | None = None
         self._maintenance_due = trio.Event()
+        self._servers_changed = trio.Event()
         self._presented: RecordId | None = None
         self.greeted_at_s = -math.inf
         """When the node greeted its known peers at the start, if it has any."""
@@ -149,7 +150,7 @@ class Listener:
                 seeds = node.networking.peer_cache
                 if seeds.greeted:
                     self.greeted_at_s = trio.current_time()
-                nursery.start_soon(seeds.follow_names, self._reached_addresses, self._greet)
+                nursery.start_soon(self._follow_seeds)
                 nursery.start_soon(node.networking.server_dialler.run)
                 nursery.start_soon(node.workloads.run, bool(node.settings.http))
                 task_status.started()
@@ -327,8 +328,12 @@ class Listener:
         watch = clocks.Watch()
         is_alone = True
         linked: dict[PeerId, Link] = {}
+        servers = node.networking.servers.by_name()
         while True:
             await trio.sleep(WATCH_INTERVAL_S)
+            if servers != node.networking.servers.by_name():
+                servers = node.networking.servers.by_name()
+                self._servers_changed.set()
             was_alone = is_alone
             is_alone = node.network.is_alone
             has_jumped = watch.has_jumped()
@@ -363,6 +368,20 @@ class Listener:
                 await queries.catch_up(newly_linked)
         except HiveError as error:
             node.log.write("warning", "relays_not_followed", reason=str(error))
+
+    async def _follow_seeds(self) -> None:
+        """Follows the seeds' DNS names, and greets a server that was added or has moved.
+
+        A server cannot dial a laptop, and maintenance greets the seeds only while a node is alone.
+        """
+        seeds = self._node.networking.peer_cache
+        while True:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(seeds.follow_names, self._reached_addresses, self._greet)
+                await self._servers_changed.wait()
+                nursery.cancel_scope.cancel()
+            self._servers_changed = trio.Event()
+            await self._bootstrap()
 
     async def greet_inviter(self, addresses: list[Address]) -> None:
         """Greets a member's new addresses now, and again while they are unreached."""

@@ -7,9 +7,11 @@ import pytest
 import trio
 
 from cli.start.sharing.contact import reconnect
+from cli.start.sharing.reachability import require_route_to
 from cli.start.sharing.steps import Sharing
-from hive.errors import TransportError
+from hive.errors import ConfigError, TransportError
 from hive.federation.project_invites import ProjectInvite
+from hive.node.config import NodeConfig
 from hive.node.home import first_settings
 from hive.node.identity.addresses import AdvertisedAddresses
 from hive.node.issuer import inviter
@@ -46,6 +48,14 @@ def test_an_invite_lists_other_interfaces_unless_an_address_was_chosen(listen, a
     context = copy_context()
     context.run(SOCKETS.set, SOCKETS.get()._replace(interfaces=lambda: INTERFACES))
     assert context.run(lambda: addresses.invite_addresses) == ("192.168.1.20:7440", *others)
+
+
+def test_a_server_must_have_an_address_family_on_which_the_inviter_listens(monkeypatch):
+    monkeypatch.setattr(NodeConfig, "outbound_proxy", None)
+    with pytest.raises(ConfigError, match="only on IPv4"):
+        require_route_to(NodeConfig(), "0.0.0.0:7440", "[fd00::5]:7440")
+    require_route_to(NodeConfig(also_listen=("::",)), "0.0.0.0:7440", "[fd00::5]:7440")
+    require_route_to(NodeConfig(), "0.0.0.0:7440", "hub.test:7440")
 
 
 def test_the_system_lists_its_interfaces():

@@ -6,13 +6,16 @@ import pytest
 import trio
 
 from hive.errors import ConfigError, NotPermitted, TransportError
+from hive.node import config
 from hive.node.hosts.deliveries import CONTACT_STEP_MS
 from hive.node.issuer.client import exchange
 from hive.node.issuer.messages import EnrolmentReply
 from hive.node.orgs.messages import TO_JOINER, JoinMessage
 from hive.node.orgs.server_joining import POLL
+from hive.protocol.connections.handshake import KnownPeer
 from hive.trust.crypto.boxes import NONCE_BYTES
 from hive.trust.identity.invite import SECRET_BYTES, seal_message
+from hive.trust.records import DAY_MS
 from simulations.nodes import operators
 from tests.hosts.team import Clone, come_to_rest
 
@@ -30,6 +33,19 @@ async def add_server(inviter, name="hub"):
     made = await inviter.call("project_invite", name=name, at=machine.listen)
     await operators.accept_invite(world.machines["acme-1"], machine, made["invite"])
     return Clone(world, machine.name)
+
+
+async def invite_again(inviter, invitee, *, stops=False):
+    made = await inviter.call("project_invite", name=invitee.org)
+    if stops:
+        await inviter.world.stop(inviter.node)
+    return await inviter.world.call(
+        invitee.node,
+        "project_reconnect",
+        org=inviter.org,
+        addresses=made["addresses"],
+        namespace=made["namespace"],
+    )
 
 
 async def remote_team(world):
@@ -101,13 +117,17 @@ def test_a_server_gets_only_the_projects_that_it_is_given(with_founder):
         await world.advance(12)
         await world.jump(4)
         await world.advance(45)
-        assert "`hive mcp share hub`" in (await api.call("project_status"))["stall"]
+        status = await api.call("project_status")
+        assert "`hive mcp share hub`" in status["stall"]
+        assert (status["delivery"]["contacts"][0]["last_contact_ms"] or 0) < world.now_ms - DAY_MS
+        assert await invite_again(api, bob) == {"reached": False, "relay_lacks_project": True}
         assert not await hub.has_on_disk("Second project")
 
         for _ in range(2):
             made = await api.call("project_invite", name="hub", at=world.machines[hub.node].listen)
             assert not made["invite"]
         await bob.gets("Second project")
+        assert (await invite_again(api, bob))["reached"]
         assert not await hub.has_on_disk("After the stop")
         await ann.call("project_invite", name="hub")
         await hub.gets("After the stop")
@@ -141,6 +161,74 @@ def test_a_team_survives_lost_disks_and_replaces_its_server(with_founder):
         await world.call(bob.node, "project_reconnect", org="acme", addresses=addresses)
         await ann.gets("After the expulsion")
         assert not await hub.has_on_disk("After the expulsion")
+
+
+def test_a_team_follows_its_server_to_a_new_address_and_back(with_founder):
+    @with_founder
+    async def _(world):
+        ann, bob, hub, _ = await remote_team(world)
+        await world.settle(full_mesh_wait_s=0)
+        machine = world.machines[hub.node]
+        for host in ("127.30.0.1", machine.ip):
+            await world.stop(hub.node)
+            machine.ip = host
+            config.amend(machine.home.config_file, listen=host)
+            await world.restart(hub.node)
+            await ann.call("org_grant", name="hub", assertions=[f"hive.server={host}:7440"])
+            assert (await ann.call("project_invite", name="bob"))["relays"][0] == f"{host}:7440"
+            assert (await invite_again(ann, bob))["reached"]
+            await bob.store(host)
+            await ann.gets(host)
+        assert not (await invite_again(ann, bob, stops=True))["reached"]
+
+
+def test_a_write_that_only_an_expelled_server_had_waits_again(with_founder, monkeypatch):
+    @with_founder
+    async def _(world):
+        async def delivery():
+            return (await ann.call("project_status"))["delivery"]
+
+        ann, _, hub, _ = await remote_team(world)
+        await world.restart(ann.node)
+        await ann.store("Only on the server")
+        await hub.gets("Only on the server")
+        assert not (await delivery())["waiting_count"]
+        with monkeypatch.context() as patch:  # as between two NATs that pass only datagrams
+            patch.setattr(KnownPeer, "is_at_signed_address", False)
+            node = world.node(ann.node)
+            assert node.deliveries.reached_orgs()
+            patch.setattr(type(node.network), "is_connected", lambda *_: False)
+            assert not node.deliveries.reached_orgs()
+        await ann.call("org_expel", name="hub", wait_s=1)
+        assert (await delivery())["waiting_count"] == 2
+
+
+def test_a_second_machine_is_told_of_a_missed_start_and_of_expired_records(with_founder):
+    @with_founder
+    async def _(world):
+        async def stall_of(person):
+            return (await person.call("project_status"))["stall"]
+
+        _, bob, _, _ = await remote_team(world)
+        await world.restart(bob.node)
+        await world.advance(4)
+        machine = world.add("bob-2")
+        await world.hide(machine.name)
+        await operators.enrol_node(world.machines[bob.node], machine)
+        await world.advance(12)
+        desk = Clone(world, machine.name)
+        namespace = await bob.namespace()
+        assert f"--namespace {namespace}" in await stall_of(desk)
+        assert not (await desk.call("project_bind", namespace=namespace))["stall"]
+        await world.advance(3)
+        for person in (bob, desk):
+            world.partition(person.node)
+            await person.store("Unsent")
+        await world.jump(4)
+        assert "your first machine renews" in await stall_of(desk)
+        await world.jump(100)
+        await world.advance(3)
+        assert "the founder's node renews" in await stall_of(bob)
 
 
 def test_a_server_joins_although_the_inviter_is_killed_at_each_step(with_founder):

@@ -124,6 +124,8 @@ def test_three_people_behind_nats_share_two_projects_through_a_server(team):
     bob.join(ann, "mcp", "share", ann.share("shop", "bob"), "--yes", project="shop")
     cy.join(ann, "mcp", "share", bob.share("shop", "cy"), "--yes", project="shop")
     assert "revocation" in cy.said
+    assert "hub is a server" in cy.said
+    assert "governance log" not in cy.said
     cy.gets("Prices are in cents")
 
     bob.store("api", "Tokens last an hour")

@@ -13,7 +13,10 @@ def reconnect(run: Sharing, invite: ProjectInvite, status: Status) -> None:
     if run.is_dry_run or not invite.addresses:
         return
     org = invite.partners[0]
-    if run.session.call("project_reconnect", org=org, addresses=list(invite.addresses))["reached"]:
+    found = run.session.call(
+        "project_reconnect", org=org, addresses=list(invite.addresses), namespace=invite.namespace
+    )
+    if found["reached"]:
         return
     founder = status["founder"] or invite.founder
     inviter = people([org], founder)
@@ -21,8 +24,15 @@ def reconnect(run: Sharing, invite: ProjectInvite, status: Status) -> None:
     hint = (
         "both machines must be on, on one network or VPN, with that port open for TCP and UDP. For "
         f"another address, {inviter} invites you again with --advertise HOST. If only your machine "
-        f"is reachable, send an invite yourself: `hive mcp share {inviter}`"
+        f"or your server is reachable, send an invite yourself: `hive mcp share {inviter}`"
     )
+    if found.get("relay_lacks_project"):
+        server = next(iter(run.status()["servers"]), "MEMBER")
+        problem = f"{inviter}'s node answers only through a member that does not have this project"
+        hint = (
+            f"no memories travel until one of you runs `hive mcp share {server}`, which lets that "
+            "member read them, or until both machines are on one network or VPN"
+        )
     if invite.is_for_member and status["namespace"] == invite.namespace:
         raise TransportError(problem, hint=hint)
     run.session.say(f"warning: {problem}: {hint}")

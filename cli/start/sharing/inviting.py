@@ -7,11 +7,12 @@ from typing import Any
 
 from hive.errors import ConfigError
 from hive.memory.projects import UNNAMED_ORG
+from hive.node.home import Home
 from hive.node.hosts.repositories import segment_of
 
 from ...common.flags import warn_ignored
 from ...common.new_node import is_loopback
-from .reachability import listen_address, network_changes, restart_with
+from .reachability import listen_address, network_changes, require_route_to, restart_with
 from .steps import REVOCATION_COST, Sharing, Status, people, server_lines
 
 
@@ -37,6 +38,8 @@ def invite(
     changes: dict[str, Any] = {}
     if listen or advertise or at or len(status["members"]) == 1:
         listen = listen_address(session, listen, [server] if server else ())
+        if at:
+            require_route_to(Home(session.home).settings(), listen, server)
         if changes := network_changes(session, listen, advertise):
             lines.append(f"Your node will restart, and listen on {listen}.")
     if not run.agrees(lines, "Share it?"):

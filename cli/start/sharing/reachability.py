@@ -9,8 +9,8 @@ from typing import Any, Final
 from hive.errors import ConfigError
 from hive.node import config
 from hive.node.home import Home, first_settings
-from hive.node.network.reachability import bind_failure
-from hive.transport.addresses import format_address, parse_address
+from hive.node.network.reachability import bind_failure, isolation
+from hive.transport.addresses import format_address, parse_address, parse_seed
 
 from ...common.detached import stop_node
 from ...common.new_node import is_loopback
@@ -35,6 +35,20 @@ def listen_address(session: Session, given: str | None, peers: Sequence[str] = (
     if not (port := port or next((x for x in PORTS if not bind_failure((host, x))), 0)):
         raise ConfigError(f"ports {PORTS[0]} to {PORTS[-1]} are in use", hint="pass --listen")
     return format_address((host, port))
+
+
+def require_route_to(settings: config.NodeConfig, listen: str, server: str) -> None:
+    """A server could join from any address, but this node would then never replicate to it."""
+    host = parse_seed(server)[0]
+    if (proxy := settings.outbound_proxy) and proxy.is_used_for(host):
+        return
+    if reason := isolation([parse_address(listen)[0], *settings.also_listen], [host]):
+        wildcard = "::" if ":" in host else "0.0.0.0"
+        raise ConfigError(
+            f"your node could not reach {server}, because {reason}",
+            hint="give another address with --at or --listen. To use both IPv4 and IPv6, set "
+            f'also_listen = ["{wildcard}"] in config.toml on every laptop, and run `hive down`',
+        )
 
 
 def network_changes(session: Session, listen: str, advertise: str) -> dict[str, Any]:

@@ -97,11 +97,14 @@ class Sharing:
         return lines
 
     def bind(self, namespace: str, founder: str = "", agreed: Iterable[str] = ()) -> None:
-        """Asks first, unless the user has `agreed` to every organisation that receives it."""
+        """Asks first, unless the user has `agreed` to every organisation that receives it.
+
+        An invite does not say which of those are servers, so a server needs a new agreement.
+        """
         status = self.status()
         planned = self.call("project_bind", namespace=namespace, dry_run=True)
         others = [*planned["partners"], *planned["invited"]]
-        if not (others and set(others) <= set(agreed)):
+        if not (others and set(others) <= set(agreed) - set(status["servers"])):
             receivers = people(others, founder or status["founder"]) or "Your organisation"
             lines = self.describe(planned["preview"], namespace, receivers)
             if others:
@@ -162,7 +165,8 @@ def server_lines(servers: Sequence[str], receivers: Sequence[str]) -> list[str]:
             f"machines that reach each other. `hive mcp share {servers[0]}` changes that."
         ]
     return [
-        f"{name} is a server: it keeps a copy of this project, and whoever runs it can read that."
+        f"{name} is a server: it keeps a copy of this project, and whoever runs it can read that "
+        "and write in it."
         for name in servers
         if name in receivers
     ]

@@ -25,6 +25,7 @@ from hive.memory.proofs.bundle import parse_bundle_untrusted, write_bundle
 from hive.memory.reissue import origins_of
 from hive.node.home import ROOT
 from hive.node.identity.agent_table import AgentFilter
+from hive.node.inventory.declarations import GOVERNANCE_LOG
 from hive.node.inventory.stored import lost_in_move
 from hive.node.monitoring.recovery import unconfirmed_members
 from hive.node.node import Node
@@ -73,6 +74,9 @@ async def survey_of(node: Node, entries: OwnEntries) -> Survey:
     kinds = Counter(Kind(kind) for _, _, kind in moving)
     own, issuer = node.trust.recalled(node.own.record), node.identity.issuer_service
     counts = Counter(namespace for _, namespace, _ in moving)
+    dropped = lost_in_move(node.home.path, node.store)
+    if GOVERNANCE_LOG in dropped and not node.governance.is_enabled:
+        dropped.remove(GOVERNANCE_LOG)  # `hive upgrade` alone also stores its charter there
     return Survey(
         owned=list(dict.fromkeys(name for each in orgs for name in each.namespaces)),
         namespaces=dict(counts),
@@ -87,7 +91,7 @@ async def survey_of(node: Node, entries: OwnEntries) -> Survey:
         regions=list(orgs[-1].regions),
         recall_days=recall_days(own.record) if own else RECALL_DAYS,
         is_issuer=issuer.is_open or issuer.closed is not None,
-        dropped=lost_in_move(node.home.path, node.store),
+        dropped=dropped,
         pending_count=sum(
             bool(bodies) and id not in carried for id, _, bodies in node.approvals.held_writes()
         ),

@@ -70,6 +70,9 @@ class Reconnection(TypedDict):
     """Whether a node of the organisation has answered."""
 
     reached: bool
+    relay_lacks_project: Annotated[
+        bool, "It answered through a relay, but no holder is in contact."
+    ]
 
 
 @operation(agents=True, read_only=True)
@@ -104,22 +107,27 @@ async def project_switch(call: Call, repository: RepositoryId, is_off: bool) -> 
 
 @operation()
 async def project_reconnect(
-    call: Call, org: str, addresses: Annotated[Sequence[str], Range(1, ADDRESS_COUNT_MAX)]
+    call: Call,
+    org: str,
+    addresses: Annotated[Sequence[str], Range(1, ADDRESS_COUNT_MAX)],
+    namespace: Annotated[str, "A relayed answer counts only if a contact holds this."] = "",
 ) -> Reconnection:
     """Contact a member at the numeric addresses of its invite, and wait for its answer."""
     node = call.node
     await node.networking.listener.greet_inviter(parsed(addresses))
 
+    is_relayed = False  # two nodes behind NATs never become contacts
+
     def is_reached() -> bool:
-        return org in map(org_names(node).get, node.deliveries.reached_orgs())
+        reached = node.deliveries.reached_orgs() - {node.own.org}
+        has_carrier = not namespace or not reached.isdisjoint(node.access.receivers(namespace))
+        return org in map(org_names(node).get, reached) or (is_relayed and has_carrier)
 
     with trio.move_on_after(RECONNECT_S), turns.waiting():
         while not await until(is_reached, 5 * POLL_S, RELAY_QUERY_INTERVAL_S):
             orgs = [id for id, name in org_names(node).items() if name == org]
-            if await node.identity.org_requests.relayed_routes(orgs):
-                break  # two nodes behind NATs never become contacts
-        return {"reached": True}
-    return {"reached": is_reached()}
+            is_relayed = is_relayed or await node.identity.org_requests.answers_through_relay(orgs)
+    return {"reached": is_reached(), "relay_lacks_project": is_relayed and not is_reached()}
 
 
 async def open_entry(call: Call, repository: RepositoryId) -> Entry:

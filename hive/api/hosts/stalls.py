@@ -53,13 +53,15 @@ def org_names(node: Node) -> dict[bytes, str]:
 def _contacts(node: Node, namespace: str) -> list[PartnerContact]:
     partners = set(node.access.receivers(namespace)) - {node.own.org}
     reached = node.deliveries.reached_orgs()
+    names = org_names(node)
+    has_server = any(names.get(org) in node.networking.servers.by_name() for org in partners)
     contacts = (
         PartnerContact(
             org=name,
             is_in_contact=org in reached,
-            last_contact_ms=node.deliveries.last_contact_ms(org),
+            last_contact_ms=node.deliveries.last_contact_ms(org, through_server=has_server),
         )
-        for org, name in org_names(node).items()
+        for org, name in names.items()
         if org in partners
     )
     return sorted(contacts, key=lambda contact: contact["org"])
@@ -67,7 +69,36 @@ def _contacts(node: Node, namespace: str) -> list[PartnerContact]:
 
 def stall_notice(call: Call, project: Project) -> str:
     """Empty if nothing is wrong."""
-    return project.name and (_changed_origin(call, project) or _old_writes(call, project))
+    return project.name and (
+        _changed_origin(call, project)
+        or _missed_binding(call, project)
+        or _old_writes(call, project)
+    )
+
+
+def _missed_binding(call: Call, project: Project) -> str:
+    """A person's machines announce their bindings privately, so no server carries those."""
+    node = call.node
+    if not node.networking.servers.by_name() or node.identity.issuer_service.is_open:
+        return ""
+    if project.notice or node.projects.named(project.name).changed_ms:
+        return ""
+    if node.own.org in node.deliveries.reached_orgs():
+        return ""
+    orgs = (org.record for org in node.identity.org_requests.ledger.founded.current_orgs)
+    for namespace in (name for org in orgs for name in org.namespaces):
+        segment = namespace.rpartition("/")[2]
+        if (
+            project.name in (segment, segment.rpartition(".")[0])
+            and node.own.org in node.access.receivers(namespace)
+            and _may_read(call, namespace)
+        ):
+            return (
+                "This project is private here, because this machine has not heard from your "
+                "others whether you share it. In the repository, `hive mcp share --namespace "
+                f"{namespace}` shares it, and `hive mcp share --undo` keeps it private."
+            )
+    return ""
 
 
 def _changed_origin(call: Call, project: Project) -> str:
@@ -111,17 +142,33 @@ def _server_remedy(node: Node, contacts: list[PartnerContact]) -> str:
     servers = node.networking.servers.by_name()
     if not servers or any(contact["is_in_contact"] for contact in contacts):
         return ""
+    if remedy := _expiry_remedy(node):
+        return remedy
     for contact in contacts:
         if address := servers.get(contact["org"]):
             return (
                 f"The server {contact['org']} does not answer at {format_address(address)}. "
-                "Check this machine's connection, and run `hive up --detach` on the server."
+                "Check this machine's connection, and run `hive up --detach` on the server. "
+                "If it has moved or was replaced, ask a colleague to invite you again."
             )
     name = min(servers)
     return (
         f"The server {name} does not have this project. `hive mcp share {name}` in the repository "
         "lets it carry and read them."
     )
+
+
+def _expiry_remedy(node: Node) -> str:
+    """A running server refuses a node with an expired record. An issuer renews its own node's."""
+    if node.records.member_chain(node.own.record):
+        return ""
+    if node.records.live_chain(node.own.record):
+        cause = "Your membership has expired, and the founder's node renews it."
+    elif node.identity.issuer_service.is_open:
+        return ""
+    else:
+        cause = "This machine's record has expired, and your first machine renews it."
+    return f"{cause} That machine and the server must be on; see `hive doctor`."
 
 
 def _remedy(contacts: list[PartnerContact], founder: str, *, is_queued: bool) -> str:
@@ -135,7 +182,8 @@ def _remedy(contacts: list[PartnerContact], founder: str, *, is_queued: bool) ->
         return "A partner is in contact, so run `hive doctor` for the cause."
     return (
         f"They travel while {name}'s node is on and reachable. If it is on, run "
-        f"`hive mcp share {name}` in the repository, and have {name} accept that invite."
+        f"`hive mcp share {name}` in the repository, and have {name} accept that invite. "
+        f"If your team has added a server, ask {name} for an invite instead."
     )
 
 

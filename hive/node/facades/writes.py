@@ -115,6 +115,10 @@ class Writes:
         """How much of a log another organisation has confirmed in answer to `MeasureLag`."""
         return self._lag.at_partners.get(head.chain) or 0
 
+    def reset_length_at_partners(self, head: Head) -> None:
+        """Discards that figure, which is only reported, until the next measurement."""
+        self._lag.at_partners.pop(head.chain)
+
     def as_signed(self, draft: Draft, namespace: str) -> Draft:
         """The draft as it is signed. A parent's id is blinded if some holder of `namespace` may not
         hold that parent."""

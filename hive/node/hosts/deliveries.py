@@ -26,6 +26,7 @@ from hive.node.trust.signing import now_ms
 from hive.protocol.durability.commands import MeasureLag
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import covers_namespace
+from hive.trust.identity.departures import departures
 from hive.trust.records import FreshnessRecord
 from hive.wire.clock import MILLISECOND_US, Hlc, hlc_wall_us
 from hive.wire.ids import RecordId
@@ -50,7 +51,11 @@ class _State(NamedTuple):
     lengths: dict[str, int]
     """How much of each log a partner has confirmed."""
     shared_ms: dict[str, int]
-    """By the digest of a namespace: when it was first seen with a partner."""
+    """By the digest of a namespace: when it was first seen with a partner, or last lost one."""
+    server_contact_ms: dict[str, int]
+    """By organisation: when it last reached a team that has a server."""
+    partner_ms: dict[str, int]
+    """By `NAMESPACE_DIGEST/ORG`: when each present partner was first seen."""
 
 
 class Waiting(NamedTuple):
@@ -79,7 +84,7 @@ class Deliveries:
             return _State(*({key: int(value) for key, value in table} for table in tables))
         except (HiveError, ValueError, TypeError, AttributeError) as error:
             self._node.log.write("warning", "deliveries_not_loaded", reason=str(error))
-            return _State({}, {}, {})
+            return _State({}, {}, {}, {}, {})
 
     async def run(self) -> None:
         while True:
@@ -102,10 +107,10 @@ class Deliveries:
         node = self._node
         reached = self.reached_orgs()
         heads = [head for namespace in namespaces for head in self._own_heads(namespace)]
-        self._state = _State(
-            self._note_contacts(reached),
-            self._state.lengths,
-            {key: self._state.shared_ms.get(key, now_ms()) for key in map(digest_of, namespaces)},
+        self._note_partners(namespaces)
+        self._state = self._state._replace(
+            contact_ms=self._note_contacts(reached),
+            server_contact_ms=self._state.server_contact_ms | self._contacts_through_servers(),
         )
         behind = (head for head in heads if self._confirmed(head) < head.sequence)
         if asked := tuple(head for head in behind if reached & self._partners(head.namespace)):
@@ -117,13 +122,35 @@ class Deliveries:
             encoded = json.dumps(self._state._asdict(), sort_keys=True).encode()
             await commit_in_order(node.store, [PutMeta(META, encoded)])
 
+    def _note_partners(self, namespaces: list[str]) -> None:
+        """A partner that has left may have had the only copy, so the others must confirm again."""
+        state = self._state
+        facades = self._node.facades
+        departed = departures(facades.trust)
+        pairs = [
+            f"{digest_of(namespace)}/{org.hex()}"
+            for namespace in namespaces
+            for org in sorted(self._partners(namespace).difference(departed))
+        ]
+        reduced = {pair.partition("/")[0] for pair in state.partner_ms.keys() - pairs}
+        lengths = dict(state.lengths)
+        shared_ms = {key: state.shared_ms.get(key, now_ms()) for key in map(digest_of, namespaces)}
+        for namespace in namespaces:
+            if digest_of(namespace) in reduced:
+                shared_ms[digest_of(namespace)] = now_ms()
+                for head in self._own_heads(namespace):
+                    lengths.pop(head.chain.hex(), None)
+                    facades.writes.reset_length_at_partners(head)
+        partner_ms = {pair: state.partner_ms.get(pair, now_ms()) for pair in pairs}
+        self._state = state._replace(lengths=lengths, shared_ms=shared_ms, partner_ms=partner_ms)
+
     def _note_contacts(self, reached: set[bytes]) -> dict[str, int]:
         at_ms = now_ms()
         self._reached_ms = {org: self._reached_ms.get(org, at_ms) for org in reached}
         known = self._state.contact_ms
         names = (org.hex() for org in reached)
         due = (name for name in names if abs(at_ms - known.get(name, 0)) >= CONTACT_STEP_MS)
-        return known | self._contacts_through_servers() | dict.fromkeys(due, at_ms)
+        return known | dict.fromkeys(due, at_ms)
 
     def _contacts_through_servers(self) -> dict[str, int]:
         """A partner's freshness statement shows when it last reached the team."""
@@ -134,21 +161,28 @@ class Deliveries:
             for signed in statements
             if isinstance(statement := signed.record, FreshnessRecord)
             if (org := trust.org_of(RecordId(statement.issuer_record))) and org != trust.own_org
-            if statement.at_ms - (self.last_contact_ms(org) or 0) >= CONTACT_STEP_MS
+            if statement.at_ms - self._state.server_contact_ms.get(org.hex(), 0) >= CONTACT_STEP_MS
         }
 
     def reached_orgs(self) -> set[bytes]:
-        """A contact outlives a suspend, so its record must be valid too."""
+        """A contact outlives a suspend, so its record must be valid too.
+
+        Datagrams often pass between two NATs, but memories need a link. So a contact at a
+        translated address counts only while it has one.
+        """
         facades = self._node.facades
         return {
             contact.chain.org
             for contact in facades.network.contacts()
             if contact.is_reached and not contact.is_dead
+            if contact.is_at_signed_address or facades.network.is_connected(contact.peer)
             if facades.records.member_chain(contact.chain.leaf)
         }
 
-    def last_contact_ms(self, org: bytes) -> int | None:
-        return self._state.contact_ms.get(org.hex())
+    def last_contact_ms(self, org: bytes, *, through_server: bool) -> int | None:
+        """Contact through a server counts only for a project that a server holds."""
+        indirect_ms = self._state.server_contact_ms.get(org.hex(), 0) if through_server else 0
+        return max(self._state.contact_ms.get(org.hex(), 0), indirect_ms) or None
 
     def has_new_contact(self, namespace: str, within_ms: int) -> bool:
         """Whether a present contact with one of the namespace's partners began that recently."""

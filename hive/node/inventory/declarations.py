@@ -9,6 +9,8 @@ from typing import Final
 
 from hive.node.inventory.items import Backup, Erasure, Item, Move, Restore
 
+GOVERNANCE_LOG: Final = "The governance log, with its policies and approvals"
+
 INVENTORY: Final = (
     # The store.
     Item(
@@ -112,7 +114,7 @@ INVENTORY: Final = (
         namespaces=("*/subject-requests",),
     ),
     Item(
-        "The governance log, with its policies and approvals",
+        GOVERNANCE_LOG,
         Backup.COPIED,
         Restore.REVERTED,
         Move.DROPPED,

@@ -51,7 +51,7 @@ class PeerCache:
         self._home = home
         self._log = log
         self._bootstrap = [parse_seed(text) for text in bootstrap]
-        self._servers = servers
+        self.servers = servers
         self._resolved: dict[Address, tuple[Address, ...]] = {}
         self._latest: dict[Address, tuple[Address, ...]] = {}
         """Each name's last answer, which may be newer than the one in `seeds`."""
@@ -61,7 +61,7 @@ class PeerCache:
 
     @property
     def _configured(self) -> list[Address]:
-        return list(dict.fromkeys((*self._bootstrap, *self._servers())))
+        return list(dict.fromkeys((*self._bootstrap, *self.servers())))
 
     @property
     def seeds(self) -> tuple[Address, ...]:

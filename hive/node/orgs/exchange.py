@@ -10,6 +10,8 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import replace
 from typing import Final
 
+import trio
+
 from hive.custody.signer import Signer
 from hive.errors import HiveError, MalformedFrame, NotPermitted, TransportError
 from hive.federation.file import what_rests_under
@@ -30,7 +32,7 @@ from hive.node.orgs.messages import (
     message_subject,
 )
 from hive.node.orgs.relay_queries import RelayQueries
-from hive.node.orgs.survey import Located, Survey
+from hive.node.orgs.survey import RELAYED_AT_ONCE_MAX, Located, Survey
 from hive.node.relay.dialling import Exchange, exchange
 from hive.node.relay.messages import RelayQuery
 from hive.node.relay.relays import address_of
@@ -282,6 +284,25 @@ class RequestExchange:
         """
         queries = self.relay_queries
         return await queries.routes(orgs, with_unlinked=with_unlinked) if queries else {}
+
+    async def answers_through_relay(self, orgs: Collection[bytes]) -> bool:
+        """Whether a node of `orgs` does. A relay still lists one that has recently stopped."""
+
+        async def ask(route: str) -> None:
+            try:
+                signer, _ = await self.listing_at(route)
+            except HiveError as error:
+                self._log.write("debug", "org_requests_unanswered", reason=str(error))
+                return
+            if signer.org in orgs:
+                nursery.cancel_scope.cancel()
+
+        found = await self.relayed_routes(orgs)
+        routes = [route for listed in found.values() for route in listed]
+        async with trio.open_nursery() as nursery:
+            for route in routes[:RELAYED_AT_ONCE_MAX]:
+                nursery.start_soon(ask, route)
+        return nursery.cancel_scope.cancel_called
 
     async def _ask_signed(self, route: str, body: bytes, send: Exchange) -> bytes:
         asked = self._signed(body)

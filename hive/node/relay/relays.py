@@ -134,13 +134,20 @@ class Relays:
         return [address for address in found if self.is_elsewhere(address)][:USED_COUNT]
 
     def for_invite(self) -> InviteAddresses:
-        """The addresses for an invite; none while this node is offline."""
+        """The addresses for an invite; none while this node is offline.
+
+        The first relays are the servers as their records give them, because this node may not have
+        met one at its present address.
+        """
         own = self._own.invite_addresses
-        relays = tuple(address for address in self.best() if own and address not in own)
+        recorded = map(format_address, reversed(self._peers.servers()))
+        servers = list(filter(self.is_elsewhere, recorded))[: USED_COUNT - 1]
+        offered = dict.fromkeys((*servers, *self.best()))
+        relays = tuple(address for address in offered if own and address not in own)[:USED_COUNT]
         if not all(map(_is_loopback, relays)):
             # A joiner derives its own address from its route to the first one.
             own = tuple(address for address in own if not _is_loopback(address))
-        relays = relays[: max(1, ADDRESS_COUNT_MAX - len(own))]
+        relays = relays[: max(1 + len(servers), ADDRESS_COUNT_MAX - len(own))]
         own = own[: ADDRESS_COUNT_MAX - len(relays)]
         return InviteAddresses(self._facades.own.peer, own, relays)
 
