@@ -168,7 +168,7 @@ def test_mistakes_at_join_cost_neither_the_invite_nor_its_secrecy(world, monkeyp
     offer = OrgInvite.from_body_untrusted(read_token(org)[1])
     ipv6 = write_token(ORG, replace(offer, addresses=(f"[::1]:{free_port()}",)).to_body())
     with monkeypatch.context() as patch:
-        patch.setattr("hive.node.issuer.enrolment.exchange", lambda *_: pytest.fail("it dialled"))
+        patch.setattr("hive.node.issuer.inviter.exchange", lambda *_: pytest.fail("it dialled"))
         for token in (writer, org):
             world.fails("two", f"join {token} --listen {taken} --up", 2, "in use")
             for damaged in (token[1:], token.rpartition(":")[2], token.replace(":", ":x", 1)):

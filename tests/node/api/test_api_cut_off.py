@@ -155,7 +155,6 @@ def test_a_decision_is_flagged_while_its_source_is_cut_off(home):
     run(main)
 
 
-@pytest.mark.real_time  # the newer version needs a later millisecond
 def test_a_restore_does_not_replace_a_newer_version(home):
     async def main():
         async with scene_in(home) as scene:
