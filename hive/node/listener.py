@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from functools import cached_property
 from typing import Final, Protocol
 
@@ -383,9 +384,9 @@ class Listener:
             self._servers_changed = trio.Event()
             await self._bootstrap()
 
-    async def greet_inviter(self, addresses: list[Address]) -> None:
+    async def greet_inviter(self, addresses: Sequence[str]) -> None:
         """Greets a member's new addresses now, and again while they are unreached."""
-        self._node.networking.peer_cache.inviter = addresses
+        await self._node.networking.peer_cache.set_inviter(addresses)
         await self._bootstrap()
 
     async def greet_known(self) -> None:

@@ -9,12 +9,13 @@ from __future__ import annotations
 import re
 import tomllib
 from collections.abc import Mapping, MutableMapping
+from difflib import SequenceMatcher
 from typing import Any, Final
 
 import tomlkit
 from tomlkit.container import OutOfOrderTableProxy
 from tomlkit.exceptions import TOMLKitError
-from tomlkit.items import InlineTable, Table
+from tomlkit.items import Array, InlineTable, Table
 
 _REMOVED: Final = "\0"
 """Marks the header of a removed table. Valid TOML has no such character."""
@@ -46,11 +47,26 @@ def _update(
         elif isinstance(value, dict) and name not in old and not isinstance(table, InlineTable):
             new_tables[name] = value
         elif repr(value) != repr(old.get(name)):  # NaN differs from itself, and 1 equals True
-            table[name] = value
+            _assign(table, name, value)
     for name in old:
         if name not in new:
             _remove(table, name)
     return new_tables
+
+
+def _assign(table: MutableMapping[str, Any], name: str, value: object) -> None:
+    """An array with comments is edited item by item. A removed item takes its comment along."""
+    array = table.get(name)
+    if not (isinstance(array, Array) and isinstance(value, list) and "#" in array.as_string()):
+        table[name] = value
+        return
+    matcher = SequenceMatcher(a=list(map(repr, array.unwrap())), b=list(map(repr, value)))
+    for action, start, end, new_start, new_end in reversed(matcher.get_opcodes()):
+        if action != "equal":
+            for index, item in enumerate(value[new_start:new_end], end):
+                array.insert(index, item)
+            for index in reversed(range(start, end)):
+                del array[index]
 
 
 def _remove(parent: MutableMapping[str, Any], name: str) -> None:

@@ -63,6 +63,9 @@ def test_queued_writes_wait_and_an_own_second_machine_is_no_partner(team):
         await world.jump(3)
         for person in (ann, bob):
             assert "writes (1)" in await stall_of(person)
+        await world.jump(100)
+        await world.advance(3)
+        assert "the founder's node renews" in await stall_of(bob)
 
 
 @integration

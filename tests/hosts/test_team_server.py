@@ -1,6 +1,8 @@
 """An always-on server joins a team whose laptops only dial out."""
 
+import socket
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 import trio
@@ -201,6 +203,61 @@ def test_a_write_that_only_an_expelled_server_had_waits_again(with_founder, monk
             assert not node.deliveries.reached_orgs()
         await ann.call("org_expel", name="hub", wait_s=1)
         assert (await delivery())["waiting_count"] == 2
+
+
+def test_a_stall_names_a_full_server_and_outlasts_an_expulsion(with_founder):
+    @with_founder
+    async def _(world):
+        ann, _, hub, _ = await remote_team(world)
+        await world.restart(ann.node)
+        await world.advance(4)
+        world.machines[hub.node].home.volume.size_bytes = 1
+        await ann.store("Unsent")
+        await world.jump(4)
+        await world.advance(45)
+        assert "hub's node is in contact" in (await ann.call("project_status"))["stall"]
+        await ann.call("org_expel", name="bob", wait_s=1)
+        assert "for 4 days" in (await ann.call("project_status"))["stall"]
+
+
+def test_an_invite_repairs_contact_through_a_name_that_only_it_gives(with_founder):
+    @with_founder
+    async def _(world):
+        async def getaddrinfo(host, port, *_):
+            assert host == b"hub.test"
+            return [(socket.AF_INET, socket.SOCK_DGRAM, 0, "", (machine.ip, port))]
+
+        _, bob, hub, _ = await remote_team(world)
+        trio.socket.set_custom_hostname_resolver(SimpleNamespace(getaddrinfo=getaddrinfo))
+        await world.stop(hub.node)
+        machine = world.machines[hub.node]
+        machine.ip = "127.30.0.1"
+        config.amend(machine.home.config_file, listen=machine.ip)
+        await world.restart(hub.node)
+        await world.restart(bob.node)
+        addresses = ["hub.test:7440"]
+        found = await world.call(bob.node, "project_reconnect", org="hub", addresses=addresses)
+        assert found["reached"]
+
+
+def test_an_approval_that_a_full_disk_refuses_has_no_effect_and_can_be_repeated(with_founder):
+    @with_founder
+    async def _(world):
+        ann = Clone(world, "acme-1")
+        bob = await ann.add_colleague("bob")
+        machine = world.add("hub-1")
+        made = await bob.call("project_invite", name="hub", at=machine.listen)
+        attempt = operators.org_join(machine, made["invite"])
+        await attempt.ask()
+        approve = partial(ann.call, "org_approve", name="hub", fingerprint=attempt.fingerprint)
+        volume = world.machines[bob.node].home.volume
+        volume.size_bytes = 1
+        with pytest.raises(NotPermitted, match="disk is full"):
+            await approve()
+        volume.size_bytes = None
+        assert (await attempt.ask()).state == "pending"
+        await approve()
+        assert (await ann.call("project_status"))["servers"] == ["hub"]
 
 
 def test_a_second_machine_is_told_of_a_missed_start_and_of_expired_records(with_founder):

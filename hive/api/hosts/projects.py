@@ -25,7 +25,6 @@ from hive.node.hosts.repositories import (
     NAME_LENGTH_MAX,
     Repository,
 )
-from hive.node.network.peer_cache import parsed
 from hive.node.network.start_up import POLL_S, START_UP_S, await_catch_up
 from hive.trust.identity.invite import ADDRESS_COUNT_MAX
 
@@ -112,9 +111,9 @@ async def project_reconnect(
     addresses: Annotated[Sequence[str], Range(1, ADDRESS_COUNT_MAX)],
     namespace: Annotated[str, "A relayed answer counts only if a contact holds this."] = "",
 ) -> Reconnection:
-    """Contact a member at the numeric addresses of its invite, and wait for its answer."""
+    """Contact a member at the addresses of its invite, and wait for its answer."""
     node = call.node
-    await node.networking.listener.greet_inviter(parsed(addresses))
+    await node.networking.listener.greet_inviter(addresses)
 
     is_relayed = False  # two nodes behind NATs never become contacts
 

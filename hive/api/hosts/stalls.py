@@ -128,8 +128,10 @@ def _old_writes(call: Call, project: Project) -> str:
         return ""
     if node.network.is_fresh() and node.deliveries.has_new_contact(namespace, RECONNECTED_MS):
         return ""
-    remedy = _server_remedy(node, contacts) or _remedy(
-        contacts, project.founder, is_queued=waiting.queued_count > 0
+    remedy = (
+        _expiry_remedy(node)
+        or _server_remedy(node, contacts)
+        or _remedy(contacts, project.founder, is_queued=waiting.queued_count > 0)
     )
     return (
         f"Sharing has stalled: this project has writes ({waiting.write_count:,}) that no partner "
@@ -138,12 +140,13 @@ def _old_writes(call: Call, project: Project) -> str:
 
 
 def _server_remedy(node: Node, contacts: list[PartnerContact]) -> str:
-    """Empty if the team has no server, or a partner is in contact."""
+    """Empty if the team has no server, or only colleagues are in contact."""
     servers = node.networking.servers.by_name()
-    if not servers or any(contact["is_in_contact"] for contact in contacts):
+    present = {contact["org"] for contact in contacts if contact["is_in_contact"]}
+    if reached := present.intersection(servers):
+        return _remedy_in_contact(min(reached))
+    if present or not servers:
         return ""
-    if remedy := _expiry_remedy(node):
-        return remedy
     for contact in contacts:
         if address := servers.get(contact["org"]):
             return (
@@ -159,7 +162,7 @@ def _server_remedy(node: Node, contacts: list[PartnerContact]) -> str:
 
 
 def _expiry_remedy(node: Node) -> str:
-    """A running server refuses a node with an expired record. An issuer renews its own node's."""
+    """Partners refuse a node with an expired record. An issuer renews its own node's."""
     if node.records.member_chain(node.own.record):
         return ""
     if node.records.live_chain(node.own.record):
@@ -168,7 +171,16 @@ def _expiry_remedy(node: Node) -> str:
         return ""
     else:
         cause = "This machine's record has expired, and your first machine renews it."
-    return f"{cause} That machine and the server must be on; see `hive doctor`."
+    server = " and the server" if node.networking.servers.by_name() else ""
+    return f"{cause} That machine{server} must be on and reachable; see `hive doctor`."
+
+
+def _remedy_in_contact(name: str) -> str:
+    """This node cannot see why a partner stores nothing."""
+    return (
+        f"{name}'s node is in contact, so run `hive doctor` both here and there. "
+        "Its disk may be full."
+    )
 
 
 def _remedy(contacts: list[PartnerContact], founder: str, *, is_queued: bool) -> str:
@@ -179,7 +191,8 @@ def _remedy(contacts: list[PartnerContact], founder: str, *, is_queued: bool) ->
     elif len(absent) == len(contacts):
         name = absent[0]
     else:
-        return "A partner is in contact, so run `hive doctor` for the cause."
+        name = next(contact["org"] for contact in contacts if contact["is_in_contact"])
+        return _remedy_in_contact(founder if founder and name == UNNAMED_ORG else name)
     return (
         f"They travel while {name}'s node is on and reachable. If it is on, run "
         f"`hive mcp share {name}` in the repository, and have {name} accept that invite. "

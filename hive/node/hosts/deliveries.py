@@ -51,7 +51,7 @@ class _State(NamedTuple):
     lengths: dict[str, int]
     """How much of each log a partner has confirmed."""
     shared_ms: dict[str, int]
-    """By the digest of a namespace: when it was first seen with a partner, or last lost one."""
+    """By the digest of a namespace: the earliest time from which its writes count as waiting."""
     server_contact_ms: dict[str, int]
     """By organisation: when it last reached a team that has a server."""
     partner_ms: dict[str, int]
@@ -123,7 +123,10 @@ class Deliveries:
             await commit_in_order(node.store, [PutMeta(META, encoded)])
 
     def _note_partners(self, namespaces: list[str]) -> None:
-        """A partner that has left may have had the only copy, so the others must confirm again."""
+        """A partner that has left may have had the only copy, so the others must confirm again.
+
+        The wait for that starts now, unless writes were waiting already.
+        """
         state = self._state
         facades = self._node.facades
         departed = departures(facades.trust)
@@ -137,7 +140,7 @@ class Deliveries:
         shared_ms = {key: state.shared_ms.get(key, now_ms()) for key in map(digest_of, namespaces)}
         for namespace in namespaces:
             if digest_of(namespace) in reduced:
-                shared_ms[digest_of(namespace)] = now_ms()
+                shared_ms[digest_of(namespace)] = self.waiting(namespace).since_ms or now_ms()
                 for head in self._own_heads(namespace):
                     lengths.pop(head.chain.hex(), None)
                     facades.writes.reset_length_at_partners(head)

@@ -2,7 +2,8 @@
 
 Only the operator's names are resolved, and those of servers that the root's holders have approved.
 They are resolved again periodically, and with back-off while a seed is unreached, so seeds can move
-without a restart. Every address must authenticate.
+without a restart. Every address must authenticate. The names in an invite that the operator
+accepts are resolved once.
 
 The file `peers` in the home lists one address per line. It may be deleted, edited or copied;
 invalid lines are skipped.
@@ -56,7 +57,7 @@ class PeerCache:
         self._latest: dict[Address, tuple[Address, ...]] = {}
         """Each name's last answer, which may be newer than the one in `seeds`."""
         self._asked_at = 0.0
-        self.inviter: Sequence[Address] = ()
+        self._inviter: Sequence[Address] = ()
         """The addresses in the last invite that this member accepted since it started."""
 
     @property
@@ -79,10 +80,16 @@ class PeerCache:
         marked = [format_address(at) + " (unresolved)" * (not is_known[at]) for at in is_known]
         return tuple(dict.fromkeys((*marked, *map(format_address, self.remembered()))))
 
+    async def set_inviter(self, texts: Sequence[str]) -> None:
+        """An invite gives a server by its DNS name, which this node may not know yet."""
+        answers = await self._resolve_all(_valid_seeds(texts))
+        resolved = [address for answer in answers.values() for address in answer]
+        self._inviter = parsed(texts) + resolved
+
     async def gather(self) -> tuple[Address, ...]:
         """Resolves the seeds again, and returns them followed by the peers of the last run."""
         self._resolved |= await self._answers()
-        return tuple(dict.fromkeys((*self.seeds, *self.remembered(), *self.inviter)))
+        return tuple(dict.fromkeys((*self.seeds, *self.remembered(), *self._inviter)))
 
     async def gather_anew(self) -> tuple[Address, ...]:
         """Like `gather`, but returns nothing unless a periodic resolution finds a new address. It
@@ -124,12 +131,17 @@ class PeerCache:
 
     async def _answers(self) -> dict[Address, tuple[Address, ...]]:
         """Resolves the configured names, omitting those that fail."""
-        self._asked_at, answers = trio.current_time(), dict[Address, tuple[Address, ...]]()
-        async with trio.open_nursery() as nursery:
-            for each in self._configured:
-                if not is_numeric(each[0]):
-                    nursery.start_soon(self._resolve, each, answers)
+        self._asked_at = trio.current_time()
+        answers = await self._resolve_all(self._configured)
         self._latest |= answers
+        return answers
+
+    async def _resolve_all(self, seeds: Iterable[Address]) -> dict[Address, tuple[Address, ...]]:
+        answers: dict[Address, tuple[Address, ...]] = {}
+        async with trio.open_nursery() as nursery:
+            for seed in seeds:
+                if not is_numeric(seed[0]):
+                    nursery.start_soon(self._resolve, seed, answers)
         return answers
 
     async def _resolve(self, named: Address, into: dict[Address, tuple[Address, ...]]) -> None:
@@ -168,14 +180,17 @@ class PeerCache:
 
 def parsed(lines: Iterable[str]) -> list[Address]:
     """The lines that are numeric addresses."""
+    return [address for address in _valid_seeds(lines) if is_numeric(address[0])]
+
+
+def _valid_seeds(lines: Iterable[str]) -> list[Address]:
     found: list[Address] = []
     for line in lines:
         try:
             address = parse_seed(line.strip())
         except ConfigError:
             continue
-        if is_numeric(address[0]):
-            found.append(address)
+        found.append(address)
     return found
 
 

@@ -129,7 +129,10 @@ class RequestLedger:
                     entry.request = self._updated(entry.request)
             yield entries
             if (after := _encoded(entries)) != before:
-                await trio.to_thread.run_sync(self._store.apply, [PutMeta(META, after)])
+                await self._save(after)
+
+    async def _save(self, encoded: bytes) -> None:
+        await trio.to_thread.run_sync(self._store.apply, [PutMeta(META, encoded)])
 
     def _updated(self, request: Request) -> Request:
         """Re-evaluates a pending request against the current time and trust records."""
@@ -221,16 +224,19 @@ class RequestLedger:
             for entry in entries:
                 if entry.request and entry.request.id == vote.request:
                     if entry.is_open and (vote.consents or vote.signatures):
-                        entry.request = await self._approve(entry.request, vote)
+                        entry.request = await self._approve(entry.request, vote, entries)
                     elif entry.is_open:
                         entry.request = self._reject(entry.request, vote.reason, sender)
                     return entry.request
         raise NotFound("the request is unknown", hint="see `hive org requests`")
 
-    async def _approve(self, request: Request, vote: Vote) -> Request:
+    async def _approve(self, request: Request, vote: Vote, entries: Sequence[Entry]) -> Request:
         tally = self._tally(self._tally(request).with_vote(vote, now_ms()))
         if not tally.is_approved:
             return tally.request
+        # An admitted record stays in force here even if its commit fails, and is then not gossiped.
+        # So a full disk must fail the vote before that.
+        await self._save(_encoded(entries))
         await self.enact(tally)
         return replace(tally.request, state=APPROVED)
 
