@@ -15,8 +15,6 @@ from hive.node.node import Node
 from hive.trust.envelope import parse_untrusted
 from hive.wire.ids import RecordId
 
-pytestmark = pytest.mark.virtual_time
-
 ENDLESS = IssuanceLimitConfig(identity_count_max=10_000, rebirth_count_max=10_000)
 DAY_MS = 24 * HOUR_MS
 
@@ -59,7 +57,6 @@ async def copied(node: Node, times: int) -> tuple[int, str]:
     return times, ""
 
 
-@pytest.mark.real_time  # each renewal needs a later millisecond
 def test_renewals_of_a_stolen_agent_key_are_limited_per_day(tmp_path: Path, skew: Skew) -> None:
     """Threat (key thief): Endless renewals.
     Defence: Daily limits per identity and organisation.
