@@ -117,6 +117,13 @@ def _run(documents: Sequence[Document]) -> tuple[str, str]:
     return _with_coverage(run, result, [violations_text(run["violations"])])
 
 
+def _runs(documents: Sequence[Document]) -> tuple[str, str]:
+    """The outputs of several seeds, listed under `runs`."""
+    (saved,) = documents
+    results, failures = zip(*(_run([run]) for run in saved["runs"]), strict=True)
+    return " ".join(results), "; ".join(filter(None, failures))
+
+
 def _sweep(documents: Sequence[Document]) -> tuple[str, str]:
     (sweep,) = documents
     classes = counted(sweep["fault_classes"], "fault class", "fault classes")
@@ -181,5 +188,6 @@ _KINDS: Final[tuple[tuple[set[str], str, Callable[[Sequence[Document]], tuple[st
     ({"peer_count", "is_apart"}, "hive simulate fleet", _fleet),
     ({"real", "peers", "fleet"}, "pytest tests/network/test_network_levels.py", _levels),
     ({"goal_met"}, "hive bench", _benchmark),
+    ({"runs"}, "hive simulate run", _runs),
 )
 """The keys that identify each command's output."""
