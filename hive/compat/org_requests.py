@@ -17,7 +17,7 @@ async def _refuse_renewal(*request: object) -> NoReturn:
 
 def init_exchange(self: RequestExchange, peer: Any, ledger: Any, key: Any, log: Any) -> None:
     driver: Any = SimpleNamespace(peer=peer)
-    no_cache: Any = SimpleNamespace(seeds=(), remembered=tuple)
+    no_cache: Any = SimpleNamespace(inviter=(), seeds=(), remembered=tuple)
     facades = Facades(driver)
     addresses = MemberAddresses(facades, peer.core.reader, no_cache)
     RequestExchange.__init__(self, facades, addresses, ledger, key, _refuse_renewal, log)

@@ -387,6 +387,7 @@ class Listener:
     async def greet_inviter(self, addresses: Sequence[str]) -> None:
         """Greets a member's new addresses now, and again while they are unreached."""
         await self._node.networking.peer_cache.set_inviter(addresses)
+        self._node.identity.org_renewal.retry_soon()  # a greeting needs valid memberships
         await self._bootstrap()
 
     async def greet_known(self) -> None:

@@ -7,6 +7,7 @@ import click
 import pytest
 import trio
 
+from cli.start.sharing.inviting import invite
 from cli.start.sharing.steps import Sharing
 from hive.node.hosts.repositories import Repository
 from tests.hosts.team import Clone
@@ -43,5 +44,28 @@ def test_a_joiner_must_confirm_again_if_a_partner_is_a_server(in_world):
         assert await bob.namespace() != namespace
         await bind(["acme", "hub"], Mock())
         assert await bob.namespace() == namespace
+
+    in_world(scenario, names=("acme-1",), is_upgraded=False)
+
+
+@pytest.mark.integration
+def test_a_preview_names_a_server_that_has_not_joined_yet(in_world):
+    async def scenario(world):
+        def call(operation, **arguments):
+            return trio.from_thread.run(partial(world.call, ann.node, operation, **arguments))
+
+        ann = Clone(world, "acme-1")
+        await ann.add_colleague("bob")
+        await ann.call("project_invite", name="hub", at=world.add("hub-1").listen)
+        said = []
+        session = Mock(call=call, say=said.append)
+        run = Sharing(session, Repository(**ann.repository), is_dry_run=True, is_confirmed=False)
+
+        def preview():
+            with click.Context(click.Command("share", params=[click.Option(["--as"])])):
+                invite(run, "cy", "", None, "")
+
+        await trio.to_thread.run_sync(preview)
+        assert "hub is a server" in said[-1]
 
     in_world(scenario, names=("acme-1",), is_upgraded=False)

@@ -106,7 +106,8 @@ def test_a_node_that_has_just_started_waits_for_a_partner_only_if_it_answers(tea
 
 
 @integration
-def test_inviting_a_member_again_restores_contact_after_both_addresses_changed(team):
+@pytest.mark.parametrize("days", [0, 100], ids=["valid", "expired"])
+def test_inviting_a_member_again_restores_contact_after_both_addresses_changed(team, days):
     @team
     async def scenario(world, ann, bob):
         await ann.share_with(bob)
@@ -115,6 +116,7 @@ def test_inviting_a_member_again_restores_contact_after_both_addresses_changed(t
             machine = world.machines[person.node]
             machine.ip = f"10.9.9.{number}"
             config.amend(machine.home.config_file, listen=machine.ip)
+        await world.jump(days)
         await world.restart(ann.node)
         await world.restart(bob.node)
         await ann.store("moved")

@@ -171,12 +171,14 @@ def test_a_team_follows_its_server_to_a_new_address_and_back(with_founder):
         ann, bob, hub, _ = await remote_team(world)
         await world.settle(full_mesh_wait_s=0)
         machine = world.machines[hub.node]
-        for host in ("127.30.0.1", machine.ip):
+        with pytest.raises(ConfigError, match="new address"):
+            await ann.call("org_grant", name="hub", assertions=["hive.server=http://hub.test"])
+        for host, port in (("127.30.0.1", ""), (machine.ip, ":7440")):
             await world.stop(hub.node)
             machine.ip = host
             config.amend(machine.home.config_file, listen=host)
             await world.restart(hub.node)
-            await ann.call("org_grant", name="hub", assertions=[f"hive.server={host}:7440"])
+            await ann.call("org_grant", name="hub", assertions=[f"hive.server={host}{port}"])
             assert (await ann.call("project_invite", name="bob"))["relays"][0] == f"{host}:7440"
             assert (await invite_again(ann, bob))["reached"]
             await bob.store(host)
@@ -205,7 +207,7 @@ def test_a_write_that_only_an_expelled_server_had_waits_again(with_founder, monk
         assert (await delivery())["waiting_count"] == 2
 
 
-def test_a_stall_names_a_full_server_and_outlasts_an_expulsion(with_founder):
+def test_a_stall_names_a_full_server_and_outlasts_a_restart_and_an_expulsion(with_founder):
     @with_founder
     async def _(world):
         ann, _, hub, _ = await remote_team(world)
@@ -216,6 +218,9 @@ def test_a_stall_names_a_full_server_and_outlasts_an_expulsion(with_founder):
         await world.jump(4)
         await world.advance(45)
         assert "hub's node is in contact" in (await ann.call("project_status"))["stall"]
+        await world.stop(ann.node)
+        await world.restart(ann.node)
+        assert "hub's node is in contact" in (await ann.call("project", wait_s=2))["stall"]
         await ann.call("org_expel", name="bob", wait_s=1)
         assert "for 4 days" in (await ann.call("project_status"))["stall"]
 

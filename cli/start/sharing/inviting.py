@@ -13,7 +13,7 @@ from hive.node.hosts.repositories import segment_of
 from ...common.flags import warn_ignored
 from ...common.new_node import is_loopback
 from .reachability import listen_address, network_changes, require_route_to, restart_with
-from .steps import REVOCATION_COST, Sharing, Status, people, server_lines
+from .steps import REVOCATION_COST, Sharing, Status, people, server_lines, servers_to_preview
 
 
 def invite(
@@ -29,7 +29,9 @@ def invite(
     if others := [other for other in (*planned["partners"], *planned["invited"]) if other != name]:
         lines.append(f"It is also shared with {people(others, founder)}.")
     server = planned["server"]
-    servers = sorted({*status["servers"], name}) if server else status["servers"]
+    servers = servers_to_preview(status, others)
+    if server:
+        servers = sorted({*servers, name})
     lines += server_lines(servers, [name, *others])
     if planned["signs_freshness"]:
         lines.append(REVOCATION_COST)

@@ -48,7 +48,7 @@ class Sharing:
 
     def status(self) -> dict[str, Any]:
         """Restarts a node of release 0.6, which would not take the memories along."""
-        if "servers" in (status := self.call("project_status")):
+        if "invited_servers" in (status := self.call("project_status")):
             return status
         self.session.say("Restarting the node, which runs an earlier release.")
         restart_with(self.session, {})
@@ -104,11 +104,12 @@ class Sharing:
         status = self.status()
         planned = self.call("project_bind", namespace=namespace, dry_run=True)
         others = [*planned["partners"], *planned["invited"]]
-        if not (others and set(others) <= set(agreed) - set(status["servers"])):
+        servers = servers_to_preview(status, others)
+        if not (others and set(others) <= set(agreed) - set(servers)):
             receivers = people(others, founder or status["founder"]) or "Your organisation"
             lines = self.describe(planned["preview"], namespace, receivers)
             if others:
-                lines += server_lines(status["servers"], others)
+                lines += server_lines(servers, others)
             if not self.agrees(lines, "Share it?"):
                 return
         self.report(self.call("project_bind", namespace=namespace, founder=founder))
@@ -155,6 +156,11 @@ def _delivery_lines(delivery: Status, founder: str) -> list[str]:
         since = f", waiting since {iso_time(since_ms)}" if since_ms else ""
         lines.append(f"Writes that no partner has yet: {delivery['waiting_count']:,}{since}.")
     return lines
+
+
+def servers_to_preview(status: Status, receivers: Sequence[str]) -> list[str]:
+    """The team's servers, and the receivers that will be servers once they have joined."""
+    return [*status["servers"], *(name for name in status["invited_servers"] if name in receivers)]
 
 
 def server_lines(servers: Sequence[str], receivers: Sequence[str]) -> list[str]:

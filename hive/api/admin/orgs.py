@@ -47,6 +47,7 @@ from hive.node.home import require_org
 from hive.node.hosts.privacy import exposure_warnings
 from hive.node.issuer.service import HOUR_MS, INVITE_HOURS_MAX
 from hive.node.monitoring.membership import departure_view
+from hive.node.network.servers import server_in
 from hive.node.node import Node
 from hive.node.orgs.ledger import now_ms
 from hive.node.orgs.survey import Located
@@ -258,6 +259,9 @@ async def org_grant(
     for region in regions:
         require_place(NodePlace(region, ZONE, CELL))
     rights = Rights(tuple(sorted(set(assertions))), tuple(sorted(set(regions))), nodes)
+    if server_in(org.assertions) and not server_in(rights.added_to(org).assertions):
+        hint = "use the form hive.server=HOST:PORT"
+        raise ConfigError(f"the new address of the server {name} is invalid", hint=hint)
     request = replace(ledger.draft(GRANT, name), card=rights.to_body())
     if rights.added_to(org) == org:
         return _view(call.node, Located(replace(request, state=APPROVED), ledger.org_name))

@@ -18,7 +18,7 @@ from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.api.calls.results import Warned
-from hive.api.hosts.offers import cancel_offers, has_unused_invite, invitees
+from hive.api.hosts.offers import cancel_offers, has_unused_invite, invited_servers, invitees
 from hive.api.hosts.preview import Preview, can_share_in_place, preview_of, private_contents
 from hive.api.hosts.projects import RepositoryId, announce, has_other_nodes, open_entry
 from hive.api.hosts.stalls import Delivery, delivery_of, org_names, stall_notice
@@ -95,6 +95,7 @@ class ProjectStatus(Binding, total=False):
     org: str
     members: list[str]
     servers: Annotated[list[str], "The members that are always-on servers."]
+    invited_servers: Annotated[list[str], "Those that have an open invite from this node."]
     has_other_nodes: bool
 
 
@@ -408,6 +409,7 @@ async def _status(call: Call, name: str) -> ProjectStatus:
         "org": node.identity.org_requests.ledger.org_name,
         "members": sorted(org_names(node).values()),
         "servers": sorted(node.networking.servers.by_name()),
+        "invited_servers": await invited_servers(node),
         "has_other_nodes": has_other_nodes(call),
     }
 

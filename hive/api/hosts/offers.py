@@ -7,6 +7,7 @@ from typing import NamedTuple
 from hive.federation.requests import Vote
 from hive.federation.rights import CoOwnership
 from hive.memory.namespaces import prefixes_of
+from hive.node.network.servers import server_in
 from hive.node.node import Node
 
 
@@ -32,6 +33,13 @@ async def invitees(node: Node, namespace: str) -> list[str]:
     """Who would receive a namespace through an offer of it, or of one above it."""
     prefixes = prefixes_of(namespace)
     return [offer.invitee for prefix in prefixes for offer in await open_offers(node, prefix)]
+
+
+async def invited_servers(node: Node) -> list[str]:
+    """The servers that this node has invited, and that are not members yet."""
+    entries = await node.identity.org_requests.ledger.entries()
+    invites = (entry.invite for entry in entries if entry.is_open)
+    return [invite.name for invite in invites if invite and server_in(invite.assertions)]
 
 
 async def cancel_offers(node: Node, namespace: str) -> None:

@@ -13,8 +13,6 @@ from hive.trust.capability import RECALL
 from hive.trust.records import DAY_MS
 
 STALLED_DAYS: Final = 3
-RECONNECTED_MS: Final = 30_000
-"""For this long after a partner returns, old writes count as on their way."""
 
 
 class PartnerContact(TypedDict):
@@ -126,7 +124,7 @@ def _old_writes(call: Call, project: Project) -> str:
     days = (call.now_ms - (waiting.since_ms or call.now_ms)) // DAY_MS
     if days < STALLED_DAYS or not (contacts := _contacts(node, namespace)):
         return ""
-    if node.network.is_fresh() and node.deliveries.has_new_contact(namespace, RECONNECTED_MS):
+    if node.network.is_fresh() and node.deliveries.is_in_transit(namespace, waiting):
         return ""
     remedy = (
         _expiry_remedy(node)

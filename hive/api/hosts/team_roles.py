@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from hive.api.hosts.stalls import org_names
 from hive.errors import ConfigError
+from hive.node.network.servers import SERVER_PORT
 from hive.node.node import Node
 from hive.transport.addresses import format_address, parse_advertised
 from hive.trust.capability import NAME_BYTES_MAX
 from hive.trust.roles import FRESHNESS_SIGNER, SERVER_PREFIX
-
-SERVER_PORT: Final = 7440
 
 
 def roles_for_invitee(node: Node, server: str) -> list[str]:

@@ -35,6 +35,8 @@ META: Final = "deliveries"
 POLL_S: Final = 2
 CONTACT_STEP_MS: Final = 300_000
 """While a contact lasts, its time is saved this often."""
+TRANSIT_MS: Final = 30_000
+"""For this long after a partner returns, old writes count as on their way."""
 NAMESPACE_COUNT_MAX: Final = 256
 """The namespaces that are tracked at or below one project's."""
 
@@ -56,6 +58,8 @@ class _State(NamedTuple):
     """By organisation: when it last reached a team that has a server."""
     partner_ms: dict[str, int]
     """By `NAMESPACE_DIGEST/ORG`: when each present partner was first seen."""
+    undelivered_ms: dict[str, int]
+    """By the digest of a namespace: the `since_ms` of writes that a contact failed to deliver."""
 
 
 class Waiting(NamedTuple):
@@ -84,7 +88,7 @@ class Deliveries:
             return _State(*({key: int(value) for key, value in table} for table in tables))
         except (HiveError, ValueError, TypeError, AttributeError) as error:
             self._node.log.write("warning", "deliveries_not_loaded", reason=str(error))
-            return _State({}, {}, {}, {}, {})
+            return _State({}, {}, {}, {}, {}, {})
 
     async def run(self) -> None:
         while True:
@@ -117,6 +121,7 @@ class Deliveries:
             await node.driver.ask(MeasureLag(at_partners=asked))
         lengths = {head.chain.hex(): self._confirmed(head) for head in heads}
         self._state = self._state._replace(lengths=lengths)
+        self._note_undelivered(namespaces)
         if self._state != self._saved and not node.store.is_read_only:
             self._saved = self._state  # after a failure, the next change tries again
             encoded = json.dumps(self._state._asdict(), sort_keys=True).encode()
@@ -146,6 +151,18 @@ class Deliveries:
                     facades.writes.reset_length_at_partners(head)
         partner_ms = {pair: state.partner_ms.get(pair, now_ms()) for pair in pairs}
         self._state = state._replace(lengths=lengths, shared_ms=shared_ms, partner_ms=partner_ms)
+
+    def _note_undelivered(self, namespaces: list[str]) -> None:
+        """Records the writes that have waited for `TRANSIT_MS` with a partner in contact."""
+        known = self._state.undelivered_ms
+        undelivered_ms = {key: known[key] for key in map(digest_of, namespaces) if key in known}
+        for namespace in namespaces:
+            reached = self._partners(namespace).intersection(self._reached_ms)
+            if reached and (since_ms := self.waiting(namespace).since_ms):
+                reached_ms = min(self._reached_ms[org] for org in reached)
+                if now_ms() - max(since_ms, reached_ms) >= TRANSIT_MS:
+                    undelivered_ms[digest_of(namespace)] = since_ms
+        self._state = self._state._replace(undelivered_ms=undelivered_ms)
 
     def _note_contacts(self, reached: set[bytes]) -> dict[str, int]:
         at_ms = now_ms()
@@ -187,11 +204,16 @@ class Deliveries:
         indirect_ms = self._state.server_contact_ms.get(org.hex(), 0) if through_server else 0
         return max(self._state.contact_ms.get(org.hex(), 0), indirect_ms) or None
 
-    def has_new_contact(self, namespace: str, within_ms: int) -> bool:
-        """Whether a present contact with one of the namespace's partners began that recently."""
+    def is_in_transit(self, namespace: str, waiting: Waiting) -> bool:
+        """Whether a partner has just returned, and no earlier contact has failed these writes.
+
+        Every contact is new to a hook that starts the node, so that alone must not hide a stall.
+        """
+        if self._state.undelivered_ms.get(digest_of(namespace)) == waiting.since_ms:
+            return False
         at_ms = now_ms()
         reached = self.reached_orgs() & self._partners(namespace)
-        return any(at_ms - self._reached_ms.get(org, at_ms) < within_ms for org in reached)
+        return any(at_ms - self._reached_ms.get(org, at_ms) < TRANSIT_MS for org in reached)
 
     def waiting(self, namespace: str) -> Waiting:
         """A write that is older than the sharing has waited only since that began."""

@@ -57,7 +57,7 @@ class PeerCache:
         self._latest: dict[Address, tuple[Address, ...]] = {}
         """Each name's last answer, which may be newer than the one in `seeds`."""
         self._asked_at = 0.0
-        self._inviter: Sequence[Address] = ()
+        self.inviter: Sequence[Address] = ()
         """The addresses in the last invite that this member accepted since it started."""
 
     @property
@@ -84,12 +84,12 @@ class PeerCache:
         """An invite gives a server by its DNS name, which this node may not know yet."""
         answers = await self._resolve_all(_valid_seeds(texts))
         resolved = [address for answer in answers.values() for address in answer]
-        self._inviter = parsed(texts) + resolved
+        self.inviter = parsed(texts) + resolved
 
     async def gather(self) -> tuple[Address, ...]:
         """Resolves the seeds again, and returns them followed by the peers of the last run."""
         self._resolved |= await self._answers()
-        return tuple(dict.fromkeys((*self.seeds, *self.remembered(), *self._inviter)))
+        return tuple(dict.fromkeys((*self.seeds, *self.remembered(), *self.inviter)))
 
     async def gather_anew(self) -> tuple[Address, ...]:
         """Like `gather`, but returns nothing unless a periodic resolution finds a new address. It

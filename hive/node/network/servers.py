@@ -6,21 +6,26 @@ The records are in every backup, so even a restored laptop behind NAT knows wher
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Final
 
 from hive.errors import ConfigError
 from hive.federation.file import current_orgs
-from hive.transport.addresses import Address, parse_seed
+from hive.transport.addresses import Address, parse_advertised
 from hive.trust.roles import server_address
 from hive.trust.verification.state import TrustState
+
+SERVER_PORT: Final = 7440
 
 
 def server_in(assertions: Iterable[str]) -> Address | None:
     """The address in a server's record or invite. Without a valid one, it is not a server's."""
-    address = server_address(assertions)
+    if not (address := server_address(assertions)):
+        return None
     try:
-        return parse_seed(address) if address else None
+        host, port = parse_advertised(address)
     except ConfigError:
         return None
+    return host, port or SERVER_PORT
 
 
 class Servers:

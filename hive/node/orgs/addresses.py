@@ -46,8 +46,9 @@ class MemberAddresses:
             await commit_in_order(self._store, [PutMeta(META, "\n".join(kept).encode())])
 
     def all(self) -> list[str]:
-        """The live and saved addresses, then those of seeds and cached peers."""
-        guesses = map(format_address, (*self._peers.seeds, *self._peers.remembered()))
+        """The live and saved addresses, then those of the last inviter, seeds and cached peers."""
+        peers = self._peers
+        guesses = map(format_address, (*peers.inviter, *peers.seeds, *peers.remembered()))
         return list(dict.fromkeys((*self.live(), *self.saved(), *guesses)))
 
     def next(self, count: int) -> list[str]:

@@ -82,6 +82,10 @@ class MembershipRenewal:
                     self._log.write("warning", "membership_not_renewed", reason=str(error))
                 self.failure = str(error)
 
+    def retry_soon(self) -> None:
+        """Ends the backoff. Call it when a member has new addresses."""
+        self._retry.reset()
+
     async def _check(self) -> None:
         addresses, own = self._exchange.addresses, self._trust.chain_of(self._facades.own.record)
         if own is None:

@@ -22,10 +22,10 @@ from hive.node.orgs.messages import JoinMessage
 from hive.node.orgs.server_joining import POLL
 from hive.node.relay.dialling import exchange
 from hive.node.reporting.logs import Log
+from hive.transport.addresses import format_address
 from hive.transport.tls.proxy import Proxy
 from hive.trust.crypto.boxes import NONCE_BYTES
 from hive.trust.identity.invite import seal_message
-from hive.trust.roles import server_address
 from hive.wire.schema import Record
 
 PAUSES: Final = delays_s(1, 5)
@@ -86,7 +86,9 @@ class ServerDialler:
         return entry.is_open
 
     async def _dial(self, invite: OrgInvite) -> None:
-        address = server_address(invite.assertions)
+        server = server_in(invite.assertions)
+        assert server is not None
+        address = format_address(server)
         poll = seal_message(invite.secret, POLL, b"", clocks.entropy(NONCE_BYTES))
         try:
             if request := await self._send(address, JoinMessage(poll)):
