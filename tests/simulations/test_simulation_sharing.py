@@ -113,6 +113,14 @@ FOUND = {
         bell-1 person-leaves
         bell-1 host-forget of=1""",
     "a stop is lost with the disk": STOPPED_AND_RESTORED,
+    "a restored machine stops a project that was shared in two namespaces": """
+        acme-1 host-store project=shop
+        acme-1 project-offer project=shop to=bell
+        bell-1 project-accept project=shop
+        acme-1 project-publish project=shop
+        acme-1 backup
+        acme-1 new-disk
+        acme-1 project-undo project=shop""",
 }
 
 

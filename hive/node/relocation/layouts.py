@@ -74,7 +74,9 @@ def layout_of(node: Binding, entry: Entry, personal: str, entries: Sequence[Entr
     """`entries` are all of the person's projects."""
     project = project_of(node, entry, personal)
     home = project.namespace
-    others = [name for name in dict.fromkeys((*project.namespaces, *entry.left)) if name != home]
+    # A stop copies only what is read from the stopped namespace, so that precedes older ones.
+    left = sorted(entry.left, key=lambda name: name != entry.stopped)
+    others = [name for name in dict.fromkeys((*project.namespaces, *left)) if name != home]
     closed = tuple(
         name
         for name in others
