@@ -19,10 +19,10 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from hive.memory.deltas.authoring import Draft
-from hive.memory.deltas.bodies import body_for, content_of
-from hive.memory.deltas.delta import PARENT_COUNT_MAX, Delta, Kind
+from hive.memory.deltas.bodies import Body, body_for, content_of
+from hive.memory.deltas.delta import PARENT_COUNT_MAX, Delta, Header, Kind
 from hive.memory.deltas.expiry import expires_at_ms, expiry_marker, replaced_by
-from hive.memory.deltas.version_hints import with_hints
+from hive.memory.deltas.version_hints import Hints, hints_in, with_hints
 from hive.memory.life_cycle import Life, Version
 from hive.memory.moved import with_new_ends
 from hive.memory.reissue import (
@@ -30,6 +30,7 @@ from hive.memory.reissue import (
     CurrentId,
     cited_parents,
     first_signed_ms,
+    is_relocated,
     origin_parents,
     origins_in,
     reissue_draft,
@@ -203,6 +204,15 @@ def _values(versions: list[Version], pairs: Iterable[tuple[bytes, bytes]]) -> di
     }
 
 
+def first_version_elsewhere(header: Header, body: Body | None) -> bytes:
+    """For an update that was reissued as a new memory, an id prefix of the memory's first version.
+
+    It connects the two on a node that lacks the update itself. Empty for any other delta.
+    """
+    is_first_copy = header.kind == Kind.MEMORY and is_relocated(header)
+    return hints_in(body.salt).first if body and is_first_copy else b""
+
+
 def relocation_draft(
     original: Delta,
     salt: bytes,
@@ -214,6 +224,7 @@ def relocation_draft(
     """The draft that reissues a delta in another namespace. Raises `MalformedFrame`.
 
     `destination` is what the memory already has there; the reissue replaces its current version.
+    If it replaces none, it keeps the original's hint, for `first_version_elsewhere`.
     """
     header = original.header
     draft = reissue_draft(original, new_id)
@@ -232,7 +243,9 @@ def relocation_draft(
         if destination and destination.current:
             replaced = [destination.current.id]
             hints = destination.hints_after(destination.current, keeps_text=keeps_text)
-            salt = with_hints(salt, hints)
+        else:
+            hints = Hints(hints_in(draft.body.salt).first)
+        salt = with_hints(salt, hints)
         kind = Kind.SUPERSEDE if replaced else Kind.MEMORY
         body = body_for(replace(content, supersedes=replaced[0] if replaced else None), salt)
         if at_ms := expires_at_ms(header):

@@ -29,6 +29,26 @@ def test_a_backup_from_before_sharing_revives_no_erased_memory(team):
         assert not await bob.has_on_disk("zqerased")
 
 
+def test_a_memory_stays_one_if_the_original_of_its_shared_update_is_lost(team):
+    @team
+    async def scenario(world, ann, bob):
+        await ann.share_with(bob)
+        shared = await bob.namespace()
+        await bob.call("project_unshare")
+        first = await bob.store("zqold value")
+        await bob.back_up()
+        await bob.call("update", id=first, text="zqnew value")
+        await bob.call("project_bind", namespace=shared)
+        await world.settle()
+        await bob.restore(lost_disk=True)
+        await come_to_rest(world)
+        assert (await bob.read("get", id=first))["text"] == "zqnew value"
+        await bob.call("forget", ids=[first])
+        await come_to_rest(world)
+        assert await bob.seen() == await ann.seen() == []
+        assert not await ann.has_on_disk("zqnew")
+
+
 def test_a_forget_after_an_expulsion_holds_for_hosts_and_for_a_move(team):
     @team
     async def scenario(world, ann, bob):

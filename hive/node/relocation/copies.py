@@ -15,7 +15,7 @@ from hive.memory.deltas.log import Held, State
 from hive.memory.erasure import subject_requests
 from hive.memory.life_cycle import VERSION_KINDS, BodyState, Life, version_of
 from hive.memory.reissue import first_signed_ms, is_relocated, origins_of
-from hive.memory.relocation import MOVED_WITHOUT_LINK, WITHDRAWN, Relocated
+from hive.memory.relocation import MOVED_WITHOUT_LINK, WITHDRAWN, Relocated, first_version_elsewhere
 from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.hosts.bindings import Binding
@@ -23,7 +23,7 @@ from hive.node.identity.agents import Agents
 from hive.node.outbox.reader import OutboxReader, Queueing
 from hive.node.presentation import views
 from hive.node.relocation.layouts import Layout
-from hive.node.relocation.state import RelocationState
+from hive.node.relocation.state import RelocationState, placeholder
 from hive.node.storage.memory_reader import MemoryReader
 from hive.protocol.ports import StoreReader, binding_forgets
 from hive.wire.ids import DeltaId, Inception, RecordId
@@ -66,6 +66,14 @@ def forget_reasons(store: StoreReader, held: Held) -> list[str]:
     forgets = (store.delta(forget.forgetting) for forget in binding_forgets(store, held.delta))
     bodies = (views.body_of(forget.delta) for forget in forgets if forget)
     return [body.reason for body in bodies if isinstance(body, ForgetBody)]
+
+
+def hint_across_gap(store: StoreReader, held: Held) -> bytes:
+    """The `first_version_elsewhere` of a copy whose original has not arrived, or was lost."""
+    header = held.delta.header
+    if all(store.has(origin.id) for origin in origins_of(header)):
+        return b""
+    return first_version_elsewhere(header, views.body_of(held.delta))
 
 
 class CopyFinder:
@@ -160,7 +168,10 @@ class CopyFinder:
         yield from origins
         for name in (id, *origins):
             yield from self._node.store.reissues_of(name)
-        yield from self._state.same_key.get(id, ())
+        for name in (id, placeholder(id)):
+            yield from self._state.same_memory.get(name, ())
+        if prefix := hint_across_gap(self._node.store, held):
+            yield from self._node.store.ids_with_prefix(prefix, 1)
         yield from self._state.same_content.get(id, ())
 
     def _decide(self, lives: dict[str, Life], deltas: dict[bytes, Held]) -> Copies:

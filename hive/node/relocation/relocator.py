@@ -30,9 +30,9 @@ from hive.node.concurrency.pacing import paced_map
 from hive.node.hosts.bindings import has_paused
 from hive.node.hosts.project_table import Entry
 from hive.node.relocation import planning
-from hive.node.relocation.copies import Copies, CopyFinder
+from hive.node.relocation.copies import Copies, CopyFinder, hint_across_gap
 from hive.node.relocation.layouts import Layout, layout_of
-from hive.node.relocation.state import Hidden, RelocationState, connect
+from hive.node.relocation.state import Hidden, RelocationState, connect, placeholder
 from hive.node.relocation.unbound import concerned_ids, possibly_ended
 from hive.node.relocation.writer import Relocating, RelocationWriter
 from hive.protocol.policy.queued_writes import Queued
@@ -395,6 +395,9 @@ class Relocator:
             self._drop(id, keeps_approval=has_failed)
         if has_failed:
             state.due_ms[next(iter(copies.deltas))] = 0
+        for id, held in copies.deltas.items():
+            if prefix := hint_across_gap(self._node.store, held):
+                connect(state.same_memory, (id, placeholder(prefix)))
         if not copies.is_spread:
             return
         left_behind = memory.left_behind()
@@ -418,7 +421,7 @@ class Relocator:
             state.hidden[version.id] = Hidden(namespace, beside, kind)
             if version.key_digest and memory.heads and not memory.is_current(version.id):
                 first = memory.lives[memory.namespace].versions[0]
-                connect(state.same_key, (version.id, first.id))
+                connect(state.same_memory, (version.id, first.id))
 
     def _drop(self, id: bytes, *, keeps_approval: bool = False) -> None:
         self._state.hidden.pop(id, None)

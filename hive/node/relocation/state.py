@@ -6,6 +6,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
+from hive.memory.deltas.version_hints import FIRST_BYTES
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.codec import Array, Fields, Integer, Octets, Shape, Text, decode_untrusted, encode
@@ -19,7 +20,7 @@ _TABLES: Final[dict[str, tuple[Shape, Shape]]] = {
     "hidden": (_ID, Fields((_NAME, _NAME, Integer()))),
     "due_ms": (_ID, Integer()),
     "approved": (_ID, Fields((_NAME, Integer()))),
-    "same_key": (_ID, Array(_ID, _ROW_COUNT_MAX)),
+    "same_memory": (_ID, Array(_ID, _ROW_COUNT_MAX)),
     "same_content": (_ID, Array(_ID, _ROW_COUNT_MAX)),
     "reviewed": (_ID, Integer()),
     "conditions": (_NAME, _ID),
@@ -46,8 +47,9 @@ class RelocationState:
     approved: dict[bytes, tuple[str, int]] = field(default_factory=dict)
     """The entries that the person agreed to relocate and that are not written yet, each with the
     destination and the time of that binding."""
-    same_key: dict[bytes, tuple[bytes, ...]] = field(default_factory=dict)
-    """Versions that only their key connects. An expired version no longer shows its key."""
+    same_memory: dict[bytes, tuple[bytes, ...]] = field(default_factory=dict)
+    """Versions that only a key or a hint connects. An expired version shows neither. The version
+    that a hint names may not have arrived, so its `placeholder` stands for it."""
     same_content: dict[bytes, tuple[bytes, ...]] = field(default_factory=dict)
     """Versions of which release 0.6 made one from the other."""
     reviewed: dict[bytes, int] = field(default_factory=dict)
@@ -79,6 +81,11 @@ class RelocationState:
         for id, where in self.hidden.items():
             groups.setdefault(where, []).append(id)
         return {where: frozenset(ids) for where, ids in groups.items()}
+
+
+def placeholder(id: bytes) -> bytes:
+    """A name that follows from a version's id, and also from the prefix of it in a hint."""
+    return id[:FIRST_BYTES].ljust(DIGEST_BYTES, b"\0")
 
 
 def connect(table: dict[bytes, tuple[bytes, ...]], ids: Collection[bytes]) -> None:
