@@ -179,6 +179,8 @@ class SendFrame:
 
     receiver: PeerId
     payload: bytes
+    is_relayed: bool = False
+    """It passes on what another node has committed, so it does not wait for this node's commit."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,8 @@ component that asked for it. Ticks, link changes and store results go to every c
 overrides the hook. `component` defines the interface, and `assembly` builds the components.
 
 Effects are ordered store, send, reply. The writes of one event are merged into one `Store`, and the
-driver drops the effects that follow a store that failed.
+driver drops the effects that follow a store that failed. Only a relay sends first, because the
+writer has committed its delta already.
 """
 
 from __future__ import annotations

@@ -192,6 +192,7 @@ class DisseminationConfig:
                 graft_first_us=300 * MILLISECOND_US,
                 graft_next_us=300 * MILLISECOND_US,
                 graft_far_us=800 * MILLISECOND_US,
+                digest_interval_us=100 * MILLISECOND_US,
                 link_burst_bytes=4 * MEBIBYTE,
                 link_refill_bytes_per_s=2 * MEBIBYTE,
             ),

@@ -18,7 +18,7 @@ from hive.protocol.commands import Declined, ReadsRecorded
 from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.erasure.expiry import Expiry, ExpiryConfig
-from hive.protocol.events import Effect, IssuersChanged, Reply, RequestId, SignAs, Store
+from hive.protocol.events import Effect, IssuersChanged, Reply, RequestId, SendFrame, SignAs, Store
 from hive.protocol.gc.record_retention import RecordRetention
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.quota import size_of, size_of_body
@@ -186,7 +186,7 @@ class WriteQueue(Component):
 
         The driver submits a second store only when the first is durable, so a later event's writes
         could overtake it. The driver also drops the effects after a failed store, so requests to
-        verify or sign, refusals and issuer changes go first.
+        verify or sign, refusals, issuer changes and relayed deltas go first.
         """
         stores = [effect for effect in effects if isinstance(effect, Store)]
         if not stores:
@@ -461,4 +461,6 @@ def _is_independent_of_store(effect: Effect) -> bool:
     """Whether an effect is valid even if the store fails."""
     if isinstance(effect, Reply):
         return isinstance(effect.answer, Declined | ReadsRecorded)
+    if isinstance(effect, SendFrame):
+        return effect.is_relayed
     return isinstance(effect, Verify | SignAs | IssuersChanged)
