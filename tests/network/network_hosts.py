@@ -92,8 +92,9 @@ class Network:
             "nats": [[each.address, each.public] for each in places if each.public],
             "nat_life_us": nat_life_us,
         }
+        # At the nodes' priority, packets would wait for a core on top of their configured delay.
         self._process = subprocess.Popen(
-            [sys.executable, str(LINK), json.dumps(plan)],
+            ["nice", "-n", "-20", sys.executable, str(LINK), json.dumps(plan)],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             pass_fds=self._fds,
