@@ -104,6 +104,26 @@ def test_a_failed_disk_write_is_refused_and_nothing_is_replicated():
     assert len(set(world.digests())) == 1
 
 
+@pytest.mark.integration
+def test_a_relay_forwards_a_write_without_waiting_for_its_own_disk():
+    federation = found("acme")
+    world = World(federation)
+    agent = federation.orgs["acme"].agent("agent")
+    writer = world.add("acme", "writer", agents=(agent,), is_issuer=True)
+    relays = [world.add("acme", f"relay-{number}") for number in range(11)]
+    world.join_all(writer, *relays)
+    world.run(20)
+    world.remember(writer, agent, "this write builds the tree")
+    world.run(2)
+    trees = [node.peer.replication.disseminator.tree for node in relays]
+    before = [tree.fresh_count for tree in trees]
+    for node in relays:
+        node.store_fails = True
+    world.remember(writer, agent, "no relay can store this")
+    world.run(0.07)  # too short for a graft
+    assert [tree.fresh_count - 1 for tree in trees] == before
+
+
 def test_a_stopped_member_is_declared_dead():
     world, nodes, _ = three_orgs()
     world.stop(nodes[2])
