@@ -28,6 +28,7 @@ from hive.node.home import Home
 from hive.node.inventory.files import files_that_are
 from hive.node.inventory.items import Move
 from hive.node.layout import CONFIG_FILE, MOVE_FOLDER
+from hive.node.storage.index_files import INDEX_FOLDERS, remove_index
 
 KEPT_FOLDER: Final = "before-move"
 """The old keys and settings. They hold no memory. The next move adds a number to the name."""
@@ -106,7 +107,11 @@ def _merge(source: Path, target: Path) -> None:
 
 
 def _remove(path: Path) -> None:
-    if path.is_dir():
+    if path.name in INDEX_FOLDERS:
+        remove_index(path.resolve())
+        if not path.is_symlink():
+            return
+    elif path.is_dir():
         shutil.rmtree(path.resolve())  # also behind a link: it holds text that must not stay
     path.unlink(missing_ok=True)
 

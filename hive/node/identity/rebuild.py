@@ -39,6 +39,7 @@ from hive.node.identity.records import newest_record, node_search
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.network.peer_cache import PeerCache
 from hive.node.reporting.logs import Log
+from hive.node.storage.index_files import remove_index
 from hive.protocol.persistence.damage import damaged_records
 from hive.protocol.ports import PutMeta, PutRecord
 from hive.store.backups.backup import RESTORED, blaming_backup, opened_backup
@@ -128,7 +129,7 @@ class Rebuilder:
                 store.apply([PutMeta(RESTORED, encode((0, 0)))])
                 self._complete_records(store)
             for index in (home.recall, home.graph):
-                shutil.rmtree(index, ignore_errors=True)
+                remove_index(index)
             old = self._move_aside(was_empty) if home.store.exists() else None
             fresh.rename(home.store)
             return Rebuilt(old, is_complete and not was_empty)

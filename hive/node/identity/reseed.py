@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from hive.errors import StateError
 from hive.node import clocks
 from hive.node.home import Home
+from hive.node.storage.index_files import remove_index
 from hive.protocol.ports import PutMeta, PutRecord
 from hive.store.backups.backup import RESTORED
 from hive.store.lmdb.store import LmdbStore
@@ -41,9 +42,10 @@ def reseed(home: Home, untrusted_records: Iterable[bytes]) -> None:
     if not writes:
         raise StateError("the database has no records of this federation", hint=hint)
     fresh = home.store.with_suffix(".restored")
-    for stale in (fresh, home.recall, home.graph):
-        if stale.exists():
-            shutil.rmtree(stale)
+    if fresh.exists():
+        shutil.rmtree(fresh)
+    remove_index(home.recall)
+    remove_index(home.graph)
     with LmdbStore(fresh) as store:
         store.apply([*writes, PutMeta(RESTORED, encode((0, 0)))])
     shutil.rmtree(home.store)

@@ -17,6 +17,7 @@ from hive.node.inventory.items import Restore
 from hive.node.inventory.stored import lost_in_restore
 from hive.node.inventory.text_places import carried_over
 from hive.node.orgs.last_contact import CONTACT_META
+from hive.node.storage.index_files import remove_index
 from hive.node.workloads.rule_store import RULES_META
 from hive.protocol.ports import PutMeta
 from hive.protocol.state.confirmation import CONFIRMATION_META
@@ -130,7 +131,7 @@ def swap_in_staged(path: Path) -> Path | None:
     """Makes the staged store the home's store. Returns where the previous one is, if any."""
     store, old = path / "store", _free_name(path / PREVIOUS)
     for index in files_that_are(path, Restore.REBUILT):  # first: they refer to the old store's rows
-        shutil.rmtree(index, ignore_errors=True)
+        remove_index(index)
     if store.exists():
         store.rename(old)
     (path / STAGED).rename(store)  # keep the two renames adjacent: between them there is no store

@@ -48,3 +48,22 @@ def test_a_backup_and_a_restore_delete_no_other_backup(laptop, tmp_path):
     inside = (tmp_path / "monday.partial").rename(laptop.home / "store.restored")
     assert "move the backup" in laptop.type("restore", str(inside)).stderr
     assert (inside / "data.mdb").exists()
+
+
+@pytest.mark.parametrize("command", ["restore", "compact"])
+def test_rebuilding_the_indexes_keeps_other_files_in_their_folders(laptop, tmp_path, command):
+    id = laptop.ask("remember", "Call Anna Schmidt", "--key", "call")["id"]
+    laptop.ask("recall", "Anna")
+    own_files = [laptop.home / "graph/plot.svg", laptop.home / "recall/letter.txt"]
+    for path in own_files:
+        path.parent.mkdir(exist_ok=True)
+        path.write_text("not from hive")
+    laptop.ask("forget", id)
+    laptop.ask("backup", f"{tmp_path}/monday")
+    if command == "compact":
+        (laptop.home / "keys/keyring.unlock").unlink()  # or it would scrub the indexes in place
+        laptop.ask("compact")
+    else:
+        laptop.ask("restore", f"{tmp_path}/monday")
+    assert all(path.exists() for path in own_files)
+    assert not (laptop.home / "recall/vectors").exists()

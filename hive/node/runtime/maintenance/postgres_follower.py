@@ -9,7 +9,6 @@ not wait for Postgres, and a stopping one disconnects after 9 s.
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Final
@@ -23,6 +22,7 @@ from hive.node.home import Home
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.follower import StoreFollower
 from hive.node.runtime.followers.indexer import is_made_from
+from hive.node.storage.index_files import remove_index
 from hive.protocol.durability.commands import BackendCommitted
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.ports import PutMeta
@@ -94,8 +94,8 @@ class PostgresFollower(StoreFollower):
         """The database's `loss_count` when `_check_server` last looked for the erasure pass."""
         self._connected = trio.CancelScope()
         self._index: PostgresIndex | None = None
-        if self.searches and home.recall.exists():
-            shutil.rmtree(home.recall)  # erasures would no longer reach it
+        if self.searches:
+            remove_index(home.recall)  # erasures would no longer reach it
 
     @property
     def unscrubbed_count(self) -> int:
