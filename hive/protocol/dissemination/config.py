@@ -95,7 +95,7 @@ class TreeConfig:
     mesh_graft_us: int = SECOND_US
     """As `graft_first_us`, in a mesh, where payloads come directly from their authors."""
     mesh_digest_interval_us: int = 250 * MILLISECOND_US
-    """As `digest_interval_us`, in a mesh."""
+    """As `digest_interval_us`, in a mesh and between regions, where grafts wait longer too."""
     crossing_wait_us: int = SECOND_US
     """Upper bound of an extra wait before grafting from another region. Each node draws its wait
     once, so usually only one node per region fetches a delta. Allow several round trips; higher
@@ -192,7 +192,6 @@ class DisseminationConfig:
                 graft_first_us=300 * MILLISECOND_US,
                 graft_next_us=300 * MILLISECOND_US,
                 graft_far_us=800 * MILLISECOND_US,
-                digest_interval_us=100 * MILLISECOND_US,
                 link_burst_bytes=4 * MEBIBYTE,
                 link_refill_bytes_per_s=2 * MEBIBYTE,
             ),
