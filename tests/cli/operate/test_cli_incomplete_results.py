@@ -68,4 +68,4 @@ def test_rebuilding_the_indexes_keeps_other_files_in_their_folders(
     else:
         laptop.ask("restore", f"{tmp_path}/monday")
     assert all(path.exists() for path in own_files)
-    assert not (laptop.home / "recall/vectors").exists()
+    assert len(laptop.ask("recall", "Anna")["hits"]) == 1
