@@ -1,19 +1,21 @@
 """The columns that ranking keeps between queries: always current, and cheap to keep so."""
 
 import hashlib
+import weakref
 import zlib
 
 import numpy as np
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hive.memory.queries.filters import NO_FILTER, RecallFilter
+from hive.memory.queries.filters import NO_FILTER, Corrections, RecallFilter
 from hive.memory.queries.where import compile_where, flatten
 from hive.search.backend import Attributes, Entry, Query, Role
 from hive.search.catalogue import Catalogue
 from hive.search.columns import Columns
 from hive.search.embedders.static import StaticEmbedder
 from hive.search.index import SearchIndex
+from hive.search.layout import layout_key
 from hive.search.postings import Postings
 
 EMBEDDER = StaticEmbedder()
@@ -62,7 +64,8 @@ def test_kept_columns_equal_fresh_ones_after_writes_updates_forgets_and_restarts
         filter = chance.choice(FILTERS)
         for _, columns in index._columns("nm"):
             fresh = Columns.from_bytes(memoryview(b"".join(columns.chunks())), EMBEDDER.dimensions)
-            np.testing.assert_equal(vars(columns.layout(filter)), vars(fresh.layout(filter)))
+            kept = columns.layout(filter, layout_key(filter))
+            np.testing.assert_equal(vars(kept), vars(fresh.layout(filter, layout_key(filter))))
     rebuilt = SearchIndex(None, EMBEDDER)
     rebuilt.feed(live.values())
     for filter in FILTERS:
@@ -78,10 +81,38 @@ def test_a_forgotten_text_leaves_the_kept_columns():
     [(_, columns)] = index._columns("n")
     assert zlib.crc32(fields[0].value) in columns.catalogue._fields._checksums
     index.forget([1])
-    assert columns._layouts == index._cached == []
+    assert (columns._layouts, index._cached) == ({}, [])
     assert not any(columns.catalogue._fields._checksums)
-    layout = columns.layout(NO_FILTER)
+    layout = columns.layout(NO_FILTER, layout_key(NO_FILTER))
     assert (layout.lengths[0], layout.has_neighbour.any()) == (0, False)
+
+
+def test_a_searched_namespace_does_not_keep_the_filter():
+    index = SearchIndex(None, EMBEDDER)
+    index.feed([entry(1, fields=tuple(flatten({"patient": "secret"}))), entry(2, "m")])
+    filter = RecallFilter(where=compile_where({"patient": "secret"}))
+    condition = weakref.ref(filter.where[0])
+    index.query(Query("pump", ("n", "m"), 5, filter=filter))
+    del filter
+    index.forget([1])
+    assert condition() is None
+
+
+def test_only_equal_filters_share_a_layout():
+    def keys():
+        values = 1, "1", True, {"$ne": 1}, {"$gt": 1}
+        wheres = [{"a": value} for value in values]
+        wheres += [{"$or": [where, {"b": 1}]} for where in wheres]
+        filters = [RecallFilter(where=compile_where(where)) for where in wheres]
+        for row in (1, 2):
+            ids = frozenset([entry(row).delta_id])
+            filters.append(RecallFilter(since_ms=-row))
+            filters.append(RecallFilter(hidden=ids))
+            filters.append(RecallFilter(corrections=Corrections(forgotten=ids)))
+            filters.append(RecallFilter(corrections=Corrections(current=ids)))
+        return list(map(layout_key, filters))
+
+    assert keys() == list(dict.fromkeys(keys()))
 
 
 def record_calls(monkeypatch, owner, name):
