@@ -25,10 +25,10 @@ from hive import system
 from hive.custody.keyfile import write_private
 from hive.errors import ConfigError, StateError
 from hive.node.home import Home
+from hive.node.index_files import INDEX_FOLDERS, remove_index
 from hive.node.inventory.files import files_that_are
 from hive.node.inventory.items import Move
 from hive.node.layout import CONFIG_FILE, MOVE_FOLDER
-from hive.node.storage.index_files import INDEX_FOLDERS, remove_index
 
 KEPT_FOLDER: Final = "before-move"
 """The old keys and settings. They hold no memory. The next move adds a number to the name."""

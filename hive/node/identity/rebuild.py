@@ -36,10 +36,10 @@ from hive.node import clocks, config
 from hive.node.home import AGENT_PREFIX, NODE, Home, first_settings
 from hive.node.identity.provisioning import complete_template
 from hive.node.identity.records import newest_record, node_search
+from hive.node.index_files import remove_index
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.network.peer_cache import PeerCache
 from hive.node.reporting.logs import Log
-from hive.node.storage.index_files import remove_index
 from hive.protocol.persistence.damage import damaged_records
 from hive.protocol.ports import PutMeta, PutRecord
 from hive.store.backups.backup import RESTORED, blaming_backup, opened_backup

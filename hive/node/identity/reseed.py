@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from hive.errors import StateError
 from hive.node import clocks
 from hive.node.home import Home
-from hive.node.storage.index_files import remove_index
+from hive.node.index_files import remove_index
 from hive.protocol.ports import PutMeta, PutRecord
 from hive.store.backups.backup import RESTORED
 from hive.store.lmdb.store import LmdbStore

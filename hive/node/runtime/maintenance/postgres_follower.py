@@ -19,10 +19,10 @@ from hive.errors import HiveError, StoreError
 from hive.node.concurrency.waiting import delays_s
 from hive.node.config import NodeConfig
 from hive.node.home import Home
+from hive.node.index_files import remove_index
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.follower import StoreFollower
 from hive.node.runtime.followers.indexer import is_made_from
-from hive.node.storage.index_files import remove_index
 from hive.protocol.durability.commands import BackendCommitted
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.ports import PutMeta
