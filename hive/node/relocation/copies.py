@@ -168,8 +168,8 @@ class CopyFinder:
         yield from origins
         for name in (id, *origins):
             yield from self._node.store.reissues_of(name)
-        for name in (id, placeholder(id)):
-            yield from self._state.same_memory.get(name, ())
+        yield from self._state.same_memory.get(id, ())
+        yield from self._state.same_memory.get(placeholder(id), ())
         if prefix := hint_across_gap(self._node.store, held):
             yield from self._node.store.ids_with_prefix(prefix, 1)
         yield from self._state.same_content.get(id, ())
