@@ -29,6 +29,7 @@ from hive.node.index_files import INDEX_FOLDERS, remove_index
 from hive.node.inventory.files import files_that_are
 from hive.node.inventory.items import Move
 from hive.node.layout import CONFIG_FILE, MOVE_FOLDER
+from hive.store.lmdb.folder import remove_store
 
 KEPT_FOLDER: Final = "before-move"
 """The old keys and settings. They hold no memory. The next move adds a number to the name."""
@@ -107,8 +108,10 @@ def _merge(source: Path, target: Path) -> None:
 
 
 def _remove(path: Path) -> None:
-    if path.name in INDEX_FOLDERS:
-        remove_index(path.resolve())
+    is_store = path == Home(path.parent).store
+    if is_store or path.name in INDEX_FOLDERS:
+        remove_own_files = remove_store if is_store else remove_index
+        remove_own_files(path.resolve())
         if not path.is_symlink():
             return
     elif path.is_dir():

@@ -33,6 +33,7 @@ from hive.node.config import NodeConfig
 from hive.node.layout import CONFIG_FILE, MOVE_FOLDER, absent, control_socket
 from hive.node.placement import CELL, ZONE, require_place
 from hive.protocol.ports import PutMeta, PutRecord, StoreReader
+from hive.store.lmdb.folder import remove_store
 from hive.store.lmdb.read_only import ReadOnlyStore, is_read_only
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, fitting_config
 from hive.store.lock import StoreInUse
@@ -468,8 +469,7 @@ def settle(
     """Completes a home: stores its first records and `meta`, then writes the settings file."""
     if is_provisioned := home.is_unfinished:
         require_unused_store(home)
-        if system.exists(home.store):  # of an interrupted attempt
-            shutil.rmtree(home.store)
+        remove_store(home.store)  # of an interrupted attempt
         store = LmdbStore(home.store, fitting_config(settings.map_bytes_max))
     else:
         store = home.open_store(settings)

@@ -45,6 +45,7 @@ from hive.protocol.ports import PutMeta, PutRecord
 from hive.store.backups.backup import RESTORED, blaming_backup, opened_backup
 from hive.store.backups.salvage import salvage
 from hive.store.errors import fault_of
+from hive.store.lmdb.folder import move_store, remove_store
 from hive.store.lmdb.integrity import require_sound_pages
 from hive.store.lmdb.reindex import UNREADABLE
 from hive.store.lmdb.store import DATA_FILE, LmdbStore
@@ -131,7 +132,7 @@ class Rebuilder:
             for index in (home.recall, home.graph):
                 remove_index(index)
             old = self._move_aside(was_empty) if home.store.exists() else None
-            fresh.rename(home.store)
+            move_store(fresh, home.store)
             return Rebuilt(old, is_complete and not was_empty)
         except OSError as error:
             raise fault_of(error) from None
@@ -144,7 +145,7 @@ class Rebuilder:
         store = self._home.store
         has_data = not store.is_dir() or any(each.stat().st_size for each in store.glob(DATA_FILE))
         if is_empty or not has_data:
-            shutil.rmtree(store)
+            remove_store(store)
             return None
         names = (store.with_name(f"store.before-{number}") for number in count(1))
         return store.rename(next(name for name in names if not name.exists()))

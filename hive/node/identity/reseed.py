@@ -11,6 +11,7 @@ from hive.node.home import Home
 from hive.node.index_files import remove_index
 from hive.protocol.ports import PutMeta, PutRecord
 from hive.store.backups.backup import RESTORED
+from hive.store.lmdb.folder import move_store, remove_store
 from hive.store.lmdb.store import LmdbStore
 from hive.store.memory_store import MemoryStore
 from hive.trust.verdicts import Admitted
@@ -48,8 +49,8 @@ def reseed(home: Home, untrusted_records: Iterable[bytes]) -> None:
     remove_index(home.graph)
     with LmdbStore(fresh) as store:
         store.apply([*writes, PutMeta(RESTORED, encode((0, 0)))])
-    shutil.rmtree(home.store)
-    fresh.rename(home.store)
+    remove_store(home.store)
+    move_store(fresh, home.store)
 
 
 def is_store_empty(home: Home) -> bool:

@@ -314,7 +314,7 @@ INVENTORY: Final = (
         Restore.KEPT,
         Move.CONVERTED,
         Erasure.NO_TEXT,
-        files=("agents.sqlite*",),
+        files=("agents.sqlite", "agents.sqlite-*"),
     ),
     Item(
         "Hashes of bearer tokens",
@@ -322,7 +322,7 @@ INVENTORY: Final = (
         Restore.KEPT,
         Move.CONVERTED,
         Erasure.NO_TEXT,
-        files=("tokens.sqlite*", "tokens.json"),
+        files=("tokens.sqlite", "tokens.sqlite-*", "tokens.json"),
     ),
     Item(
         "Responses for HTTP idempotency keys",
@@ -330,7 +330,7 @@ INVENTORY: Final = (
         Restore.KEPT,
         Move.DROPPED,
         Erasure.ERASED,
-        files=("idempotency.sqlite*",),
+        files=("idempotency.sqlite", "idempotency.sqlite-*"),
         place="IdempotencyCache",
     ),
     Item(

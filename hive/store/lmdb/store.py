@@ -45,7 +45,7 @@ NEEDS_FULL_FLUSH: Final = sys.platform == "darwin"
 `O_DSYNC`, which leaves it in the drive's cache. A forced sync uses `F_FULLFSYNC` again."""
 DATA_FILE: Final = "data.mdb"
 REWRITE_PREFIX: Final = "rewrite-"
-_LMDB_LOCK_FILE: Final = "lock.mdb"
+LMDB_LOCK_FILE: Final = "lock.mdb"
 _MAP_UNIT: Final = 1 << 20
 _WRITE_BYTES_MAX: Final = 2 * DELTA_BYTES_MAX
 """An upper bound on the bytes that one write adds to the file, including index pages."""
@@ -238,7 +238,7 @@ class LmdbStore(LmdbReader):
             self._has_disk_failed = True  # no writes unless the rename is durable
             system.fsync(directory)
             self._has_disk_failed = had_failed
-            (folder / _LMDB_LOCK_FILE).replace(self.directory / _LMDB_LOCK_FILE)
+            (folder / LMDB_LOCK_FILE).replace(self.directory / LMDB_LOCK_FILE)
         finally:
             os.close(directory)
 
