@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from hive.errors import StateError
-from hive.node.issuer.use_tags import use_of
+from hive.node.issuer.use_tags import invite_tag_of, joined_with, use_of
 from hive.node.node import Node
 from hive.node.presentation.labels import full_label
 from hive.trust.records import AgentRecord, NodeRecord
@@ -45,7 +45,30 @@ def remaining_access(
                 "gets such a numbered name"
             )
         warnings += _invite_warnings(node, subject, reason, now_ms)
+        if reason == COMPROMISED and subject.inception != node.own.inception:
+            warnings += _unlisted_invite_warnings(node, subject, now_ms)
+            # No record says which nodes have the key.
+            warnings.append(
+                f"if {subject.name} has the issuer key, as the first node and a standby do, it can "
+                "still admit nodes: revoke the issuer with `hive org revoke ORG --kind issuer`"
+            )
     return warnings
+
+
+def _unlisted_invite_warnings(node: Node, subject: NodeRecord, now_ms: int) -> list[str]:
+    """For a reusable invite that has closed, or that another issuer node made."""
+    tag = invite_tag_of(subject)
+    open_here = node.identity.issuer_service.invites.open(now_ms)
+    if not tag or any(use_of(subject, issued.invite.id) for issued in open_here):
+        return []
+    warning = (
+        f"{subject.name} has a reusable invite. If that is open on another issuer node, it works "
+        "until this revocation arrives there"
+    )
+    others = {record.name for record in joined_with(node.trust, subject.org, tag)} - {subject.name}
+    if others:
+        warning += f". Check the nodes that joined with it, including {', '.join(sorted(others))}"
+    return [warning]
 
 
 def _numbered_namesakes(node: Node, subject: AgentRecord | NodeRecord) -> str:

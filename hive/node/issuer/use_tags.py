@@ -32,6 +32,17 @@ def use_of(node: NodeRecord, invite: bytes) -> int:
     return max((int(tag[2]) for tag in tags if invite.hex().startswith(tag[1])), default=0)
 
 
+def invite_tag_of(node: NodeRecord) -> str:
+    """The first hex digits of the reusable invite with which a node joined; empty if none."""
+    tags = filter(None, map(_TAG.fullmatch, node.storage_backends))
+    return next((tag[1] for tag in tags), "")
+
+
+def joined_with(trust: TrustState, org: bytes, invite_tag: str) -> list[NodeRecord]:
+    """The known records of the nodes that a reusable invite admitted."""
+    return [node for node in _nodes_of(trust, org) if invite_tag_of(node) == invite_tag]
+
+
 def last_use(trust: TrustState, org: bytes, invite: bytes) -> int:
     """The highest use of an invite among the organisation's known node records; 0 if none."""
     return max((use_of(node, invite) for node in _nodes_of(trust, org)), default=0)
