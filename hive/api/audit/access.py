@@ -10,14 +10,17 @@ from hive.api.calls.operation import operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Warned
 from hive.api.charters import org_names
+from hive.api.erasure.holders import Holders
 from hive.api.roster_gaps import warn_of_roster_gaps
 from hive.errors import StateError
+from hive.memory.deltas.delta import Header
 from hive.node.identity.agent_table import AgentFilter
 from hive.protocol.consensus.nodes.members import Member
 from hive.trust.capability import covers_namespace
 from hive.trust.identity.departures import departures
 from hive.trust.records import AgentRecord
 from hive.trust.verification.chain import Chain
+from hive.wire.clock import HLC_MAX, Hlc
 from hive.wire.ids import Inception
 
 PAGE_COUNT: Final = 256
@@ -84,6 +87,11 @@ async def audit_access(call: Call, namespace: str) -> Access:
     holding = _holding_nodes(call, parts)
     agents = await _agents(call, parts, nodes)
     orgs = _orgs(call, parts)
+    if excluded := await _excluded_nodes(call, namespace, parts, holding):
+        call.warnings.append(
+            f"a policy has excluded {', '.join(excluded)}. Such a node keeps what it stored until "
+            "it has run and handed that over: see `hive status` there"
+        )
     if len(nodes) > 1:
         call.warnings.append(
             "agents of other nodes are listed only if this node has their records; "
@@ -128,6 +136,36 @@ def _holding_nodes(call: Call, parts: list[str]) -> list[NodeAccess]:
                 )
             )
     return sorted(rows, key=lambda row: (row["org_name"], row["node_name"]))
+
+
+async def _excluded_nodes(
+    call: Call, namespace: str, parts: list[str], listed: list[NodeAccess]
+) -> list[str]:
+    """The unlisted nodes that an earlier policy allowed a copy, as a certificate counts them."""
+    node = call.node
+    if not any(map(node.access.policies.of, parts)):
+        return []
+    headers: dict[object, Header] = {}  # one for all namespaces with the same rules
+
+    def add_oldest_header(name: str) -> None:
+        oldest = node.store.summaries(name, Hlc(0), Hlc(HLC_MAX), 1, b"")
+        if oldest and (held := node.store.delta(oldest[0].id)):
+            header = held.delta.header
+            governing = tuple(part for part in parts if covers_namespace(part, name))
+            headers[governing, header.epochs, header.residency] = header
+
+    await paced_map(add_oldest_header, call.namespaces(namespace))
+    names = org_names(node)
+    shown = {row["node"] for row in listed}
+    departed = departures(node.trust)
+    allowed = await paced_map(Holders(call).of, list(headers.values()))
+    return sorted(
+        {
+            f"{member.name} of {names.get(member.org, member.org.hex())}"
+            for member in (entry.member for entries in allowed for entry in entries)
+            if member.node.hex() not in shown and member.org not in departed
+        }
+    )
 
 
 def _orgs(call: Call, parts: list[str]) -> list[OrgAccess]:
