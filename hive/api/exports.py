@@ -9,7 +9,7 @@ from typing import Final
 import trio
 
 from hive.api.calls.pacing import paced_map, to_base64
-from hive.errors import ConfigError, StateError
+from hive.errors import DAMAGED_HINT, ConfigError, StateError
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.audit import is_read_log
 from hive.memory.deltas.delta import Delta
@@ -123,8 +123,14 @@ async def export(node: Node, named: Sequence[Held], namespace: str | None, place
     if namespace is not None:
         read = partial(part_of, node.store, namespace, place)
         part = await trio.to_thread.run_sync(read)
+    checked = zip(named, await paced_map(lambda held: is_damaged(held.delta), named), strict=True)
+    damaged = {held.delta.id: held.delta.header.namespace for held, is_bad in checked if is_bad}
+    damaged_count = part.damaged_count + sum(name != namespace for name in damaged.values())
+    named = [held for held in named if held.delta.id not in damaged]
     once = {each.delta.id: each for each in (*named, *part.held)}
     below = _below(node.store, namespace)
+    if damaged_count and not once:
+        raise StateError("nothing to export: the entries are damaged", hint=DAMAGED_HINT)
     if not once:
         holding = f", such as {below[0]}" if below else ""
         raise StateError(
@@ -137,7 +143,7 @@ async def export(node: Node, named: Sequence[Held], namespace: str | None, place
     return {
         "bundle": await to_base64(made),
         "count": len(once),
-        "damaged": part.damaged_count,
+        "damaged": damaged_count,
         "next": part.following,
         "below": below,
         "residency": {

@@ -45,7 +45,8 @@ from hive.api.erasure.selection import (
     unerasable_places,
     why_broad,
 )
-from hive.errors import ConfigError, HiveError, NotFound, StateError
+from hive.api.exports import has_damage
+from hive.errors import DAMAGED_HINT, ConfigError, HiveError, NotFound, StateError
 from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.erasure.terms import Term
@@ -156,6 +157,9 @@ async def subject_export(
         for name in sorted({each.namespace for each in selection.matches})
         if (regions := call.node.access.rules.regions(name))
     ]
+    # The search verifies only its hits, so it misses an entry whose damage is within the term.
+    if await trio.to_thread.run_sync(has_damage, call.node.store, call.namespaces(prefix)):
+        call.warnings.append(f"damaged entries may be missing from the export: {DAMAGED_HINT}")
     entries = await _entries(call, selection, _exported)
     return {"term": selection.term.text, "exported_at_ms": call.now_ms, **about, "entries": entries}
 

@@ -1,0 +1,30 @@
+"""Each export says when a damaged entry may be missing from it."""
+
+import shutil
+
+import pytest
+
+
+def damage(laptop):
+    data = laptop.home / "store/data.mdb"
+    data.write_bytes(data.read_bytes().replace(b"Schmidt", b"Schmidx"))
+
+
+@pytest.mark.parametrize("line", ["subject export Schmidt -o -", "kg export"])
+def test_an_export_warns_of_a_damaged_link(laptop, line):
+    laptop.ask("kg", "link", "Schmidt", "has", "otitis")
+    assert "damaged entries" not in laptop.type(*line.split()).stderr
+    damage(laptop)
+    shutil.rmtree(laptop.home / "graph", ignore_errors=True)
+    result = laptop.type(*line.split())
+    assert (result.exit_code, "damaged entries" in result.stderr) == (0, True)
+
+
+def test_an_export_by_id_reports_a_damaged_memory(laptop, tmp_path):
+    damaged = laptop.ask("remember", "Call Anna Schmidt")["id"]
+    intact = laptop.ask("remember", "Valve two sticks")["id"]
+    damage(laptop)
+    bundle = laptop.ask("export", damaged, intact, "-o", f"{tmp_path}/both.bundle")
+    assert (bundle["count"], bundle["damaged"]) == (1, 1)
+    for format in ("bundle", "jsonl"):
+        assert "hive repair" in laptop.type("export", damaged, "--format", format, "-o", "-").stderr
