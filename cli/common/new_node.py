@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from hive import system
 from hive.errors import ConfigError, HiveError
 
 from .flags import typed_flags, warn
@@ -133,7 +134,17 @@ def keyring_passphrase(session: Session) -> Passphrase | None:
 
 
 def warn_of_foreign_home(session: Session) -> None:
-    """Warns before a home is created among other files, if only `HIVE_HOME` names the folder."""
+    """Warns before a home is created around an earlier store, or among other files if only
+    `HIVE_HOME` names the folder."""
+    from hive.node.home import Home
+    from hive.store.lmdb.store import DATA_FILE
+
+    home = Home(session.home)
+    if system.exists(home.store / DATA_FILE) and not (home.exists or system.exists(home.keys)):
+        warn(
+            f"{home.path} already has a store, but no keys or settings. New keys do not recover "
+            "its node: for that, use `hive restore` and `hive keys recover` in an empty home"
+        )
     if not os.environ.get("HIVE_HOME") or typed_flags("--home") or not session.home.is_dir():
         return
     names = sorted(each.name for each in session.home.iterdir())

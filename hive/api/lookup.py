@@ -8,6 +8,7 @@ from hive.api.calls.arguments import digits_of
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import checked_key
 from hive.api.calls.filters import orgs_named
+from hive.api.calls.mistakes import namespace_warnings
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.coordination.ordered_keys import ordered_version
 from hive.api.relocated import find_relocated, follow_key, has_current_value
@@ -63,9 +64,10 @@ async def find_memory(
         if not org and call.may_read(name):
             held = await follow_key(call, name, key, held)
     if held is None:
+        hint = "a key is exact, and belongs to one namespace and organisation: see `hive list`"
         raise NotFound(
             f"no memory has the key {key[:ECHO_MAX]!r} in {name}",
-            hint="a key is exact, and belongs to one namespace and organisation: see `hive list`",
+            hint=". ".join([hint, *namespace_warnings(call, namespace, {})]),
         )
     return held
 
