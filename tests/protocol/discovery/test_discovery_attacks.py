@@ -164,9 +164,9 @@ def test_a_read_of_a_key_surrounded_by_sybils_sends_a_bounded_number_of_messages
     collude(world, crowd_around(world, people, key, 150, 75))
     world.publish(people[1], provider_record(people[1], namespace))
     before = world.sent_count
-    world.read(people[50], key)
-    plain = world.sent_count - before
-    assert plain <= 2 * (4 * DiscoveryConfig().queries_max)
+    found, _ = world.read(people[50], key)
+    assert len(found.records) == 1
+    assert world.sent_count - before <= 2 * (4 * DiscoveryConfig().queries_max)
 
 
 # The routing table.
