@@ -1,4 +1,4 @@
-"""A partner's reads reach the owner's log, on real nodes with a governance log."""
+"""A partner's reads reach the owner's log, on whole nodes with a governance log."""
 
 import pytest
 import trio
@@ -8,6 +8,8 @@ from hive.federation.governance_files import CharterFile
 from hive.node import clocks
 from hive.node.first_node import open_founder
 from tests.node.node_world import PATIENCE_S, federation, found, run, until
+
+pytestmark = pytest.mark.virtual_time
 
 SPACE = "acme/patients"
 POLICY = f"""namespace = "{SPACE}"

@@ -14,6 +14,8 @@ from hive.importers.writing import Importer
 from hive.node.home import Home, initialise
 from hive.protocol.durability.commands import BackendCommitted
 
+pytestmark = pytest.mark.virtual_time
+
 KEPT, DROPPED = "# Rivers\n\nOtters live here.\n", "\n# Seas\n\nA walrus was seen.\n"
 
 

@@ -20,6 +20,8 @@ from simulations.benchmarks.fixtures.federation import key
 from simulations.benchmarks.fixtures.homes import found_homes
 from simulations.benchmarks.fixtures.population import populate
 
+pytestmark = pytest.mark.virtual_time
+
 
 def populated(folder, agent_count, day_count):
     folder.mkdir(exist_ok=True)

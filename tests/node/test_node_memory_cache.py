@@ -7,6 +7,8 @@ from hive import initialise
 from hive.node.home import Home
 from hive.node.presentation.memory_cache import MemoryCache
 
+pytestmark = pytest.mark.virtual_time
+
 
 @pytest.fixture
 def home(tmp_path):

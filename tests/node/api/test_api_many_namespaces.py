@@ -2,10 +2,13 @@
 
 from contextvars import ContextVar
 
+import pytest
 from node_world import living, run
 
 from hive.api.graph.evidence import FEW_NAMESPACES
 from hive.node.home import Home, initialise
+
+pytestmark = pytest.mark.virtual_time
 
 COUNT = 4 * FEW_NAMESPACES
 

@@ -30,6 +30,8 @@ from hive.node.issuer.enrolment import join
 from hive.trust.records import ROOT_LIFE_MS
 from hive.wire.clock import Now, WallUs
 
+pytestmark = pytest.mark.virtual_time
+
 SUCCESSION_MS = 210 * 24 * HOUR_MS
 """A little more than half a root's life."""
 
@@ -244,6 +246,7 @@ def test_an_invite_still_works_after_the_root_was_renewed(tmp_path: Path, skew: 
     run(main)
 
 
+@pytest.mark.real_time
 def test_a_joiner_with_a_slow_clock_is_told_so_and_joins_once_it_is_corrected(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

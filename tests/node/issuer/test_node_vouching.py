@@ -1,4 +1,4 @@
-"""What an issuer signs once a policy exists: real nodes and sockets."""
+"""What an issuer signs once a policy exists."""
 
 import pytest
 from node_world import HOUR_MS, address, living, run, settled
@@ -12,6 +12,8 @@ from hive.node.issuer.messages import RenewalReply
 from hive.protocol.policy.vouching import vouched_epoch
 from hive.transport.addresses import format_address
 from tests.cli.shell import done
+
+pytestmark = pytest.mark.virtual_time
 
 
 def epoch_of(node):

@@ -14,6 +14,8 @@ from hive.node.monitoring.status import metrics
 from hive.protocol.config import PeerConfig
 from hive.protocol.refusals import REASONS
 
+pytestmark = pytest.mark.virtual_time
+
 NAME = r"[a-zA-Z_:][a-zA-Z0-9_:]*"
 LABEL = r'([a-zA-Z_][a-zA-Z0-9_]*)="((?:[^"\\\n]|\\\\|\\"|\\n)*)"'
 SAMPLE = re.compile(rf"({NAME})(?:\{{({LABEL}(?:,{LABEL})*)\}})? (-?[0-9]+(?:\.[0-9]+)?)")

@@ -18,6 +18,8 @@ from hive.node.workloads import exchange as workload_exchange
 from hive.node.workloads.messages import WorkloadRequest
 from tests.node.api.admin.test_node_agents import joined
 
+pytestmark = pytest.mark.virtual_time
+
 
 def with_http(home):
     config.write(home.config_file, replace(home.settings(), http=address()))

@@ -30,6 +30,8 @@ from hive.node.identity.records import agent_renewal
 from hive.node.issuer.enrolment import join
 from hive.trust.records import AgentRecord
 
+pytestmark = pytest.mark.virtual_time
+
 MINUTE_MS = 60_000
 SEEDS = {"scribe": b"1" * 32, "scribe-next": b"2" * 32, "scribe-later": b"3" * 32}
 SECRET = b"the backup's own passphrase"
