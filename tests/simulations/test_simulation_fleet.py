@@ -22,7 +22,7 @@ from simulations.engine.runs.checkpoints import Checkpoint
 from simulations.engine.runs.statistics import Quantiles
 from simulations.engine.scheduler import Item
 from simulations.engine.topology import ONE_WAY_US, TopologyConfig
-from simulations.fleet import runner
+from simulations.fleet import deliveries, runner
 from simulations.fleet.message_modes import Mode, Objects
 from simulations.fleet.report import FleetReport
 from simulations.fleet.roster import FleetConfig
@@ -52,8 +52,11 @@ def test_every_delta_reaches_all_who_want_it_and_nobody_that_runs_is_declared_de
 
 @pytest.mark.slow
 @pytest.mark.release
-def test_what_was_written_just_before_the_end_is_not_missed() -> None:
-    report = run_fleet(replace(TALKING, author_every=3), seed=1, seconds=25)
+def test_what_was_written_just_before_the_end_is_not_missed(monkeypatch) -> None:
+    # No link between regions is as fast as 30 ms.
+    monkeypatch.setattr(deliveries, "WRITES_FROM_US", 25 * SECOND_US - 30_000)
+    monkeypatch.setattr(deliveries, "WRITES_WITHIN_US", 1_000)
+    report = run_fleet(TALKING, seed=1, seconds=25)
     assert report.missed_count > 0
     assert report.is_good
     assert "deliveries were in flight at the end" in report.text()
